@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use keyspace::Shard;
+use keyspace::{Shard, UnixMillis};
 
 use crate::gate::Gate;
 use crate::hot::Heat;
@@ -77,8 +77,9 @@ impl Drop for Wait {
 /// An operation's tries to get its locks; kept by the operation while it is parked.
 pub struct Attempt {
     place: Place,
-    /// How often the operation has been parked at a shard.
+    /// How often the operation has been parked at a shard, and since when.
     pub(crate) parked: u32,
+    pub(crate) first_parked: UnixMillis,
     wait: Option<Box<Wait>>,
     /// Its last request for the global lock pins the journal.
     pub(crate) pins_journal: bool,
@@ -92,6 +93,7 @@ impl Attempt {
         Attempt {
             place: Place { ticket, queue: None },
             parked: 0,
+            first_parked: UnixMillis(0),
             wait: None,
             pins_journal: false,
             heat: Heat::default(),
@@ -107,6 +109,11 @@ impl Attempt {
     /// Forgets that they did.
     pub fn cool(&mut self) {
         self.heat = Heat::default();
+    }
+
+    /// The owner's input has run under the hot lock. `is_short`: it was a single command, and no script.
+    pub fn note_hot_run(&mut self, is_short: bool) {
+        self.heat.note_run(is_short);
     }
 
     /// Whether the operation is in the queue of a lock, so that it will be woken.

@@ -28,7 +28,8 @@
 //!    before it, and a parked operation waits for one batch. `wanted` is 0 exactly when no global operation runs or has its turn, and
 //!    then no operation is parked. All of this changes only under the mutex of the queues.
 //! 5. No lost wake-up: a word is cleared before its executor takes the mutex to look; the global lock operation reads the words
-//!    with the mutex held. So either it sees the 0, or the executor's look comes later and wakes it.
+//!    with the mutex held. So either it sees the 0, or the executor's look comes later and wakes it. An executor that sees
+//!    another word set leaves the look to that one.
 //!
 //! An operation that runs for long says so ([`Gate::run_long`]). Then the gate stays open before the global lock operations that have come after
 //! it: others need not stand still for as long as it takes. It closes when the long one leaves, also while a younger long operation
@@ -289,7 +290,12 @@ impl Gate {
     }
 
     /// Wakes the head of the global lock queue if nothing is in its way.
+    #[cold]
     fn look(&self) {
+        // The last executor to leave looks for all.
+        if self.has_entered() {
+            return;
+        }
         let mut queues = self.queues.lock();
         let head = self.due(&mut queues);
         drop(queues);
@@ -298,11 +304,15 @@ impl Gate {
         }
     }
 
+    fn has_entered(&self) -> bool {
+        self.running.iter().any(|word| word.0.load(Ordering::SeqCst) != 0)
+    }
+
     /// The first global operation, if it may start and has not been told; it counts as told from now on.
     fn due(&self, queues: &mut Queues) -> Option<Ticket> {
         let clear = !queues.global_runs && queues.passes.is_empty();
         let head = queues.global.front_mut()?;
-        if !clear || head.woken || self.running.iter().any(|word| word.0.load(Ordering::SeqCst) != 0) {
+        if !clear || head.woken || self.has_entered() {
             return None;
         }
         head.woken = true;

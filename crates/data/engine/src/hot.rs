@@ -11,6 +11,10 @@
 //!     └────────────────────────────────────────────────────────────────────────┴──────────────────┘
 //! ```
 //!
+//! Wide operations cannot run in parallel either, whatever their keys. A client whose wide operation parks twice is hot for as
+//! long as it sends such operations and has credit. Any other client that sends single data commands becomes cold again: each
+//! holds its shard for less time than it would hold this lock.
+//!
 //! Invariants:
 //!
 //! 1. The lock protects no data. Operations take their shards as always, so a thread may give up waiting for it at any time.
@@ -30,6 +34,9 @@ const FEW: u32 = 16;
 const CREDIT_PER_PARK: u16 = 1024;
 const MOST_CREDIT: u16 = 16 * CREDIT_PER_PARK;
 
+/// A client is cold after this many runs in a row that gain nothing from the lock.
+const NEEDLESS_RUNS: u8 = 8;
+
 /// The only slot of the lock.
 const ONLY: ShardId = ShardId(0);
 
@@ -43,12 +50,18 @@ pub(crate) struct Heat {
     /// The sample in progress: how many shards are missing, and one bit for each that was used, modulo 64.
     missing: u16,
     seen: u64,
+    /// If wide operations have made it hot, the least number of shards of such an operation; otherwise 0.
+    wide_from: u16,
+    /// There has been one since the end of the last run.
+    was_wide: bool,
+    /// How many of its latest runs under the hot lock had no need of it.
+    needless_runs: u8,
 }
 
 impl Heat {
     #[inline]
     pub(crate) fn is_hot(&self) -> bool {
-        self.credit > 0 && self.is_concentrated
+        self.credit > 0 && (self.is_concentrated || self.wide_from > 0)
     }
 
     /// An operation has parked at a shard.
@@ -56,6 +69,20 @@ impl Heat {
         self.credit = (self.credit + CREDIT_PER_PARK).min(MOST_CREDIT);
         if self.missing == 0 {
             (self.missing, self.seen) = (SAMPLE, 0);
+        }
+    }
+
+    /// An operation on at least `wide_from` shards has parked repeatedly.
+    pub(crate) fn note_wide_collision(&mut self, wide_from: usize) {
+        self.wide_from = wide_from as u16;
+    }
+
+    /// The client's input has run under the hot lock.
+    pub(crate) fn note_run(&mut self, is_short: bool) {
+        let is_needless = if self.wide_from > 0 { !std::mem::take(&mut self.was_wide) } else { is_short };
+        self.needless_runs = if is_needless { self.needless_runs + 1 } else { 0 };
+        if self.needless_runs >= NEEDLESS_RUNS {
+            *self = Heat::default();
         }
     }
 
@@ -71,6 +98,13 @@ impl Heat {
     fn count(&mut self, ids: &[ShardId]) {
         let used = ids.len().min(SAMPLE.into()) as u16;
         self.credit = self.credit.saturating_sub(used);
+        if self.wide_from > 0 {
+            self.was_wide |= ids.len() >= self.wide_from.into();
+            if self.credit == 0 {
+                *self = Heat::default();
+            }
+            return;
+        }
         if self.missing == 0 {
             return;
         }

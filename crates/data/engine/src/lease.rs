@@ -28,8 +28,11 @@ use crate::sync::{SPINS, spin_loop};
 use crate::ticket::{Parking, Ticket, Wake};
 use crate::wait_queue::{Conflict, WaitQueue};
 
-/// After so many times in a shard's queue an operation goes through the barrier, where nobody can pass it.
-const PARKED_ENOUGH: u32 = 3;
+/// An operation that keeps losing its shards takes the global lock, where it cannot be overtaken. That stops all
+/// threads, so it happens only after this many parks, or after a few parks that have taken this long.
+pub const MOST_PARKS: u32 = 32;
+const FEW_PARKS: u32 = 3;
+const STARVED_MS: i64 = 20;
 
 /// A batch under the global lock ends after so many operations, or nanoseconds.
 const BATCH_UNITS: u32 = 256;
@@ -176,7 +179,7 @@ impl<'e> Lease<'e> {
             return Taken::Yes;
         }
         self.drop_shards();
-        if attempt.parked >= PARKED_ENOUGH {
+        if attempt.parked >= FEW_PARKS && self.is_starved(attempt) {
             return self.take_global_lock_after_all(attempt);
         }
         let turn = attempt.turn();
@@ -194,16 +197,32 @@ impl<'e> Lease<'e> {
                 self.tick();
                 Taken::Yes
             }
-            Err(id) => {
-                self.release();
-                attempt.parked += 1;
-                attempt.heat.note_park();
-                attempt.move_to(Queue::Shard(self.engine.shards.clone(), id));
-                match self.engine.shards.park(id, self.ticket(attempt)) {
-                    Parking::Parked => Taken::Parked,
-                    Parking::Retry => Taken::Again,
-                }
-            }
+            Err(id) => self.park(id, ids.len(), attempt),
+        }
+    }
+
+    #[cold]
+    fn is_starved(&self, attempt: &Attempt) -> bool {
+        attempt.parked >= MOST_PARKS || self.engine.now().0 - attempt.first_parked.0 >= STARVED_MS
+    }
+
+    /// Parks an operation on `width` shards at the one that it found taken.
+    #[cold]
+    fn park(&mut self, id: ShardId, width: usize, attempt: &mut Attempt) -> Taken {
+        self.release();
+        if attempt.parked == 0 {
+            attempt.first_parked = self.engine.now();
+        }
+        attempt.parked += 1;
+        attempt.heat.note_park();
+        let wide_from = self.engine.shards.wide_from();
+        if attempt.parked > 1 && width >= wide_from {
+            attempt.heat.note_wide_collision(wide_from);
+        }
+        attempt.move_to(Queue::Shard(self.engine.shards.clone(), id));
+        match self.engine.shards.park(id, self.ticket(attempt)) {
+            Parking::Parked => Taken::Parked,
+            Parking::Retry => Taken::Again,
         }
     }
 

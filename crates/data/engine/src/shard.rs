@@ -6,30 +6,34 @@
 //! ```text
 //!   Shards ── slot 0 ┬ data: Mutex<T>          only ever tried (the global lock, which is alone, excepted)
 //!             slot 1 ├ waiting: 2              length of the FIFO, read without a lock
-//!             …      ├ barges: 0..=8           acquisitions by others since the head became the head
+//!             …      ├ barges: 5               acquisitions by others since the head became the head
 //!                    └ fifo: [t7 woken][t9]    parked operations in the order in which they came
 //!
-//!   release:  unlock ─ fence ─ waiting > 0?  wake the head, once; the shard is now reserved for it
+//!   release:  unlock ─ fence ─ waiting > 0?  wake the head, once
 //!   park:     enqueue ─ fence ─ free after all?  then it is the head's turn: Retry, or wake the head
 //! ```
 //!
 //! Invariants:
 //!
 //! 1. No lost wake-up: while a shard is free and its FIFO is not empty, the head has been woken, or a thread stands
-//!    between unlocking and waking it. The parker writes `waiting` and then reads the lock, the releaser writes the lock
-//!    and then reads `waiting`, each with a sequentially consistent fence between, so one of them sees the other. The
+//!    between unlocking and waking it. The parker writes `needs_wake` and `waiting` and then reads the lock, the releaser writes the lock
+//!    and then reads those, each with a sequentially consistent fence between, so one of them sees the other. The
 //!    parker's own look takes the lock for a moment; that counts as an acquisition, and its release wakes like any other.
 //! 2. A wake is sent once per turn of a head: again only after the head has parked again, having found the shard taken.
-//! 3. While operations wait, at most [`BARGE_LIMIT`] acquisitions by operations without a ticket pass the head; then such operations
-//!    fail at once and queue up behind it. An operation *with* a ticket has waited already and is not bound by reservations:
+//! 3. Operations without a ticket pass the head only until it comes for its turn, and at most [`BARGE_LIMIT`] times. Then the shard
+//!    is *reserved*, and counts as taken for them. An operation *with* a ticket has waited already and is not bound by reservations:
 //!    otherwise two operations, each the head of one shard and wanting the other's, would wait for each other for ever.
 //! 4. A ticket is in at most one FIFO. Whoever fails at another shard than the one it has its [`Turn`] in gives that
 //!    turn up, and the next in line is woken. So nobody reserves a shard while waiting for another.
-//! 5. Sets are taken in ascending order and never waited for while something is held. Shards that are locked ahead
+//! 5. Sets are taken in ascending order and nothing is held while an operation is parked. Shards that are locked ahead
 //!    for a pipeline, or for the blocked clients of a write, are only tried, and never while they have waiters.
 //!
 //! An operation can thus be passed over again and again only by operations that hold tickets of other shards; the caller bounds that
-//! by sending an operation that was parked a few times through the gate ([`crate::gate`]), where it is alone.
+//! by sending an operation that starves through the gate ([`crate::gate`]), where it is alone.
+//!
+//! A FIFO drains by one operation per wakeup, so one that every newcomer joined would never empty. Operations therefore spin,
+//! also past waiters, while the lock keeps changing hands. A holder that is slow or has lost its CPU costs [`SPINS`] pauses: the
+//! shard is then marked as stalled, and further operations park at once.
 //!
 //! Costs: an uncontended acquisition and release is one compare-and-swap each and one fence per set; parking is a short
 //! mutex and O(1) but for `cancel`, which is O(tickets of the shard).
@@ -39,19 +43,32 @@
 
 use crate::gate::GlobalLock;
 use crate::id::ShardId;
-use crate::sync::{AtomicU32, Mutex, MutexGuard, Ordering, SPINS, fence, spin_loop};
+use crate::sync::{AtomicBool, AtomicU32, BARGE_LIMIT, Mutex, MutexGuard, Ordering, SPINS, fence, spin_loop};
 use crate::ticket::{Parking, Ticket};
 use smallvec::SmallVec;
 use std::collections::VecDeque;
 use structures::prefetch;
 
-/// How many acquisitions by operations without a ticket may pass the head of a shard's FIFO.
-pub const BARGE_LIMIT: u32 = 8;
+/// While its shards keep changing hands, an operation on one of them, or on several, pauses at most this often in all.
+const SPINS_FOR_ONE: u32 = 4 * SPINS;
+const SPINS_FOR_SEVERAL: u32 = 8 * SPINS;
+
+/// The pauses between two looks at a lock double up to this number, because each look takes its cache line from the holder.
+const LONGEST_BACKOFF: u32 = 32;
+
+/// How often an operation starts its set of shards again before it keeps some while it spins for the next.
+const RESTARTS: u32 = 32;
+
+/// A set of shards is wide if two of its size have this many in common on average. Only 2% of such pairs have none.
+const WIDE_OVERLAP: usize = 4;
 
 /// Stands for an operation that passes reservations without being in any FIFO.
 const NO_TICKET: u64 = u64::MAX;
 
 /// A power-of-two number of values, each behind a lock of its own.
+///
+/// Aligned, so that the count of its `Arc`, which each park changes, is not on a line that each acquisition reads.
+#[repr(align(128))]
 pub struct Shards<T> {
     slots: Box<[Slot<T>]>,
 }
@@ -59,10 +76,16 @@ pub struct Shards<T> {
 /// One shard; a pair of cache lines to itself, so that neighbours do not slow each other down.
 #[repr(C, align(128))]
 struct Slot<T> {
-    data: Mutex<T>,
-    /// Next to the lock's own word, which follows the data.
     waiting: AtomicU32,
     barges: AtomicU32,
+    /// Counts the acquisitions that had to spin. It shows the other spinners that the lock is moving.
+    handovers: AtomicU32,
+    /// The FIFO has a head that has not been woken.
+    needs_wake: AtomicBool,
+    /// A spinner has seen no handover, and there has been no release since. Valid only while operations wait.
+    is_stalled: AtomicBool,
+    /// Starts with the lock's word, which so shares a cache line with the fields above.
+    data: Mutex<T>,
     /// How many tickets have left the FIFO.
     removed: AtomicU32,
     fifo: Mutex<VecDeque<Entry>>,
@@ -92,6 +115,9 @@ impl<T> Shards<T> {
             data: Mutex::new(make(ShardId(id))),
             waiting: AtomicU32::new(0),
             barges: AtomicU32::new(0),
+            handovers: AtomicU32::new(0),
+            needs_wake: AtomicBool::new(false),
+            is_stalled: AtomicBool::new(false),
             removed: AtomicU32::new(0),
             fifo: Mutex::new(VecDeque::new()),
         });
@@ -103,7 +129,12 @@ impl<T> Shards<T> {
         self.slots.len()
     }
 
-    /// Takes all of `ids` (ascending, distinct) or none, waiting at most a few microseconds.
+    /// The size from which a set of shards is *wide*: two such sets almost always overlap.
+    pub fn wide_from(&self) -> usize {
+        (WIDE_OVERLAP * self.count()).isqrt()
+    }
+
+    /// Takes all of `ids` (ascending, distinct) or none, after a bounded spin.
     ///
     /// The executor has entered the gate. `turn` is the operation's place in a FIFO if it has been parked; it is used up by
     /// success. On failure the shard that was taken is returned: then the place is kept if it is in that very shard, and
@@ -126,7 +157,7 @@ impl<T> Shards<T> {
                 Some(entry) => entry.woken = false,
                 None => fifo.push_back(Entry { ticket, woken: false }),
             }
-            slot.waiting.store(fifo.len() as u32, Ordering::SeqCst);
+            slot.publish(&fifo);
         }
         match slot.next_if_free() {
             Some(head) if head.id == number => Parking::Retry,
@@ -175,23 +206,58 @@ impl<T> Shards<T> {
 }
 
 impl<T> Slot<T> {
+    /// Takes the lock if it is free and has no waiters.
+    #[inline(always)]
+    fn take_uncontended(&self) -> Option<MutexGuard<'_, T>> {
+        if self.waiting.load(Ordering::Relaxed) == 0 { self.data.try_lock() } else { None }
+    }
+
     /// Takes the lock, pausing as long as `spins` lasts; `here`: the ticket is in this shard's FIFO.
-    #[inline]
     fn take(&self, ticket: Option<u64>, here: bool, spins: &mut u32) -> Option<MutexGuard<'_, T>> {
-        loop {
+        let try_take = || {
             if ticket.is_none() && self.reserved() {
                 return None;
             }
-            if let Some(guard) = self.data.try_lock() {
-                return self.admit(guard, ticket, here);
+            self.admit(self.data.try_lock()?, ticket, here)
+        };
+        try_take().or_else(|| {
+            if here {
+                self.barges.store(BARGE_LIMIT, Ordering::Relaxed);
             }
-            // Behind others that wait there is no point in pausing: it is not our turn next.
-            if *spins == 0 || ticket.is_none() && self.waiting.load(Ordering::Relaxed) != 0 {
-                return None;
+            let guard = self.spin(spins, try_take)?;
+            self.handovers.store(self.handovers.load(Ordering::Relaxed).wrapping_add(1), Ordering::Relaxed);
+            Some(guard)
+        })
+    }
+
+    /// Repeats `attempt` while `spins` lasts and the lock keeps changing hands.
+    fn spin<R>(&self, spins: &mut u32, attempt: impl Fn() -> Option<R>) -> Option<R> {
+        let (mut handovers, mut unchanged, mut pauses) = (self.handovers.load(Ordering::Relaxed), 0, 2);
+        while *spins > 0 && !(self.is_stalled.load(Ordering::Relaxed) && self.waiting.load(Ordering::Relaxed) != 0) {
+            (0..pauses).for_each(|_| spin_loop());
+            if let Some(result) = attempt() {
+                return Some(result);
             }
-            *spins -= 1;
-            spin_loop();
+            *spins = spins.saturating_sub(pauses);
+            let before = std::mem::replace(&mut handovers, self.handovers.load(Ordering::Relaxed));
+            unchanged = if before == handovers { unchanged + pauses } else { 0 };
+            if unchanged >= SPINS {
+                self.is_stalled.store(true, Ordering::Relaxed);
+                break;
+            }
+            pauses = (2 * pauses).min(LONGEST_BACKOFF);
         }
+        None
+    }
+
+    fn is_available(&self) -> bool {
+        !self.data.is_locked() && !self.reserved()
+    }
+
+    /// Updates what is read of the FIFO without its lock.
+    fn publish(&self, fifo: &VecDeque<Entry>) {
+        self.needs_wake.store(fifo.front().is_some_and(|head| !head.woken), Ordering::SeqCst);
+        self.waiting.store(fifo.len() as u32, Ordering::SeqCst);
     }
 
     /// Whether only operations with a ticket may take the shard now.
@@ -199,7 +265,7 @@ impl<T> Slot<T> {
         self.waiting.load(Ordering::Relaxed) != 0 && self.barges.load(Ordering::Relaxed) >= BARGE_LIMIT
     }
 
-    /// The lock is ours; is it also our turn? `barges` is changed only by whoever holds the lock, or when nobody waits.
+    /// The lock is ours; is it also our turn?
     #[inline]
     fn admit<'a>(&'a self, guard: MutexGuard<'a, T>, ticket: Option<u64>, here: bool) -> Option<MutexGuard<'a, T>> {
         if self.waiting.load(Ordering::Relaxed) == 0 {
@@ -216,10 +282,7 @@ impl<T> Slot<T> {
                 self.after_unlock();
                 return None;
             }
-            None => {
-                let barges = self.barges.load(Ordering::Relaxed);
-                self.barges.store(barges + 1, Ordering::Relaxed);
-            }
+            None => _ = self.barges.fetch_add(1, Ordering::Relaxed),
         }
         Some(guard)
     }
@@ -231,7 +294,7 @@ impl<T> Slot<T> {
         let Some(at) = fifo.iter().position(|entry| entry.ticket.id == ticket) else { return false };
         fifo.remove(at);
         self.removed.fetch_add(1, Ordering::Relaxed);
-        self.waiting.store(fifo.len() as u32, Ordering::SeqCst);
+        self.publish(&fifo);
         if at == 0 {
             self.barges.store(0, Ordering::Relaxed);
         }
@@ -241,7 +304,17 @@ impl<T> Slot<T> {
     /// The second half of a release, after the unlock and a fence: whoever waits is told.
     #[inline]
     fn after_unlock(&self) {
-        if self.waiting.load(Ordering::SeqCst) != 0
+        if self.waiting.load(Ordering::SeqCst) != 0 {
+            self.wake_head();
+        }
+    }
+
+    #[cold]
+    fn wake_head(&self) {
+        if self.is_stalled.load(Ordering::Relaxed) {
+            self.is_stalled.store(false, Ordering::Relaxed);
+        }
+        if self.needs_wake.load(Ordering::SeqCst)
             && let Some(head) = self.next()
         {
             head.call();
@@ -253,6 +326,7 @@ impl<T> Slot<T> {
     fn next(&self) -> Option<Ticket> {
         let mut fifo = self.fifo.lock();
         let head = fifo.front_mut()?;
+        self.needs_wake.store(false, Ordering::SeqCst);
         (!std::mem::replace(&mut head.woken, true)).then(|| head.ticket.clone())
     }
 
@@ -310,13 +384,44 @@ impl<'a, T> Held<'a, T> {
     fn try_acquire_as(&mut self, ids: &[ShardId], ticket: Option<u64>, turn: Option<Turn>) -> Result<(), ShardId> {
         debug_assert!(ids.is_sorted_by(|a, b| a < b), "sets of shards are ascending");
         self.release();
-        let (shards, mut spins, mut unused_turn, mut result) = (self.shards, SPINS, turn, Ok(()));
         if ids.len() > 1 {
-            ids.iter().for_each(|id| shards.prefetch_lock(*id));
+            ids.iter().for_each(|id| self.shards.prefetch_lock(*id));
         }
-        for &id in ids {
+        if turn.is_none() && self.take_uncontended(ids) {
+            self.own = ids.len();
+            return Ok(());
+        }
+        self.contend(ids, ticket, turn)
+    }
+
+    /// Locks `ids` up to the first that is taken or has waiters. Returns whether that was all of them.
+    #[inline(always)]
+    fn take_uncontended(&mut self, ids: &[ShardId]) -> bool {
+        let slots = &self.shards.slots;
+        ids.iter().all(|id| slots[id.index()].take_uncontended().map(|guard| self.push(*id, guard)).is_some())
+    }
+
+    /// Locks the rest of `ids`, of which the first ones may be held.
+    #[cold]
+    fn contend(&mut self, ids: &[ShardId], ticket: Option<u64>, turn: Option<Turn>) -> Result<(), ShardId> {
+        let (shards, mut unused_turn, mut result) = (self.shards, turn, Ok(()));
+        let mut spins = match ids {
+            // An only shard is held for whole turns.
+            _ if shards.count() == 1 => SPINS,
+            [_] => SPINS_FOR_ONE,
+            _ => SPINS_FOR_SEVERAL,
+        };
+        if ticket.is_none() && (2..shards.wide_from()).contains(&ids.len()) {
+            self.take_when_all_free(ids, &mut spins)?;
+        }
+        for &id in &ids[self.ids.len()..] {
             let here = unused_turn.take_if(|turn| turn.shard == id).is_some();
-            let Some(guard) = shards.slots[id.index()].take(ticket, here, &mut spins) else {
+            let slot = &shards.slots[id.index()];
+            if ticket.is_none() && !self.ids.is_empty() && slot.reserved() {
+                // The head may need one of the shards that are held.
+                spins = 0;
+            }
+            let Some(guard) = slot.take(ticket, here, &mut spins) else {
                 self.release();
                 result = Err(id);
                 break;
@@ -328,6 +433,24 @@ impl<'a, T> Held<'a, T> {
             shards.cancel(turn);
         }
         result
+    }
+
+    /// Spins with nothing held, so that no chain of operations waits behind this one. If it has restarted too often, it
+    /// returns with only the first of `ids`, or none.
+    fn take_when_all_free(&mut self, ids: &[ShardId], spins: &mut u32) -> Result<(), ShardId> {
+        let slots = &self.shards.slots;
+        for _ in 0..RESTARTS {
+            let rest = &ids[self.ids.len()..];
+            let take = |id: &ShardId| slots[id.index()].take(None, false, &mut 0);
+            if let Some(id) = rest.iter().find(|id| !slots[id.index()].is_available()) {
+                self.release();
+                let slot = &slots[id.index()];
+                slot.spin(spins, || slot.is_available().then_some(())).ok_or(*id)?;
+            } else if rest.iter().all(|id| take(id).map(|guard| self.push(*id, guard)).is_some()) {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Takes every shard; `GlobalLock` says that no other operation runs. The caller releases them before it ends the global lock.
@@ -346,11 +469,7 @@ impl<'a, T> Held<'a, T> {
         if let Some(at) = self.position(id) {
             return Some(&self.guards[at]);
         }
-        let slot = &self.shards.slots[id.index()];
-        if slot.waiting.load(Ordering::Relaxed) != 0 {
-            return None;
-        }
-        self.push(id, slot.data.try_lock()?);
+        self.push(id, self.shards.slots[id.index()].take_uncontended()?);
         self.guards.last().map(|guard| &**guard)
     }
 

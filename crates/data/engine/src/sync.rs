@@ -10,11 +10,17 @@ pub use std::hint::spin_loop;
 pub use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering, fence};
 pub use std::sync::{Condvar, Mutex as SleepMutex};
 
-/// How many times in all one attempt to take a set of shards waits for a moment before it gives up.
+/// How many pause instructions an operation spends on one holder of a shard before it gives up.
 ///
 /// A pause instruction costs 10 to 45 ns, so this is 5 to 23 µs: longer than nearly every command holds a shard, shorter
 /// than anything a client would notice, and less than parking costs both sides.
 pub const SPINS: u32 = 512;
+
+/// How many acquisitions by operations without a ticket may pass the head of a shard's FIFO until it comes for its turn.
+///
+/// Its thread first finishes an iteration of its event loop. A shard that is reserved before then sits idle, and all
+/// its users queue up.
+pub const BARGE_LIMIT: u32 = 256;
 
 /// How often a background thread comes back to a shard that is taken before it queues for it: about five milliseconds.
 pub const NAPS: u32 = 100;

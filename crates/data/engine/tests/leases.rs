@@ -73,10 +73,10 @@ use gate::Gate;
 use id::{ExecutorId, ShardId};
 use keyspace::{AccessClock, DbIndex, Shard, ShardMap, UnixMillis};
 use lease::{Attempt, Lease, Scope, Taken};
-use shard::{BARGE_LIMIT, Shards};
+use shard::Shards;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use sync::{AtomicBool, AtomicU32, Mutex, Ordering};
+use sync::{AtomicBool, AtomicU32, BARGE_LIMIT, Mutex, Ordering};
 use ticket::Wake;
 
 /// Random schedules per test, and as many again of PCT.
@@ -511,6 +511,33 @@ fn every_client_is_served() {
     explore(2, &[&[ONE, BOTH, OTHER], &[BOTH, ONE], &[OTHER, BOTH]], |engine| {
         assert_eq!((engine.operations(0), engine.operations(1)), (5, 5));
     });
+}
+
+/// Two threads keep one shard each busy until an operation on both has run. Time stands still, so only its parks count.
+#[test]
+fn a_wide_operation_does_not_starve() {
+    let scenario = || {
+        let (engine, is_done) = (Engine::new(3, 2), Arc::new(AtomicBool::new(false)));
+        let threads = [(0, ONE), (1, OTHER)].map(|(me, work)| {
+            let (engine, is_done) = (engine.clone(), is_done.clone());
+            shuttle::thread::spawn(move || {
+                while !is_done.load(Ordering::SeqCst) {
+                    worker(&engine, me, &[work; 2], false);
+                }
+            })
+        });
+        let sleeper = Sleeper::new();
+        let mut lease = Lease::new(&engine, ExecutorId(2), sleeper.clone());
+        let mut client = Client { work: BOTH, attempt: Attempt::new(1000), ticket: 1000 };
+        while matches!(operation(&engine, &mut lease, &mut client), After::Parked) {
+            assert!(client.attempt.parked <= lease::MOST_PARKS);
+            sleeper.sleep();
+        }
+        is_done.store(true, Ordering::SeqCst);
+        threads.into_iter().for_each(|thread| thread.join().expect("a thread that panics ends the schedule"));
+    };
+    shuttle::check_random(scenario, SCHEDULES / 3);
+    shuttle::check_pct(scenario, SCHEDULES / 3, 4);
 }
 
 /// Operations that are alone come from several threads, between others, on leases that are kept and on such that are not.

@@ -24,6 +24,7 @@
 //! | shard | `cancel` wakes nobody | `cancelled_tickets_hand_on_their_turn` |
 //! | shard | failing at another shard keeps the turn | `transfers_conserve_the_sum` |
 //! | shard | nothing is reserved | `barging_is_bounded` |
+//! | shard | a head that finds the shard taken does not reserve it | `a_head_that_has_returned_is_not_overtaken` |
 //! | shard | the limit is looked at only before the lock is taken | `a_refused_newcomer_wakes_the_head` |
 //! | shard | a refused newcomer wakes nobody | `a_refused_newcomer_wakes_the_head` |
 //! | gate | `enter` reads the flag before it sets its word | `the_world_excludes_everybody` |
@@ -75,9 +76,9 @@ use background::Background;
 use control::{Copied, Published};
 use driver::{Node, explore, explore_times};
 use id::ShardId;
-use shard::{BARGE_LIMIT, Turn};
+use shard::Turn;
 use std::sync::Arc;
-use sync::{AtomicBool, AtomicU32, Mutex, Ordering};
+use sync::{AtomicBool, AtomicU32, BARGE_LIMIT, Mutex, Ordering};
 use ticket::{Parking, Wake};
 
 /// Operations that move money between two shards, and operations that look at all of it: the sum is the same at every look.
@@ -305,12 +306,42 @@ fn barging_is_bounded() {
                     sleeper.sleep();
                 }
             };
-            // The holder before whom it parked may be counted too.
+            // Each of the two threads may have been past its check when it parked.
             let passed = passed.load(Ordering::SeqCst);
-            assert!(passed <= BARGE_LIMIT + 1, "{passed} went before the head");
+            assert!(passed <= BARGE_LIMIT + 2, "{passed} went before the head");
             parked.store(false, Ordering::SeqCst);
             drop(held);
         });
+    });
+}
+
+/// A head that has come for its turn and found the shard taken is the next to get it. The spinners that it keeps out
+/// queue behind it, and all are woken.
+#[test]
+fn a_head_that_has_returned_is_not_overtaken() {
+    explore(|| {
+        let node = Node::new(3, 1, 0);
+        let (shard, sleeper, id) = (ShardId(0), background::Sleeper::new(), node.ticket_id());
+        let (ticket, turn) = (ticket::Ticket { id, wake: sleeper.clone() }, Some(Turn { shard, ticket: id }));
+        assert_eq!(node.shards.park(shard, ticket.clone()), Parking::Retry);
+        let overtaker = node.shards.try_acquire(&[shard], None);
+        assert!(overtaker.is_ok() && node.shards.try_acquire(&[shard], turn).is_err());
+        drop(overtaker);
+        let done = node.threads(3, move |node, me| {
+            if me.0 != 0 {
+                return (0..2)
+                    .for_each(|_| node.patient_operation(me, &[0], |held| *held.get_mut(shard).unwrap() += 1));
+            }
+            loop {
+                if node.shards.park(shard, ticket.clone()) == Parking::Parked {
+                    sleeper.sleep();
+                }
+                if let Ok(held) = node.shards.try_acquire(&[shard], turn) {
+                    break assert_eq!(held.get(shard), Some(&0));
+                }
+            }
+        });
+        assert_eq!(done.value(0), 4);
     });
 }
 

@@ -18,7 +18,15 @@ use crate::watched::After;
 use crate::{Db, DbIndex, HandOver, Kept, ShardMap, SnapshotId, UnixMillis, Waiting, Watched};
 
 /// What one lock protects: the keys of one hash range in all databases, and who waits for or watches them.
+///
+/// The fields that a commit writes come first, in the cache line that taking the lock has already moved to this core.
+#[repr(C)]
 pub struct Shard {
+    /// Journal offset at the end of the newest change here; replies that read this shard are held until it is durable.
+    pub last_offset: u64,
+    /// The latest time, in microseconds, that an operation could have seen when it committed with this shard. A script that has
+    /// seen an earlier time cannot be ordered after that operation.
+    pub last_time: i64,
     pub(crate) map: ShardMap,
     pub(crate) dbs: Databases,
     /// Blocked clients by key.
@@ -27,12 +35,7 @@ pub struct Shard {
     pub watched: Watched,
     /// Keys that an operation under way keeps though it has let go of the lock.
     pub kept: Kept,
-    /// Journal offset at the end of the newest change here; replies that read this shard are held until it is durable.
-    pub last_offset: u64,
     pub(crate) key_offsets: Option<Box<KeyOffsets>>,
-    /// The latest time, in microseconds, that an operation could have seen when it committed with this shard. A script that has
-    /// seen an earlier time cannot be ordered after that operation.
-    pub last_time: i64,
     pub(crate) counts: Counter,
     /// The field names of small hashes. A shard that was given no table makes its own.
     pub(crate) names: Option<NameTable>,

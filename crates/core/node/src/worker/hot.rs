@@ -7,13 +7,16 @@
 //! without it.
 
 use std::collections::VecDeque;
+use std::sync::atomic::Ordering;
 
+use command::registry::RowId;
 use engine::hot::HotPlace;
 use keyspace::UnixMillis;
 use session::{Client, Wait};
 use structures::trim::Trim;
 
 use super::{Turn, Worker};
+use crate::handlers::Role;
 
 /// A thread starts no further pipeline after it has held the lock for this long.
 const TURN_NANOS: u64 = 1_000_000;
@@ -86,7 +89,13 @@ impl<'s> Worker<'s> {
     }
 
     fn process_hot(&mut self, client: &mut Client, turn: &mut dyn Turn<'s>) {
+        let commands = client.info.commands.load(Ordering::Relaxed);
         self.process(client, Some(turn));
+        let is_short = client.info.commands.load(Ordering::Relaxed) == commands + 1 && {
+            let last = RowId(client.info.last_command.load(Ordering::Relaxed) as u16);
+            matches!(self.executor.server.handlers.roles.get(last.index()), Some(Role::Data(..)))
+        };
+        client.request.attempt.note_hot_run(is_short);
         if client.request.attempt.shard().is_some() {
             self.hot.parked = Some(client.id());
             self.hot.stall(self.executor.server.engine.now());

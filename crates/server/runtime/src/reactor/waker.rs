@@ -17,8 +17,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 
 use mio::{Registry, Token};
 
-/// Interrupts one thread's poll.
+/// Interrupts one thread's poll. Each poll writes it, so it shares no cache line with that of another thread.
 #[derive(Debug)]
+#[repr(align(128))]
 pub(super) struct Alarm {
     poll: mio::Waker,
     /// The descriptor of that poll.

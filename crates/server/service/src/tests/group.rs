@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use command::context::Random;
 use engine::background::Sleeper;
 use engine::lease::Taken;
-use engine::shard::{BARGE_LIMIT, Turn};
+use engine::shard::Turn;
+use engine::sync::BARGE_LIMIT;
 use engine::ticket::Ticket;
 use journal::{ReplId, ReplOffset};
 use keyspace::Account;
@@ -258,12 +259,13 @@ fn a_group_of_slow_commands_gives_way_to_a_waiter() {
     let shard = engine.map.of_key(b"k");
     // The waiter does not come for its turn, so the pipeline stops once it has overtaken it as often as it may.
     _ = engine.shards.park(shard, Ticket { id: ticket, wake: Sleeper::new() });
+    (6..BARGE_LIMIT).for_each(|_| drop(engine.shards.try_acquire(&[shard], None)));
     node.looks_take(1);
     let (client, heard) = ask(&mut node, &["EXISTS k"; 16]);
-    assert_eq!(heard, ":0\r\n".repeat(BARGE_LIMIT as usize));
+    assert_eq!(heard, ":0\r\n".repeat(6));
     engine.shards.cancel(Turn { shard, ticket });
     node.settle();
-    assert_eq!(node.heard(client), ":0\r\n".repeat(16 - BARGE_LIMIT as usize));
+    assert_eq!(node.heard(client), ":0\r\n".repeat(10));
 }
 
 #[test]

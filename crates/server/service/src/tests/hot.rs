@@ -99,6 +99,31 @@ fn a_client_that_no_longer_parks_becomes_cold() {
 }
 
 #[test]
+fn single_commands_leave_the_hot_lock_to_pipelines_and_scripts() {
+    let script = r#"EVAL "return redis.call('GET', KEYS[1])" 1 k"#;
+    for (request, waits) in [("GET k", false), ("GET k\r\nGET k", true), (script, true)] {
+        let mut node = Node::with_threads("", 2, 128);
+        let client = hot_client(&mut node);
+        (0..10).for_each(|_| drop(node.say(client, request)));
+        let _holder = hold_hot_lock(&node);
+        assert_eq!(node.say(client, request).is_empty(), waits, "{request}");
+    }
+}
+
+#[test]
+fn wide_commands_that_collide_take_turns_and_the_narrow_ones_after_them_do_not() {
+    let wide = format!("EXISTS{}", String::from_iter((0..1000).map(|n| format!(" key:{n}"))));
+    for (request, waits) in [(wide.as_str(), true), ("EXISTS k\r\nEXISTS j", false)] {
+        let mut node = Node::with_threads("", 2, 128);
+        let client = node.connect();
+        super::parking::starve(&mut node, client, &wide, 0);
+        (0..10).for_each(|_| drop(node.say(client, request)));
+        let _holder = hold_hot_lock(&node);
+        assert_eq!(node.say(client, request).is_empty(), waits);
+    }
+}
+
+#[test]
 fn the_wait_for_the_hot_lock_is_bounded() {
     let mut node = Node::with_threads("", 2, 128);
     let client = hot_client(&mut node);

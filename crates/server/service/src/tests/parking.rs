@@ -1,9 +1,10 @@
 //! Parked requests across threads, in fixed schedules: each test is a hang or a starvation that must not return.
 
-use engine::lease::Taken;
+use engine::lease::{MOST_PARKS, Taken};
+use keyspace::ShardId;
 use node::run::{Executor, OwnTask};
 
-use crate::testing::Node;
+use crate::testing::{Node, Peer};
 
 /// Holds the global lock on the background executor until the result is dropped.
 fn hold_global_lock<'s>(node: &Node<'s>) -> Executor<'s> {
@@ -88,10 +89,42 @@ fn statistics_of_the_keyspace_take_the_global_lock_only_if_a_shard_is_locked() {
     for (line, start) in [("MEMORY STATS", "*"), ("CLUSTER SLOT-STATS SLOTSRANGE 0 1", "*2\r\n")] {
         assert_eq!(other.lease.enter(&mut attempt), Taken::Yes);
         assert!(node.say(a, line).starts_with(start));
-        assert_eq!(other.lease.take(&[keyspace::ShardId(3)], &mut attempt), Taken::Yes);
+        assert_eq!(other.lease.take(&[ShardId(3)], &mut attempt), Taken::Yes);
         assert_eq!(node.say(a, line), "");
         other.lease.release();
         node.settle();
         assert!(node.heard(a).starts_with(start));
+    }
+}
+
+/// Sends a request that finds another of its shards taken at each try, for `hold_ms` each, until it asks for the global
+/// lock. Returns how often it has parked at a shard by then, and its reply.
+pub(super) fn starve(node: &mut Node<'_>, client: Peer, request: &str, hold_ms: i64) -> (u32, String) {
+    let mut other = Executor::new(node.server, crate::commands::table(), 2);
+    let mut attempt = other.new_attempt(OwnTask::Load);
+    assert!(other.lease.enter(&mut attempt) == Taken::Yes && other.lease.exchange(&[ShardId(0)]));
+    assert_eq!(node.say(client, request), "");
+    let mut parks = 0;
+    while !node.server.engine.gate.global_lock_wanted() {
+        parks += 1;
+        assert!(parks < 100, "the request starves");
+        node.run_timers(hold_ms);
+        assert!(other.lease.exchange(&[ShardId(parks as u16 % 2)]));
+        node.settle();
+    }
+    drop(other);
+    node.settle();
+    (parks, node.heard(client))
+}
+
+#[test]
+fn a_wide_command_takes_the_global_lock_only_after_many_parks_or_a_long_wait() {
+    let mut node = Node::with_threads("", 2, 128);
+    let mset = format!("MSET{}", String::from_iter((0..1000).map(|n| format!(" key:{n} v"))));
+    for (request, reply) in [(mset.as_str(), "+OK\r\n"), ("DBSIZE", ":1000\r\n")] {
+        for (hold_ms, parks) in [(0, MOST_PARKS), (2, 10), (50, 3)] {
+            let client = node.connect();
+            assert_eq!(starve(&mut node, client, request, hold_ms), (parks, reply.to_owned()));
+        }
     }
 }

@@ -1,6 +1,7 @@
-//! Event loops share threads under light load, and move when one of them or the disk stalls.
+//! Event loops share threads under light load, and move when one of them or the disk stalls. Wide commands get their
+//! turn among busy threads.
 
-use e2e::{Server, wait};
+use e2e::{Reply, Server, wait};
 
 use crate::support::{http, moving_loops};
 
@@ -57,4 +58,36 @@ fn a_stalled_write_of_the_aof_delays_only_the_replies_that_need_it() {
 #[test]
 fn clients_in_every_state_survive_moves_of_their_loop() {
     moving_loops::check("3", "everysec", 40);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn wide_commands_finish_and_stay_atomic_under_a_load_that_does_not_end_before_them() {
+    if !e2e::Program::ours().is_rubellite() {
+        return e2e::absent("commands on several threads");
+    }
+    let server = Server::start(&["--threads", "16", "--io-threads-always-active", "yes"]);
+    let mset = |round: u32| format!("MSET{}", String::from_iter((0..1000).map(|n| format!(" key:{n} {round}"))));
+    let mut writer = server.connect();
+    writer.expect(&mset(0), "OK");
+    let readers = [1, 1, 1, 1, 30, 30, 30, 30, 100, 100, 100, 100].map(|keys| (keys, server.connect()));
+    let writer = std::thread::spawn(move || {
+        for round in 1..=20 {
+            writer.expect(&mset(round), "OK");
+            assert_eq!(writer.run("DBSIZE"), Reply::Integer(1000));
+        }
+    });
+    std::thread::scope(|scope| {
+        for (keys, mut reader) in readers {
+            let (mget, writer) =
+                (format!("MGET{}", String::from_iter((0..keys).map(|n| format!(" key:{n}")))), &writer);
+            scope.spawn(move || {
+                while !writer.is_finished() {
+                    let Reply::Array(values) = reader.run(&mget) else { panic!("MGET has failed") };
+                    assert!(values.iter().all(|value| *value == values[0]), "a part of an MSET: {values:?}");
+                }
+            });
+        }
+    });
+    writer.join().unwrap();
 }
