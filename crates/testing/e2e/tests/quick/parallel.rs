@@ -138,3 +138,54 @@ fn a_set_that_is_sorted_by_equal_weights_is_stored_in_one_order() {
     wait::until("the list", || replica.run("LLEN list").integer() == 300);
     assert_eq!(replica.run("LRANGE list 0 -1"), primary.run("LRANGE list 0 -1"));
 }
+
+/// One round of a writer. `APPEND` to shared keys makes the data depend on the order and the database of every write.
+fn mixed_writes(writer: usize, round: usize) -> Vec<Vec<Vec<u8>>> {
+    const SCRIPT: &str = "for db = 9, 10 do redis.call('APPEND', KEYS[1], ARGV[1]) redis.call('SELECT', db) end";
+    let (key, mark) = (|n: usize| format!("key:{}", (7 * writer + round + n) % 64), format!("{writer}:{round};"));
+    let append = |n| words(format!("APPEND {} {mark}", key(n)));
+    let select = |n: usize| words(format!("SELECT {}", [0, 1, 9, 10, 15][(writer + round + n) % 5]));
+    let plain = |line: &str| words(line.into());
+    match (writer + round) % 8 {
+        0 => (0..100).map(append).collect(),
+        1 => (0..6).flat_map(|n| [select(n), append(n), append(n + 1)]).collect(),
+        2 => vec![append(0), plain("MULTI"), append(1), select(0), append(2), plain("EXEC"), append(3)],
+        3 => vec![["EVAL", SCRIPT, "1", &key(0), &mark].map(Vec::from).into()],
+        // Some values are copied across blocks of the journal, and the longer ones are linked.
+        4 => vec![append(0), words(format!("SET {mark} {}", mark.repeat(500 << (round % 5)))), append(1)],
+        5 => vec![plain("PUBLISH channel message"), append(0)],
+        _ => vec![append(0)],
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn concurrent_writes_to_several_databases_reach_the_replica_and_the_aof() {
+    let mut primary = Builder::ours()
+        .arguments(&["--threads", "16", "--io-threads-always-active", "yes", "--repl-diskless-sync-delay", "0"])
+        .arguments(&["--appendonly", "yes", "--auto-aof-rewrite-percentage", "0", "--repl-backlog-size", "256kb"])
+        .server();
+    let replica = Builder::ours().online_replica_of(&primary);
+    primary.wait_for_info("threads_in_use", "16");
+    let clients: Vec<_> = (0..32).map(|_| primary.connect()).collect();
+    std::thread::scope(|scope| {
+        for (writer, mut client) in clients.into_iter().enumerate() {
+            scope.spawn(move || {
+                for round in 0..80 {
+                    let replies = client.pipeline(&mixed_writes(writer, round)).expect("the primary answers");
+                    assert!(!replies.iter().any(Reply::is_error), "{replies:?}");
+                    if (writer, round) == (0, 10) {
+                        // The next incremental file begins at a boundary, in that boundary's database.
+                        assert!(!client.run("BGREWRITEAOF").is_error());
+                    }
+                }
+            });
+        }
+    });
+    let (digest, end) = (dataset::digest(&primary), primary.info("master_repl_offset").parse().expect("a number"));
+    wait::until("the replica catches up", || replica.info("slave_repl_offset").parse().is_ok_and(|at: u64| at >= end));
+    assert_eq!(dataset::digest(&replica), digest, "the replica");
+    assert_eq!(primary.info("sync_full"), "1");
+    primary.kill_and_restart();
+    assert_eq!(dataset::digest(&primary), digest, "the AOF");
+}
