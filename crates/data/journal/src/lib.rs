@@ -14,6 +14,7 @@
 //! - `tail`: the bytes in memory and the operation boundaries in them.
 //! - `holds`: what readers still need, in memory or spilled to disk.
 //! - `log`: the interface: append, read, hold, sleep, wake.
+//! - [`lock`]: the mutex of the log, and how long a thread spins.
 //! - [`history`]: replication IDs and the rule for partial resynchronization.
 //! - `level`: the durability levels that replies wait for.
 //! - `marks`: the times of appends, for archives.
@@ -27,6 +28,7 @@
 pub mod history;
 mod holds;
 mod level;
+pub mod lock;
 mod log;
 mod marks;
 pub mod operation;

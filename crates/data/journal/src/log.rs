@@ -3,7 +3,7 @@
 //! ```text
 //!   append ─► lock · MULTI SELECT … EXEC into the open block · unlock ─► appended level rises ─► sleepers on it are called
 //!   read   ─► lock · references to blocks · unlock
-//!   trim   ─► when a block fills: whole blocks that are older than the backlog and than every hold; freed after unlocking
+//!   trim   ─► whole blocks that are older than the backlog and than every hold; freed after unlocking
 //! ```
 //!
 //! Invariants:
@@ -22,6 +22,7 @@
 use crate::history::{History, ReplId};
 use crate::holds::{Holds, SpillWork};
 use crate::level::Level;
+use crate::lock::SpinMutex;
 use crate::marks::{Mark, Marks};
 use crate::operation::{Log, Operation, Out};
 use crate::renames::Renames;
@@ -29,15 +30,14 @@ use crate::tail::{Boundary, Chunk, ReadError, Tail};
 use crate::watermark::{Reached, Watermark};
 use bytes::Bytes;
 use newtypes::{DbIndex, ReplOffset};
-use parking_lot::{Mutex, MutexGuard};
 use resp::args::SHARE_MIN;
 use std::ops::{Range, RangeInclusive};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, MutexGuard, OnceLock};
 
 /// The one log.
 pub struct Journal {
-    state: Mutex<State>,
+    state: SpinMutex<State>,
     awake: AtomicBool,
     epoch: AtomicU64,
     renames: Renames,
@@ -46,7 +46,7 @@ pub struct Journal {
     /// Is called when a reader needs bytes from disk.
     spiller: OnceLock<Arc<dyn Reached>>,
     /// Bytes of blocks that were trimmed and are not free yet. Other threads must not take them for data, and evict keys.
-    leaving: AtomicU64,
+    leaving: Padded<AtomicU64>,
     /// Offsets that are in the log. Also the end of the log, and what a reader that has read everything waits for.
     pub appended: Watermark,
     /// Offsets that the AOF's file has been given; moved by its writer.
@@ -57,18 +57,24 @@ pub struct Journal {
     pub committed: Watermark,
 }
 
+/// The start of the tail is on the lock's cache line. The fields that rarely change come last, away from what readers change.
+#[repr(C)]
 struct State {
     tail: Tail,
+    holds: Holds,
+    /// No Pub/Sub message lies after this offset.
+    messages_end: ReplOffset,
     history: History,
     awake: bool,
     /// The next record that names a database is preceded by a SELECT, whatever the stream's database is.
     select: bool,
     backlog_size: u64,
-    holds: Holds,
     marks: Marks,
-    /// No Pub/Sub message lies after this offset.
-    messages_end: ReplOffset,
 }
+
+/// A value that changes often, kept off the cache line of the fields that every command reads.
+#[repr(align(128))]
+struct Padded<T>(T);
 
 /// What INFO tells of the backlog.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -104,13 +110,13 @@ impl Journal {
             messages_end: at,
         };
         Journal {
-            state: Mutex::new(state),
+            state: SpinMutex::new(state),
             awake: AtomicBool::new(false),
             epoch: AtomicU64::new(0),
             renames: Renames::default(),
             clock: OnceLock::new(),
             spiller: OnceLock::new(),
-            leaving: AtomicU64::new(0),
+            leaving: Padded(AtomicU64::new(0)),
             appended: Watermark::new(at),
             written: Watermark::new(at),
             fsynced: Watermark::new(at),
@@ -160,12 +166,18 @@ impl Journal {
     pub fn append(&self, operation: &Operation) -> (ReplOffset, ReplOffset) {
         let renamed = self.renames.apply(operation);
         let operation = renamed.as_ref().unwrap_or(operation);
-        let has_messages = operation.has_stream_only();
+        let plain = operation.plain();
+        let has_messages = plain.is_none() && operation.has_stream_only();
         self.write(|state| {
+            if !state.select && plain.is_some_and(|plain| state.tail.try_append(&plain)) {
+                return;
+            }
             let before = state.tail.db();
             let mut db = if state.select { None } else { before };
             operation.write(&mut db, &mut InDb { tail: &mut state.tail, before });
-            state.select &= db.is_none();
+            if state.select && db.is_some() {
+                state.select = false;
+            }
             if has_messages {
                 state.messages_end = state.tail.end();
             }
@@ -215,20 +227,24 @@ impl Journal {
         if let Some(now) = now.filter(|_| end > start) {
             state.marks.note(now, start.0);
         }
-        self.trim(state);
-        self.appended.advance(end);
+        if state.tail.is_trim_due() {
+            self.trim(state)
+        } else {
+            drop(state)
+        }
+        self.appended.advance_from(start, end);
         (start, end)
     }
 
-    /// Lets go of the lock, and of what nobody needs any more.
+    /// Unlocks, and frees the blocks that are no longer needed. Every change that releases a hold or resizes the backlog ends here.
     #[inline]
     fn trim(&self, mut state: MutexGuard<'_, State>) {
         let (limit, keep) = (state.holds.floor(), state.backlog_size);
-        if state.tail.can_trim(limit, keep) {
+        if state.tail.check_trim(limit, keep) {
             let trimmed = state.tail.trim(limit, keep);
-            self.leaving.fetch_add(trimmed.memory(), Ordering::Relaxed);
+            self.leaving.0.fetch_add(trimmed.memory(), Ordering::Relaxed);
             drop(state);
-            trimmed.free(|bytes| self.leaving.fetch_sub(bytes, Ordering::Release));
+            trimmed.free(|bytes| self.leaving.0.fetch_sub(bytes, Ordering::Release));
         }
     }
 
@@ -402,7 +418,7 @@ impl Journal {
     pub fn backlog(&self) -> Option<Backlog> {
         let state = self.state.lock();
         let (start, end) = (state.holds.first(state.tail.start()), state.tail.end());
-        let memory = state.tail.memory() + self.leaving.load(Ordering::Acquire);
+        let memory = state.tail.memory() + self.leaving.0.load(Ordering::Acquire);
         state.awake.then_some(Backlog { start, end, size: state.backlog_size, memory })
     }
 

@@ -31,7 +31,10 @@ pub(crate) struct Marks {
 impl Marks {
     #[inline]
     pub fn note(&mut self, now: i64, offset: u64) {
-        self.floor = self.floor.max(now | self.rounding);
+        // A store on every append would move this cache line between threads.
+        if now | self.rounding > self.floor {
+            self.floor = now | self.rounding;
+        }
         let time = self.floor;
         if self.marks.back().is_some_and(|last| last.time >= time || last.offset >= offset) {
             return;

@@ -228,6 +228,17 @@ impl Operation {
         out.copy(&self.bytes[at..end]);
     }
 
+    /// The records as one piece, if they share a database and need neither frames nor links.
+    #[inline]
+    pub(crate) fn plain(&self) -> Option<Plain<'_>> {
+        let db = self.records.first()?.db.filter(|_| self.links.is_empty())?;
+        let len = self.framed().try_fold(0, |at, (record, is_last)| {
+            let is_plain = is_last && record.db == Some(db) && record.kind == Kind::Command;
+            (is_plain && record.bytes.0 == at).then_some(record.bytes.1)
+        })?;
+        Some(Plain { db, bytes: &self.bytes[..len], records: &self.records })
+    }
+
     /// Writes the operation; `db` is the stream's database, if it is known, and is left as the operation leaves it.
     /// Calls [`Log::boundary`] wherever a reader sees an operation end.
     pub(crate) fn write(&self, db: &mut Option<DbIndex>, out: &mut impl Log) {
@@ -250,6 +261,20 @@ impl Operation {
                 out.boundary(*db);
             }
         }
+    }
+}
+
+/// Operations of one command each, whose bytes are those of the stream if that is in their database.
+pub(crate) struct Plain<'o> {
+    pub db: DbIndex,
+    pub bytes: &'o [u8],
+    records: &'o [Record],
+}
+
+impl Plain<'_> {
+    /// Where each operation ends in the bytes.
+    pub(crate) fn ends(&self) -> impl Iterator<Item = usize> {
+        self.records.iter().map(|record| record.bytes.1)
     }
 }
 

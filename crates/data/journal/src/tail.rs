@@ -18,10 +18,13 @@
 //!    get a copy while it is small, otherwise what is written of it is frozen and the rest of its memory goes on being the
 //!    open block.
 //!
+//! Appends come from all threads, so they cost what their cache misses cost. All fields that an append reads fit on the lock's cache
+//! line, and the newest boundaries collect there too. They are moved out in groups, and encoded later.
+//!
 //! Costs: appending copies once and allocates once per block; reading is O(log blocks) and a reference per block;
 //! finding a boundary decodes the distances of one block.
 
-use crate::operation::{Log, Out};
+use crate::operation::{Log, Out, Plain};
 use bytes::{Bytes, BytesMut};
 use newtypes::{DbIndex, ReplOffset};
 use smallvec::SmallVec;
@@ -71,11 +74,26 @@ pub struct Boundary {
 /// What the bytes of a block that readers share take besides themselves.
 const SHARED: usize = 48;
 
+/// How many boundaries leave the lock's cache line at a time, and how many such groups are encoded at a time.
+const GROUP: usize = 3;
+const GROUPS: usize = 21;
+
+const _: () = assert!(std::mem::offset_of!(Tail, groups) <= 56, "what an append reads is on the lock's cache line");
+
 /// The blocks in memory.
+#[repr(C)]
 pub(crate) struct Tail {
-    blocks: VecDeque<Block>,
     open: BytesMut,
     open_start: u64,
+    /// Appends make no block free while the open block is shorter than this.
+    trim_len: u32,
+    /// The last of `dbs`, in three bytes.
+    db: Option<[u8; 2]>,
+    /// How many boundaries follow `open_ends`, as positions in the open block: whole `groups`, and then the `newest`.
+    recent_len: u8,
+    newest: [u32; GROUP - 1],
+    groups: [[u32; GROUP]; GROUPS],
+    blocks: VecDeque<Block>,
     open_ends: Ends,
     /// How much of the open block's allocation was frozen already.
     open_frozen: usize,
@@ -130,6 +148,11 @@ impl Tail {
             blocks: VecDeque::new(),
             open: BytesMut::new(),
             open_start: at.0,
+            trim_len: u32::MAX,
+            db: db.map(|db| db.0.to_ne_bytes()),
+            recent_len: 0,
+            newest: [0; GROUP - 1],
+            groups: [[0; GROUP]; GROUPS],
             open_ends: Ends::default(),
             open_frozen: 0,
             start: at.0,
@@ -150,7 +173,7 @@ impl Tail {
     /// The size of blocks to come. What the open block has left beyond that is given back.
     pub(crate) fn set_block_size(&mut self, block_size: usize) {
         self.block_size = block_size;
-        if self.open.capacity() - self.open.len() > block_size {
+        if self.room() > block_size {
             if !self.open.is_empty() {
                 self.freeze();
             }
@@ -160,7 +183,7 @@ impl Tail {
 
     /// The database in which the stream is at its end.
     pub(crate) fn db(&self) -> Option<DbIndex> {
-        self.dbs.back().and_then(|&(_, db)| db)
+        self.db.map(|db| DbIndex(u16::from_ne_bytes(db)))
     }
 
     /// Bytes of memory: contents, boundaries, and what the open block has in reserve.
@@ -186,7 +209,10 @@ impl Tail {
         let mut chunk = Chunk { start: from, end: ReplOffset(until), pieces: SmallVec::new() };
         let mut at = from.0;
         if at < self.open_start {
-            let first = self.blocks.partition_point(|block| block.end() <= at);
+            let first = match self.blocks.back() {
+                Some(last) if last.start <= at => self.blocks.len() - 1,
+                _ => self.blocks.partition_point(|block| block.end() <= at),
+            };
             for block in self.blocks.range(first..) {
                 if at >= until {
                     break;
@@ -203,16 +229,36 @@ impl Tail {
         Ok(chunk)
     }
 
-    /// Whether [`Tail::trim`] would free a block.
+    /// Appends in one piece. Returns false, and does nothing, if that takes a `SELECT` or another block.
     #[inline]
-    pub(crate) fn can_trim(&self, limit: ReplOffset, keep: u64) -> bool {
-        self.blocks.front().is_some_and(|first| first.end() <= limit.0 && self.end().0 - first.end() > keep)
+    pub(crate) fn try_append(&mut self, plain: &Plain<'_>) -> bool {
+        let (start, fits) = (self.open.len(), self.db() == Some(plain.db) && plain.bytes.len() <= self.room());
+        if fits {
+            self.open.extend_from_slice(plain.bytes);
+            plain.ends().for_each(|end| self.note_end(start + end));
+        }
+        fits
+    }
+
+    /// Whether [`Tail::trim`] may free a block, given the arguments of the last [`Tail::check_trim`].
+    #[inline]
+    pub(crate) fn is_trim_due(&self) -> bool {
+        self.open.len() >= self.trim_len as usize
+    }
+
+    /// Whether [`Tail::trim`] would free a block. Notes when appends will make that so.
+    #[inline]
+    pub(crate) fn check_trim(&mut self, limit: ReplOffset, keep: u64) -> bool {
+        let first_end = self.blocks.front().map(Block::end).filter(|end| *end <= limit.0);
+        let free_after = first_end.map_or(u64::MAX, |end| end.saturating_add(keep));
+        self.trim_len = u32::try_from(free_after.saturating_sub(self.open_start)).unwrap_or(u32::MAX);
+        self.end().0 > free_after
     }
 
     /// Lets go of whole blocks that end at or before `limit`, as long as more than `keep` bytes remain.
     pub(crate) fn trim(&mut self, limit: ReplOffset, keep: u64) -> Trimmed {
         let mut trimmed = Trimmed::default();
-        while self.can_trim(limit, keep)
+        while self.check_trim(limit, keep)
             && let Some(first) = self.blocks.pop_front()
         {
             self.start = first.end();
@@ -236,6 +282,11 @@ impl Tail {
         if offset < self.start {
             return None;
         }
+        if let Some(end) =
+            self.recent().filter(|end| *end > 0).map(|end| self.open_start + end).rfind(|end| *end <= offset)
+        {
+            return Some(end);
+        }
         if offset > self.open_start
             && let Some(end) = self.open_ends.at_or_before(offset - self.open_start)
         {
@@ -251,20 +302,59 @@ impl Tail {
 
     /// What is written of the open block becomes a block of its own.
     fn freeze(&mut self) {
+        self.encode_recent();
         let bytes = self.open.split().freeze();
+        let (len, ends) = (bytes.len(), std::mem::take(&mut self.open_ends));
+        self.push_block(bytes, ends);
+        self.open_frozen += len;
+    }
+
+    fn push_block(&mut self, bytes: Bytes, ends: Ends) {
+        let trim_len = if self.blocks.is_empty() { 0 } else { self.trim_len as usize };
+        self.trim_len = trim_len.saturating_sub(bytes.len()) as u32;
         let start = self.open_start;
         self.open_start += bytes.len() as u64;
-        let keeps = self.open_frozen;
-        self.open_frozen += bytes.len();
-        self.blocks.push_back(Block { start, bytes, ends: std::mem::take(&mut self.open_ends), keeps });
+        self.blocks.push_back(Block { start, bytes, ends, keeps: self.open_frozen });
     }
-}
 
-impl Out for Tail {
     #[inline]
-    fn copy(&mut self, mut bytes: &[u8]) {
+    fn room(&self) -> usize {
+        self.open.capacity() - self.open.len()
+    }
+
+    /// An operation ends at this position of the open block.
+    #[inline]
+    fn note_end(&mut self, end: usize) {
+        let (at, [first, second]) = (usize::from(self.recent_len), self.newest);
+        match self.newest.get_mut(at % GROUP) {
+            Some(place) => *place = end as u32,
+            None => self.groups[at / GROUP] = [first, second, end as u32],
+        }
+        self.recent_len += 1;
+        if at + 1 == GROUP * GROUPS {
+            self.encode_recent();
+        }
+    }
+
+    /// The boundaries of the open block that are not encoded yet.
+    fn recent(&self) -> impl DoubleEndedIterator<Item = u64> {
+        let len = usize::from(self.recent_len);
+        self.groups[..len / GROUP].as_flattened().iter().chain(&self.newest[..len % GROUP]).map(|end| u64::from(*end))
+    }
+
+    #[inline(never)]
+    fn encode_recent(&mut self) {
+        let mut ends = std::mem::take(&mut self.open_ends);
+        // Enough for steps below 16 KiB, so that it does not grow repeatedly under the lock.
+        ends.steps.reserve(2 * usize::from(self.recent_len));
+        self.recent().for_each(|end| ends.push(end));
+        (self.open_ends, self.recent_len) = (ends, 0);
+    }
+
+    #[cold]
+    fn copy_across_blocks(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
-            let room = self.open.capacity() - self.open.len();
+            let room = self.room();
             if room == 0 {
                 if !self.open.is_empty() {
                     self.freeze();
@@ -277,27 +367,33 @@ impl Out for Tail {
             bytes = later;
         }
     }
+}
+
+impl Out for Tail {
+    #[inline]
+    fn copy(&mut self, bytes: &[u8]) {
+        if bytes.len() <= self.room() { self.open.extend_from_slice(bytes) } else { self.copy_across_blocks(bytes) }
+    }
 
     fn link(&mut self, bytes: &Bytes) {
         if !self.open.is_empty() {
             self.freeze();
         }
-        let (start, keeps) = (self.open_start, self.open_frozen);
-        self.blocks.push_back(Block { start, bytes: bytes.clone(), ends: Ends::default(), keeps });
-        self.open_start += bytes.len() as u64;
+        self.push_block(bytes.clone(), Ends::default());
     }
 }
 
 impl Log for Tail {
     #[inline]
     fn boundary(&mut self, db: Option<DbIndex>) {
-        let end = self.end().0;
-        match self.blocks.back_mut() {
-            Some(last) if self.open.is_empty() => last.ends.push(last.bytes.len() as u64),
-            _ => self.open_ends.push(self.open.len() as u64),
+        if !self.open.is_empty() {
+            self.note_end(self.open.len());
+        } else if let Some(last) = self.blocks.back_mut() {
+            last.ends.push(last.bytes.len() as u64);
         }
         if db != self.db() {
-            self.dbs.push_back((end, db));
+            self.db = db.map(|db| db.0.to_ne_bytes());
+            self.dbs.push_back((self.end().0, db));
         }
     }
 }

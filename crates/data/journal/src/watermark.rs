@@ -71,6 +71,21 @@ impl Watermark {
     #[inline]
     pub fn advance(&self, to: ReplOffset) {
         self.level.fetch_max(to.0, Ordering::SeqCst);
+        self.notify(to);
+    }
+
+    /// Like [`Watermark::advance`]. If the level is at `from`, its cache line is fetched once instead of twice.
+    #[inline]
+    pub(crate) fn advance_from(&self, from: ReplOffset, to: ReplOffset) {
+        if self.level.compare_exchange(from.0, to.0, Ordering::SeqCst, Ordering::SeqCst).is_err() {
+            self.level.fetch_max(to.0, Ordering::SeqCst);
+        }
+        self.notify(to);
+    }
+
+    /// Calls the waiters, after the level was raised to `to`.
+    #[inline]
+    fn notify(&self, to: ReplOffset) {
         let earliest = self.earliest.load(Ordering::SeqCst);
         if earliest != 0 && earliest <= to.0.saturating_add(1) {
             self.call_reached();
@@ -129,7 +144,10 @@ impl Watermark {
 
     fn publish_earliest(&self, waits: &Waits) {
         let earliest = waits.list.front().map_or(0, |wait| wait.id.0.0.saturating_add(1));
-        self.earliest.store(earliest, Ordering::SeqCst);
+        // Every thread reads the level, which is on the same cache line.
+        if self.earliest.load(Ordering::SeqCst) != earliest {
+            self.earliest.store(earliest, Ordering::SeqCst);
+        }
     }
 
     #[inline(never)]

@@ -9,6 +9,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 enum Op {
     Append { records: Vec<(Option<u16>, bool, Part)>, unframed: bool },
+    Pipeline { commands: usize, rolled_back: usize, db: u16 },
     Verbatim { lengths: Vec<usize>, db: u16 },
     Read { from: usize, max: usize },
     Boundary { at: usize },
@@ -39,6 +40,8 @@ fn op() -> impl Strategy<Value = Op> {
     prop_oneof![
         30 => (prop::collection::vec(record, 1..4), any::<bool>())
             .prop_map(|(records, unframed)| Op::Append { records, unframed }),
+        15 => (1..100usize, 0..300usize, 0..2u16)
+            .prop_map(|(commands, rolled_back, db)| Op::Pipeline { commands, rolled_back, db }),
         5 => (prop::collection::vec(0..20_000usize, 1..5), 0..3u16).prop_map(|(lengths, db)| Op::Verbatim { lengths, db }),
         20 => (any::<usize>(), prop_oneof![0..100usize, 0..100_000usize]).prop_map(|(from, max)| Op::Read { from, max }),
         20 => any::<usize>().prop_map(|at| Op::Boundary { at }),
@@ -169,6 +172,19 @@ fn run(ops: &[Op], mut backlog: u64) -> Result<(), TestCaseError> {
                 let range = journal.append(&operation);
                 model.append(&encoded, *unframed);
                 prop_assert_eq!(range, (offset(end), offset(model.bytes.len())));
+            }
+            Op::Pipeline { commands, rolled_back, db } => {
+                let mut operation = Operation::new();
+                for command in 0..*commands {
+                    let bytes = model.payload(1 + (end + 37 * command) % 160);
+                    operation.seal();
+                    operation.raw(Some(DbIndex(*db)), Kind::Command, &bytes);
+                    match command == *rolled_back {
+                        true => operation.truncate(operation.len() - 1),
+                        false => model.append(&[(Some(*db), false, Encoded::Raw(bytes))], false),
+                    }
+                }
+                prop_assert_eq!(journal.append(&operation), (offset(end), offset(model.bytes.len())));
             }
             Op::Verbatim { lengths, db } => {
                 let bytes = model.payload(lengths.iter().sum());

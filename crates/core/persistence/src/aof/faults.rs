@@ -71,7 +71,10 @@ impl Aof {
         if fault.is_some() && health.fault.is_none() {
             health.failed_at = self.journal.end().0;
         }
-        self.has_failed.store(fault.is_some(), Ordering::Release);
+        // Every flush ends here, and every I/O thread reads the flag.
+        if self.has_failed() != fault.is_some() {
+            self.has_failed.store(fault.is_some(), Ordering::Release);
+        }
         health.fault = fault;
     }
 
