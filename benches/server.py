@@ -367,13 +367,13 @@ def generator_command(options: Options, server: Server, count: int, arguments: s
 
 
 @contextlib.contextmanager
-def under_load(options: Options, server: Server, arguments: str) -> Iterator[None]:
-    """Runs the load generator during the block, which starts when the server has processed a thousand commands."""
+def under_load(options: Options, server: Server, arguments: str) -> Iterator[int]:
+    """Runs the load generator during the block, which starts after a thousand commands. Yields its process ID."""
     started = server.commands() + 1000
     with subprocess.Popen(generator_command(options, server, 2**31 - 1, f"-q {arguments}"), stdout=subprocess.DEVNULL) as generator:
         try:
             until("the load has started", lambda: server.commands() > started or generator.poll() is not None)
-            yield
+            yield generator.pid
             if generator.poll() is not None:
                 sys.exit(f"{server.name}: the load generator ended with status {generator.returncode}")
         finally:
