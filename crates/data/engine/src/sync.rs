@@ -5,16 +5,11 @@
 //! under thousands of schedules. A Cargo feature would do the same for one package, but features are unified over a
 //! workspace: one test crate that turned it on would put a simulated lock under every server built in the same run.
 
+pub use journal::lock::SPINS;
 pub use parking_lot::{Mutex, MutexGuard};
 pub use std::hint::spin_loop;
 pub use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering, fence};
 pub use std::sync::{Condvar, Mutex as SleepMutex};
-
-/// How many pause instructions an operation spends on one holder of a shard before it gives up.
-///
-/// A pause instruction costs 10 to 45 ns, so this is 5 to 23 µs: longer than nearly every command holds a shard, shorter
-/// than anything a client would notice, and less than parking costs both sides.
-pub const SPINS: u32 = 512;
 
 /// How many acquisitions by operations without a ticket may pass the head of a shard's FIFO until it comes for its turn.
 ///

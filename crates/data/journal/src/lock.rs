@@ -7,7 +7,7 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError, TryLockError};
 
-/// How many pause instructions a thread spends on one attempt to take a lock, or a set of shards, before it gives up.
+/// How many pause instructions a thread spends waiting for this mutex, or for one holder of a shard, before it gives up.
 ///
 /// A pause costs 10 to 45 ns, so this is 5 to 23 µs: longer than nearly every command holds a lock, shorter than anything a client
 /// would notice, and less than sleeping or parking costs both sides.
