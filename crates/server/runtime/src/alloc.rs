@@ -198,17 +198,31 @@ unsafe impl GlobalAlloc for Allocator {
         count(-(usable_size(layout) as i64));
     }
 
-    #[inline]
+    #[inline(never)]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
+        // SAFETY: the caller promises that the new size, rounded up to the alignment, does not overflow.
+        let new_layout = unsafe { Layout::from_size_align_unchecked(new_size, layout.align()) };
+        let (before, after) = (usable_size(layout), usable_size(new_layout));
+        // A block always moves into or out of a small class. jemalloc's `realloc` has no fast path for that, and takes three
+        // times as many instructions.
+        if before != after && before.min(after) < LARGE {
+            // SAFETY: the caller promises a new size above zero.
+            let new = unsafe { self.alloc(new_layout) };
+            if !new.is_null() {
+                // SAFETY: these are two blocks, and each has at least this size.
+                unsafe { new.copy_from_nonoverlapping(block, layout.size().min(new_size)) };
+                // SAFETY: the caller promises that the block came from here with this layout.
+                unsafe { self.dealloc(block, layout) };
+            }
+            return new;
+        }
         let flags = flags(layout);
         // SAFETY: the caller promises that the block came from here with this layout, and a new size above zero.
         let new = unsafe {
             if flags == 0 { je::realloc(block.cast(), new_size) } else { je::rallocx(block.cast(), new_size, flags) }
         };
         if !new.is_null() {
-            // SAFETY: the caller promises that the new size, rounded up to the alignment, does not overflow.
-            let new_layout = unsafe { Layout::from_size_align_unchecked(new_size, layout.align()) };
-            count(usable_size(new_layout) as i64 - usable_size(layout) as i64);
+            count(after as i64 - before as i64);
         }
         new.cast()
     }

@@ -26,11 +26,33 @@ fn the_arithmetic_is_jemallocs() {
     }
 }
 
+#[test]
+fn a_resized_block_keeps_its_bytes_and_alignment() {
+    const SIZES: [usize; 8] = [1, 8, 9, 100, 112, 14_336, 16_384, 40_000];
+    let bytes: Vec<u8> = (0..40_000_u32).map(|at| (at % 251) as u8).collect();
+    for align in [1, 8, 64, 4096] {
+        let layout = |size| Layout::from_size_align(size, align).unwrap();
+        for (old, new) in SIZES.into_iter().flat_map(|old| SIZES.map(|new| (old, new))) {
+            // SAFETY: sizes are not zero, only bytes that were written are read, and the block is freed with its layout.
+            unsafe {
+                let block = ALLOCATOR.alloc(layout(old));
+                block.copy_from(bytes.as_ptr(), old);
+                let block = ALLOCATOR.realloc(block, layout(old), new);
+                assert!(block.addr().is_multiple_of(align));
+                assert!(bytes.starts_with(std::slice::from_raw_parts(block, old.min(new))), "from {old} to {new}");
+                block.write_bytes(0xff, new);
+                ALLOCATOR.dealloc(block, layout(new));
+            }
+        }
+    }
+}
+
 /// One test, because others of the same process would count as well.
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn what_is_in_use_is_counted() {
     every_way_of_allocating_is_counted_and_aligned();
+    small_blocks_are_counted_as_they_grow();
     what_other_threads_free_is_subtracted();
     more_threads_than_counters_are_counted();
     jemalloc_agrees();
@@ -86,6 +108,15 @@ fn every_way_of_allocating_is_counted_and_aligned() {
         }
     }
     assert!(alloc::peak() >= 2 * BIG as u64, "the peak stays");
+}
+
+fn small_blocks_are_counted_as_they_grow() {
+    let before = alloc::used();
+    let mut blocks = vec![vec![1_u8; 4096]; BIG / 8192];
+    blocks.iter_mut().for_each(|block| block.reserve_exact(4096));
+    assert_grown(BIG, before);
+    drop(std::hint::black_box(blocks));
+    assert_grown(0, before);
 }
 
 fn what_other_threads_free_is_subtracted() {
