@@ -31,7 +31,7 @@ pub fn arg_head(out: &mut Vec<u8>, len: usize) {
 
 /// Room for an argument of `len` bytes with all that stands around it.
 #[inline]
-pub(crate) const fn header_room(len: usize) -> usize {
+pub const fn header_room(len: usize) -> usize {
     len + 24
 }
 

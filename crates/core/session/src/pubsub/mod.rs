@@ -19,7 +19,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use resp::reply::{Proto, Reply};
+use resp::encode;
+use resp::reply::Proto;
 use smallvec::SmallVec;
 use structures::glob;
 use structures::hash::{Map, slot_bytes};
@@ -102,16 +103,15 @@ pub struct Message {
 impl Message {
     /// Encodes a push for both versions: its word, the subscription's name, and what is said.
     fn of(kind: Kind, name: &[u8], said: &[&[u8]]) -> Arc<Self> {
-        let encode = |proto| {
-            let mut reply = Reply::new(proto);
-            reply.push(2 + said.len());
-            reply.bulk(kind.message_word());
-            reply.bulk(name);
-            said.iter().for_each(|p| reply.bulk(p));
-            Bytes::from(reply.bytes.into_vec())
-        };
-        let (resp2, resp3) = (encode(Proto::Resp2), encode(Proto::Resp3));
-        Arc::new(Message { kind, name: name.into(), resp2, resp3 })
+        let head = [kind.message_word(), name];
+        let parts = || head.iter().chain(said);
+        let mut resp2 = Vec::with_capacity(parts().map(|part| encode::header_room(part.len())).sum());
+        encode::begin(&mut resp2, head.len() + said.len());
+        parts().for_each(|part| encode::arg(&mut resp2, part));
+        // A push differs from an array only in its type byte.
+        let mut resp3 = resp2.clone();
+        resp3[0] = b'>';
+        Arc::new(Message { kind, name: name.into(), resp2: resp2.into(), resp3: resp3.into() })
     }
 
     /// The bytes for a client of this version.
