@@ -413,6 +413,13 @@ impl<'a, V: Footprint> Found<'a, Entry<V>> {
 
 /// What an entry in a table lends for changes in place, for as long as the table is borrowed.
 impl<'a, V: Footprint> FoundMut<'a, Entry<V>> {
+    /// Writes the caller's byte. The entry keeps its place and size, so the table need not lend it.
+    #[inline]
+    pub fn set_mark(&mut self, mark: u8) {
+        // SAFETY: the second byte of a living allocation, whose table is borrowed mutably.
+        unsafe { self.get().raw.add(1).write(mark) }
+    }
+
     /// The payload to be changed in place; key, expiry and allocation stay.
     #[inline]
     pub fn into_payload_mut(self) -> PayloadMut<'a, V> {

@@ -713,7 +713,7 @@ impl Access {
     fn write(found: &mut FoundMut<'_, Entry<Value>>, word: u32) {
         let high = (word >> 16) as u8;
         if found.get().mark() != high {
-            found.get_mut().set_mark(high);
+            found.set_mark(high);
         }
         found.set_access(word as u16);
     }

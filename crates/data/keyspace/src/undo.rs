@@ -198,7 +198,7 @@ impl Space<'_> {
         let db = self.db;
         let table = self.shard(key).dbs[db.index()].tables.of_mut(key.hash);
         // Nothing changes here, so no snapshot needs to see it first.
-        let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut ()) else {
+        let Some(found) = table.find_mut(key.hash, key.bytes, &mut ()) else {
             return Was::Absent(key.bytes.into());
         };
         let (expire, access) = (found.get().expire(), word(found.get(), found.access()));
@@ -211,7 +211,7 @@ impl Space<'_> {
                 return elsewhere(false);
             }
             (Payload::Value(_), Extent::Part) => {
-                let PayloadMut::Value(value) = found.get_mut().payload_mut() else { return elsewhere(false) };
+                let PayloadMut::Value(value) = found.into_payload_mut() else { return elsewhere(false) };
                 if let Some(recorder) = value.recorder() {
                     recorder.record(&undo.meter);
                     return elsewhere(true);

@@ -209,19 +209,25 @@ impl<'a, E: Thin> FoundMut<'a, E> {
         self.table.open = Some(self.word().pointer());
     }
 
-    #[inline]
+    #[inline(always)]
     fn restore(&mut self) {
         if self.lent {
-            self.lent = false;
-            self.table.entry_bytes += self.entry.footprint();
-            // SAFETY: the entry is given back to the slot and not used after that.
-            let pointer = unsafe { ManuallyDrop::take(&mut self.entry) }.into_raw();
-            self.set_word(self.word().with_pointer(pointer));
-            // SAFETY: as in `word`; the slot behind those in use is the lent one, and it owns an entry again.
-            unsafe { self.segment.bucket_mut(self.index) }.give_back();
-            self.table.tallies[self.at].len += 1;
-            self.table.len += 1;
+            self.take_back();
         }
+    }
+
+    /// Puts the lent entry back into its slot.
+    #[inline]
+    fn take_back(&mut self) {
+        self.lent = false;
+        self.table.entry_bytes += self.entry.footprint();
+        // SAFETY: the entry is given back to the slot and not used after that.
+        let pointer = unsafe { ManuallyDrop::take(&mut self.entry) }.into_raw();
+        self.set_word(self.word().with_pointer(pointer));
+        // SAFETY: as in `word`; the slot behind those in use is the lent one, and it owns an entry again.
+        unsafe { self.segment.bucket_mut(self.index) }.give_back();
+        self.table.tallies[self.at].len += 1;
+        self.table.len += 1;
     }
 }
 

@@ -126,13 +126,7 @@ impl Segment {
 
     #[inline]
     fn offset(self, code: usize) -> usize {
-        let n = self.buckets();
-        match code {
-            0 => 0,
-            1 => 1,
-            2 => n / 2,
-            _ => n * 3 / 4,
-        }
+        if code < 2 { code } else { self.buckets() * code / 4 }
     }
 
     /// The bucket that is place `code` of `home`.
