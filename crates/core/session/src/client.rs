@@ -289,11 +289,13 @@ impl Client {
 
     /// Whether other threads may write to its socket: it is idle and expects messages or the reply to a blocked
     /// command.
+    #[inline]
     pub fn may_rest(&self) -> bool {
         self.out.is_empty() && self.will_rest()
     }
 
     /// The same as soon as its output has been sent.
+    #[inline]
     pub fn will_rest(&self) -> bool {
         let expects =
             self.info.is(Flag::PubSub) || self.info.is(Flag::Monitor) || self.tracks.is_some() || self.waits_for_keys();

@@ -28,6 +28,7 @@ use journal::{Journal, Kind};
 use keyspace::{Changes, Db, DbIndex, Deletion, Key, OnExpired, Space, SpaceStats, Undo, UnixMillis, WaitEntry};
 use resp::args::Args;
 use resp::reply::Reply;
+use structures::trim::Trim;
 use value::Value;
 
 use self::footprint::Footprint;
@@ -81,13 +82,13 @@ impl Scratch {
     }
 
     /// Releases the memory that large operations have needed. No operation is in progress.
+    #[inline]
     pub fn trim(&mut self) {
-        const KEPT: usize = 256;
-        self.events.shrink_to(KEPT);
-        self.ready.shrink_to(KEPT);
-        self.footprint.trim(KEPT);
-        self.effects.events.shrink_to(KEPT);
-        self.effects.ready.shrink_to(KEPT);
+        self.events.trim();
+        self.ready.trim();
+        self.footprint.trim();
+        self.effects.events.trim();
+        self.effects.ready.trim();
         self.effects.operation.clear();
     }
 

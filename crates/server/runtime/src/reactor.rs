@@ -372,6 +372,7 @@ impl Core {
     }
 
     /// Marks the connections for which the poll has events.
+    #[inline]
     fn take_events(&mut self) {
         lent(&mut self.poller).ready.retain(|event| {
             let SocketId { event_loop, token } = event.socket;

@@ -81,6 +81,12 @@ impl Default for Sweep {
 }
 
 impl Sweep {
+    /// Whether [`Sweep::catch_up`] has shards to sweep, or has not seen yet that none is left.
+    #[inline]
+    pub(crate) fn is_behind(&self, server: &Server) -> bool {
+        self.caught_up_at.is_some() || !server.missed_expiry.is_empty()
+    }
+
     /// Sweeps the missed shards for one time slice, if there are any. The executor holds no lock. If the barrier is closed,
     /// `attempt` stays queued there: the caller drops it, or calls again when it is woken.
     pub fn catch_up(&mut self, executor: &mut Executor<'_>, attempt: &mut Attempt) {

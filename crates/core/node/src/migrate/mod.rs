@@ -109,13 +109,18 @@ fn send(executor: &Executor<'_>, migration: Arc<Migration>, order: Order) {
 }
 
 /// Ends the migrations whose target has answered.
+#[inline]
 pub(crate) fn end_migrations(executor: &mut Executor<'_>) {
     if !executor.pending.unsent.is_empty() {
         send_ready(executor);
     }
-    if executor.pending.migrations.iter().all(|migration| migration.sent.get().is_none()) {
-        return;
+    if executor.pending.migrations.iter().any(|migration| migration.sent.get().is_some()) {
+        end_answered(executor);
     }
+}
+
+#[cold]
+fn end_answered(executor: &mut Executor<'_>) {
     let mut attempt = std::mem::take(&mut executor.pending.migrate_attempt);
     let mut migrations = std::mem::take(&mut executor.pending.migrations);
     let (mut thawed, mut parked) = (false, false);

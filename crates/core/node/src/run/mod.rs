@@ -120,4 +120,4 @@ pub struct Ready<'c> {
     pub bound: Bound,
 }
 
-pub(crate) type Shards = SmallVec<[ShardId; 8]>;
+pub(crate) type Shards = SmallVec<[ShardId; 16]>;

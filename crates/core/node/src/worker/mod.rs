@@ -166,6 +166,7 @@ impl<'s> Worker<'s> {
     }
 
     /// The client's input was extended, or may be looked at again.
+    #[inline]
     pub fn received(&mut self, token: usize, turn: &mut dyn Turn<'s>) {
         self.with(token, |worker, client| {
             let now = worker.executor.server.engine.now();
@@ -224,6 +225,7 @@ impl<'s> Worker<'s> {
     }
 
     /// `n` bytes at the start of a client's output have left.
+    #[inline]
     pub fn sent(&mut self, token: usize, n: usize) {
         add(&self.executor.counters.bytes_out, n as u64);
         add(&self.executor.counters.writes, 1);
@@ -243,7 +245,7 @@ impl<'s> Worker<'s> {
         }
         self.spare_buffers.limit(client);
         if self.spare_buffers.is_full {
-            self.care_due.get_or_insert(UnixMillis(self.executor.server.engine.now().0 + CARE_MS));
+            self.care_due.get_or_insert_with(|| UnixMillis(self.executor.server.engine.now().0 + CARE_MS));
         }
         client.backlog.sent(n);
         if client.memory.total > 0 && (was_counted || self.executor.server.clients.memory.is_limited()) {
@@ -300,16 +302,21 @@ impl<'s> Worker<'s> {
             self.touched.clear();
         }
         self.touched.trim();
-        into.append(&mut self.touched);
+        if into.is_empty() { std::mem::swap(into, &mut self.touched) } else { into.append(&mut self.touched) }
     }
 
     /// The next moment at which [`Worker::timeout`] has something to do.
+    #[inline]
     pub fn deadline(&self) -> Option<UnixMillis> {
         if !self.resumed.is_empty() {
             return Some(UnixMillis(0));
         }
         let timer = self.timers.peek().map(|Reverse((at, _))| *at);
-        timer.into_iter().chain(self.care_due).chain(self.hot.deadline()).min()
+        let earlier = |a: Option<UnixMillis>, b| match (a, b) {
+            (Some(a), Some(b)) => Some(a.min(b)),
+            _ => a.or(b),
+        };
+        earlier(earlier(timer, self.care_due), self.hot.deadline())
     }
 
     /// Ends the waits whose time has come, and lets those go on who have read enough.
@@ -412,9 +419,10 @@ impl<'s> Worker<'s> {
         self.turn_usage = pipeline::TurnUsage::default();
         self.executor.lease.release();
         crate::migrate::end_migrations(&mut self.executor);
-        let mut attempt = self.executor.new_attempt(OwnTask::InPassing);
-        self.expiry.catch_up(&mut self.executor, &mut attempt);
-        drop(attempt);
+        if self.expiry.is_behind(server) {
+            let mut attempt = self.executor.new_attempt(OwnTask::InPassing);
+            self.expiry.catch_up(&mut self.executor, &mut attempt);
+        }
         self.flush_and_release(flushes_next);
         if !self.awaits_flush() {
             self.touch_replicas();
@@ -444,6 +452,7 @@ impl<'s> Worker<'s> {
 
     /// Forgets the timers of waits that have ended, if they are many. Clients that are served at once, again and again, would
     /// otherwise fill the memory with them.
+    #[inline]
     fn drop_stale_timers(&mut self) {
         if self.timers.len() > STALE_TIMERS + 4 * self.tokens.len() {
             let (clients, tokens) = (&self.clients, &self.tokens);
@@ -613,8 +622,7 @@ impl<'s> Worker<'s> {
     }
 
     fn care_soon(&mut self) {
-        let due = UnixMillis(self.executor.server.engine.now().0 + CARE_MS);
-        self.care_due.get_or_insert(due);
+        self.care_due.get_or_insert_with(|| UnixMillis(self.executor.server.engine.now().0 + CARE_MS));
     }
 
     /// Looks after all clients: what only the clock tells.
@@ -649,6 +657,7 @@ impl<'s> Worker<'s> {
         self.care_due = again.then(|| UnixMillis(now.0 + CARE_MS));
     }
 
+    #[inline]
     fn with(&mut self, token: usize, f: impl FnOnce(&mut Self, &mut Client)) {
         if let Some(mut client) = self.clients.get_mut(token).and_then(Option::take) {
             let server = self.executor.server;

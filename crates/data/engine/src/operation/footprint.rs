@@ -7,6 +7,7 @@ use command::context::Env;
 use command::row::Flags;
 use command::traits::Traits;
 use keyspace::{Key, Space};
+use structures::trim::Trim;
 
 use super::Call;
 
@@ -36,9 +37,10 @@ impl Footprint {
         (self.extent, self.read) = (Extent::Unknown, 0);
     }
 
-    pub(super) fn trim(&mut self, kept: usize) {
+    #[inline]
+    pub(super) fn trim(&mut self) {
         self.written.clear();
-        self.written.shrink_to(kept);
+        self.written.trim();
     }
 
     pub(super) fn cover_shards(&mut self) {

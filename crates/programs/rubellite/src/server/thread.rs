@@ -178,6 +178,7 @@ impl<'s, W: BorrowMut<Worker<'s>>> Connections for EventLoop<'s, W> {
         self.worker.borrow().peek(token).is_none_or(|client| !client.info.is(Flag::Replica))
     }
 
+    #[inline]
     fn output(&mut self, token: usize, send: &mut dyn FnMut(&[IoSlice<'_>]) -> usize) -> bool {
         if self.server.is_mute() {
             return true;
@@ -234,6 +235,7 @@ impl<'s> Handler for EventLoop<'s, Worker<'s>> {
         self.worker.read_mailbox(&mut InTurn { io, server: self.server, index: self.index });
     }
 
+    #[inline]
     fn end_of_turn(&mut self, io: &mut dyn Reenter) {
         // What this iteration causes for clients of the same loop leaves with it: by its commands, and by its pushes.
         self.read_mail(io);
@@ -251,6 +253,7 @@ impl<'s> Handler for EventLoop<'s, Worker<'s>> {
         if is_done { self.worker.after_flush() } else { self.worker.touch_replicas() }
     }
 
+    #[inline]
     fn deadline(&self) -> Option<i64> {
         self.worker.deadline().map(|at| self.server.clock.to_system_ms(at.0))
     }

@@ -94,6 +94,7 @@ struct Thread {
 /// A loop, as the thread that it is assigned to knows it.
 struct Assigned {
     index: usize,
+    waker: Arc<Waker>,
     /// When it needs an iteration without an event, on the monotonic clock.
     due: u64,
     awaits_disk_work: bool,
@@ -214,14 +215,19 @@ impl<H: Handler + Send> Pool<H> {
     fn assigned_to(&self, me: usize) -> Vec<Assigned> {
         let indexes = (0..self.loops.len()).filter(|index| self.loops[*index].assigned.load(SeqCst) == me);
         indexes
-            .map(|index| Assigned { index, due: 0, awaits_disk_work: false, _traceable: trace::register(index) })
+            .map(|index| Assigned {
+                index,
+                waker: self.loops[index].inbox.waker().clone(),
+                due: 0,
+                awaits_disk_work: false,
+                _traceable: trace::register(index),
+            })
             .collect()
     }
 
     /// Whether a loop has a notification for which this thread's alarm rings.
     fn is_woken(&self, me: usize, assigned: &Assigned) -> bool {
-        let waker = self.loops[assigned.index].inbox.waker();
-        waker.is_pending() && waker.thread() == me
+        assigned.waker.is_pending() && assigned.waker.thread() == me
     }
 
     /// Serves the loops that others have woken since the poll, such as one with a replica after a write.
@@ -272,7 +278,7 @@ impl<H: Handler + Send> Pool<H> {
         }
         let Some(mut state) = event_loop.state.try_lock() else { return };
         if let (Some(handler), core) = &mut *state {
-            core.poller = thread.poller.take();
+            std::mem::swap(&mut core.poller, thread.poller);
             if event_loop.inbox.waker().thread() != me {
                 core.move_sockets(me);
                 thread.now = clock::monotonic_ns();
@@ -294,7 +300,7 @@ impl<H: Handler + Send> Pool<H> {
             } else if let Some(timeout) = core.timeout(handler) {
                 assigned.due = thread.now.saturating_add(timeout.as_nanos().try_into().unwrap_or(u64::MAX));
             }
-            *thread.poller = core.poller.take();
+            std::mem::swap(&mut core.poller, thread.poller);
             if is_over {
                 state.0 = None;
                 if self.running.fetch_sub(1, SeqCst) == 1 {

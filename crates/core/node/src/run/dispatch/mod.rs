@@ -35,7 +35,17 @@ use stats::add;
 
 impl Executor<'_> {
     /// Executes the request at the cursor, and its followers. The replies are in the client's output, unless the last one waits.
+    #[inline]
     pub(crate) fn execute(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn OtherClients) {
+        if client.debugs || client.fieldsets.is_some() {
+            self.rewrite_and_execute(client, cursor, meanwhile);
+        } else {
+            self.execute_planned(client, cursor, meanwhile);
+        }
+    }
+
+    #[inline(never)]
+    fn rewrite_and_execute(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn OtherClients) {
         let args = cursor.requests[0].args;
         let debugged = if client.debugs { self.give_to_debugger(client, &args) } else { None };
         match debugged.or_else(|| self::fieldsets::with_names(client.fieldsets.as_deref()?, &args)) {
@@ -101,6 +111,7 @@ impl Executor<'_> {
         self.server.host.log(LogLevel::Warning, &log_text::primary::replied_to_replica(name, &who));
     }
 
+    #[inline(always)]
     fn dispatch(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn OtherClients) -> Outcome {
         let Planned { id, args, .. } = cursor.requests[0];
         let id = match self.identify(client, id, &args) {

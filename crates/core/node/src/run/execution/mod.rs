@@ -186,59 +186,66 @@ impl Executor<'_> {
         if purpose.is_one_command() {
             self.scratch.begin();
         }
-        let mut operation =
-            Operation::resume(self.lease.space_for(client.db, scope), sink, &mut self.scratch, &mut self.random);
-        prepare(&mut operation.space, control, env, client, writes);
-        let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: self.op.actor };
         let mut finished = (cursor.followers > 0).then(|| Finished::new(control, running.from));
-        if let Some(finished) = &mut finished
-            && matches!(cursor.requests[0].role, Role::Multi(_))
-        {
-            running.open_transaction(client, &hooks, cursor, finished);
-        }
-        let result = loop {
-            let Ready { row, args, .. } = running.ready;
-            let env =
-                if finished.as_ref().is_some_and(Finished::is_in_transaction) { &*control.env_no_block } else { env };
-            let call = OperationCall { row, handler, args, env };
-            let result = operation.call_with(&call, cursor.current_keys(), &mut client.out);
-            if writes && !obeys && control.is_replica() {
-                note_local_write(self.server, &operation.space, row, args);
+        // The operation ends with this block, because `drop` would copy all of it first.
+        let committed = 'operation: {
+            let mut operation =
+                Operation::resume(self.lease.space_for(client.db, scope), sink, &mut self.scratch, &mut self.random);
+            prepare(&mut operation.space, control, env, client, writes);
+            let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: self.op.actor };
+            if let Some(finished) = &mut finished
+                && matches!(cursor.requests[0].role, Role::Multi(_))
+            {
+                running.open_transaction(client, &hooks, cursor, finished);
             }
-            let (Some(finished), 1.., Ok(())) = (&mut finished, cursor.followers, &result) else { break result };
-            let has_next = match purpose {
-                Purpose::Client => {
-                    running.hand_over(&mut operation, client, &mut hooks, &self.allowance, cursor, finished)
+            let result = loop {
+                let Ready { row, args, .. } = running.ready;
+                let env = if finished.as_ref().is_some_and(Finished::is_in_transaction) {
+                    &*control.env_no_block
+                } else {
+                    env
+                };
+                let call = OperationCall { row, handler, args, env };
+                let result = operation.call_with(&call, cursor.current_keys(), &mut client.out);
+                if writes && !obeys && control.is_replica() {
+                    note_local_write(self.server, &operation.space, row, args);
                 }
-                _ => running.hand_over_part(&mut operation, client, &hooks, cursor, finished),
+                let (Some(finished), 1.., Ok(())) = (&mut finished, cursor.followers, &result) else { break result };
+                let has_next = match purpose {
+                    Purpose::Client => {
+                        running.hand_over(&mut operation, client, &mut hooks, &self.allowance, cursor, finished)
+                    }
+                    _ => running.hand_over_part(&mut operation, client, &hooks, cursor, finished),
+                };
+                let (true, Role::Data(row, next_handler)) = (has_next, cursor.requests[0].role) else { break result };
+                handler = next_handler;
+                if writes != row.has(Flags::WRITE) {
+                    writes = !writes;
+                    prepare(&mut operation.space, control, env, client, writes);
+                }
             };
-            let (true, Role::Data(row, next_handler)) = (has_next, cursor.requests[0].role) else { break result };
-            handler = next_handler;
-            if writes != row.has(Flags::WRITE) {
-                writes = !writes;
-                prepare(&mut operation.space, control, env, client, writes);
+            if !purpose.is_one_command() {
+                debug_assert!(result.is_ok(), "{} blocked inside a unit of several commands", row.fullname);
+                if self.scripts.withheld.is_on {
+                    self.scripts.withheld.lookups += std::mem::take(&mut operation.space.stats);
+                }
+                operation.suspend(&mut hooks);
+                break 'operation None;
             }
+            if row.has(Flags::TOUCHES_ARBITRARY_KEYS) {
+                operation.unframed();
+            }
+            Some(match result {
+                Ok(()) => operation.commit_in_place(&mut hooks),
+                Err(block) => {
+                    let entry = blocking::entry(client, self.me, &running.ready, &block, &operation.space);
+                    blocking::begin_wait(client, entry, &mut operation, &mut hooks)
+                }
+            })
         };
-        if !purpose.is_one_command() {
-            debug_assert!(result.is_ok(), "{} blocked inside a unit of several commands", row.fullname);
-            if self.scripts.withheld.is_on {
-                self.scripts.withheld.lookups += std::mem::take(&mut operation.space.stats);
-            }
-            operation.suspend(&mut hooks);
-            drop(operation);
+        let Some(mut committed) = committed else {
             return finished.iter().for_each(|finished| self.count_finished(client, finished));
-        }
-        if row.has(Flags::TOUCHES_ARBITRARY_KEYS) {
-            operation.unframed();
-        }
-        let mut committed = match result {
-            Ok(()) => operation.commit_in_place(&mut hooks),
-            Err(block) => {
-                let entry = blocking::entry(client, self.me, &running.ready, &block, &operation.space);
-                blocking::begin_wait(client, entry, &mut operation, &mut hooks)
-            }
         };
-        drop(operation);
         if let Some(finished) = &finished {
             show_command(client, running.ready.id, &running.ready.args);
             self.settle_group(client, finished, std::mem::take(&mut committed.hold));

@@ -262,10 +262,15 @@ impl<'s> Executor<'s> {
     }
 
     /// Makes the changes that were left for later, if the global lock can be had; otherwise a wake will come.
+    #[inline]
     pub fn make_changes(&mut self) {
-        if self.pending.changes.is_empty() {
-            return;
+        if !self.pending.changes.is_empty() {
+            self.publish_pending_changes();
         }
+    }
+
+    #[cold]
+    fn publish_pending_changes(&mut self) {
         let mut attempt = std::mem::take(&mut self.pending.change_attempt);
         if self.lease.take_global_lock(&mut attempt) == Taken::Yes {
             let changes = std::mem::take(&mut self.pending.changes);

@@ -68,7 +68,7 @@ impl Executor<'_> {
             (Class::Keys, Some(key)) => map.of_key(key),
             _ => return self.plan_several(row, class, args),
         };
-        Shards::from_buf_and_len([only; 8], 1)
+        Shards::from_buf_and_len([only; _], 1)
     }
 
     /// The same from its hashed `keys`, unless there are none.
@@ -76,7 +76,7 @@ impl Executor<'_> {
     pub(crate) fn plan_hashed(&self, row: &Row, class: Class, args: Args<'_>, keys: &[Key<'_>]) -> Shards {
         let map = self.server.engine.map;
         match (class, keys) {
-            (Class::Keys, [key]) => Shards::from_buf_and_len([map.of(key.hash); 8], 1),
+            (Class::Keys, [key]) => Shards::from_buf_and_len([map.of(key.hash); _], 1),
             (Class::Keys, [_, ..]) => ascending(keys.iter().map(|key| map.of(key.hash))),
             _ => self.plan(row, class, args),
         }
