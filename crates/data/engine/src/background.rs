@@ -76,6 +76,8 @@ impl Wake for Sleeper {
 pub struct Background<'a, T> {
     gate: &'a Gate,
     shards: &'a Shards<T>,
+    /// Empty unless there is a [`Locked`]. It is kept, because a new one allocates for all shards.
+    held: Held<'a, T>,
     me: ExecutorId,
     ticket: u64,
     sleeper: Arc<Sleeper>,
@@ -84,13 +86,13 @@ pub struct Background<'a, T> {
 impl<'a, T> Background<'a, T> {
     /// For one thread, which is executor `me`; `ticket` is a number that no operation uses.
     pub fn new(gate: &'a Gate, shards: &'a Shards<T>, me: ExecutorId, ticket: u64) -> Self {
-        Background { gate, shards, me, ticket, sleeper: Sleeper::new() }
+        Background { gate, shards, held: Held::new(shards), me, ticket, sleeper: Sleeper::new() }
     }
 
     /// Waits for a shard, and for the gate.
     pub fn lock(&mut self, id: ShardId) -> Locked<'_, 'a, T> {
-        if let Some(held) = self.come_back(id, &mut { NAPS }) {
-            return Locked { held: Some(held), id, owner: self };
+        if self.come_back(id, &mut { NAPS }) {
+            return Locked { id, owner: self };
         }
         let (mut turn, mut pass) = (None, None);
         loop {
@@ -100,8 +102,8 @@ impl<'a, T> Background<'a, T> {
                 continue;
             }
             pass = None;
-            match self.shards.try_acquire(&[id], turn) {
-                Ok(held) => return Locked { held: Some(held), id, owner: self },
+            match self.held.try_acquire(&[id], turn) {
+                Ok(()) => return Locked { id, owner: self },
                 Err(taken) => {
                     self.gate.leave(self.me);
                     turn = Some(Turn { shard: taken, ticket: self.ticket });
@@ -114,20 +116,22 @@ impl<'a, T> Background<'a, T> {
     /// Comes back for a shard while `naps` last, one for each time it was in vain, and never queues: for a thread that has
     /// other things to do. What is left of `naps` is for its next shard.
     pub fn try_lock(&mut self, id: ShardId, naps: &mut u32) -> Option<Locked<'_, 'a, T>> {
-        let held = self.come_back(id, naps)?;
-        Some(Locked { held: Some(held), id, owner: self })
+        if self.come_back(id, naps) { Some(Locked { id, owner: self }) } else { None }
     }
 
     /// Enters and takes the shard, if both can be had before `naps` are used up.
-    fn come_back(&self, id: ShardId, naps: &mut u32) -> Option<Held<'a, T>> {
+    fn come_back(&mut self, id: ShardId, naps: &mut u32) -> bool {
         loop {
             if self.gate.enter(self.me, None) {
-                if let Ok(held) = self.shards.try_acquire(&[id], None) {
-                    return Some(held);
+                if self.held.try_acquire(&[id], None).is_ok() {
+                    return true;
                 }
                 self.gate.leave(self.me);
             }
-            *naps = naps.checked_sub(1)?;
+            if *naps == 0 {
+                return false;
+            }
+            *naps -= 1;
             self.sleeper.nap();
         }
     }
@@ -145,15 +149,14 @@ impl<'a, T> Background<'a, T> {
 
 /// A shard held by a background thread; dropping it releases the shard and leaves the gate.
 pub struct Locked<'b, 'a, T> {
-    held: Option<Held<'a, T>>,
     id: ShardId,
-    owner: &'b Background<'a, T>,
+    owner: &'b mut Background<'a, T>,
 }
 
 impl<T> Locked<'_, '_, T> {
     /// Whether somebody waits for this shard or for the global lock: a good moment to let go.
     pub fn contended(&self) -> bool {
-        self.held.as_ref().is_some_and(Held::contended) || self.owner.gate.global_lock_wanted()
+        self.owner.held.contended() || self.owner.gate.global_lock_wanted()
     }
 }
 
@@ -161,19 +164,19 @@ impl<T> Deref for Locked<'_, '_, T> {
     type Target = T;
 
     fn deref(&self) -> &T {
-        self.held.as_ref().and_then(|held| held.get(self.id)).expect("held until dropped")
+        self.owner.held.get(self.id).expect("held until dropped")
     }
 }
 
 impl<T> DerefMut for Locked<'_, '_, T> {
     fn deref_mut(&mut self) -> &mut T {
-        self.held.as_mut().and_then(|held| held.get_mut(self.id)).expect("held until dropped")
+        self.owner.held.get_mut(self.id).expect("held until dropped")
     }
 }
 
 impl<T> Drop for Locked<'_, '_, T> {
     fn drop(&mut self) {
-        self.held = None;
+        self.owner.held.release();
         self.owner.gate.leave(self.owner.me);
     }
 }

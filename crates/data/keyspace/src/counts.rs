@@ -81,7 +81,8 @@ impl Counts {
     /// Whether a database has keys with an expiry here.
     #[inline]
     pub fn has_expires(&self, db: DbIndex) -> bool {
-        self.near.get(db.index()).map_or_else(|| self.of(db).expires, |count| count.expires.load(Ordering::Acquire)) > 0
+        // The counts of unused databases stay out of the cache.
+        db.index() < self.unused_from.load(Ordering::Acquire) && self.of(db).expires > 0
     }
 
     /// How many keys a database has here.
