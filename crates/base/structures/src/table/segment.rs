@@ -124,6 +124,7 @@ impl Segment {
         move |home, tag| u64::from(firsts[home]) + u64::from(tag.wrapping_sub(firsts[home] as u8))
     }
 
+    /// How far place `code` is from its home: 0, 1, half the segment, or three quarters.
     #[inline]
     fn offset(self, code: usize) -> usize {
         if code < 2 { code } else { self.buckets() * code / 4 }

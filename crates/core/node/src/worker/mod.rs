@@ -225,7 +225,7 @@ impl<'s> Worker<'s> {
     }
 
     /// `n` bytes at the start of a client's output have left.
-    #[inline]
+    #[inline(always)]
     pub fn sent(&mut self, token: usize, n: usize) {
         add(&self.executor.counters.bytes_out, n as u64);
         add(&self.executor.counters.writes, 1);
@@ -302,7 +302,7 @@ impl<'s> Worker<'s> {
             self.touched.clear();
         }
         self.touched.trim();
-        if into.is_empty() { std::mem::swap(into, &mut self.touched) } else { into.append(&mut self.touched) }
+        into.append(&mut self.touched);
     }
 
     /// The next moment at which [`Worker::timeout`] has something to do.
@@ -312,6 +312,7 @@ impl<'s> Worker<'s> {
             return Some(UnixMillis(0));
         }
         let timer = self.timers.peek().map(|Reverse((at, _))| *at);
+        // Each iteration asks twice, and chained iterators take several times as many instructions.
         let earlier = |a: Option<UnixMillis>, b| match (a, b) {
             (Some(a), Some(b)) => Some(a.min(b)),
             _ => a.or(b),

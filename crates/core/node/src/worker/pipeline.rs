@@ -148,7 +148,6 @@ impl<'s> Worker<'s> {
 
     /// Executes what is complete in the client's input, until it has to wait. Without a `turn` it is answered as is fit while
     /// an operation runs for long.
-    #[inline]
     pub(super) fn process(&mut self, client: &mut Client, turn: Option<&mut dyn Turn<'s>>) {
         // An import gets no replies, so it cannot be answered BUSY. It continues at the next wake.
         if turn.is_none() && client.info.is(Flag::SlotImport) {

@@ -178,7 +178,6 @@ impl<'s, W: BorrowMut<Worker<'s>>> Connections for EventLoop<'s, W> {
         self.worker.borrow().peek(token).is_none_or(|client| !client.info.is(Flag::Replica))
     }
 
-    #[inline]
     fn output(&mut self, token: usize, send: &mut dyn FnMut(&[IoSlice<'_>]) -> usize) -> bool {
         if self.server.is_mute() {
             return true;

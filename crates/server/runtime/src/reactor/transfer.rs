@@ -21,7 +21,7 @@ const BEHIND_BIG: usize = 256;
 const SEND_STEP: usize = 192 * 1024;
 
 /// Reads once into `input`, and notes what the read has told about the connection.
-#[inline]
+#[inline(always)]
 pub(super) fn fill(conn: &mut Conn, input: &mut Vec<u8>, want: usize) -> usize {
     let free = input.capacity() - input.len();
     let room = if want > 0 {
