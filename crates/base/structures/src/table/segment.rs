@@ -124,15 +124,10 @@ impl Segment {
         move |home, tag| u64::from(firsts[home]) + u64::from(tag.wrapping_sub(firsts[home] as u8))
     }
 
+    /// How far place `code` is from its home: 0, 1, half the segment, or three quarters.
     #[inline]
     fn offset(self, code: usize) -> usize {
-        let n = self.buckets();
-        match code {
-            0 => 0,
-            1 => 1,
-            2 => n / 2,
-            _ => n * 3 / 4,
-        }
+        if code < 2 { code } else { self.buckets() * code / 4 }
     }
 
     /// The bucket that is place `code` of `home`.
