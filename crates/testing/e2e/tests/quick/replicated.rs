@@ -146,6 +146,23 @@ fn publishers_wait_for_the_disk_only_when_they_are_far_ahead_of_it() {
 }
 
 #[test]
+fn publishers_that_are_far_ahead_of_a_replica_are_slowed_to_the_pace_of_the_disk() {
+    let settings = ["--appendonly", "yes", "--appendfsync", "always", "--enable-debug-command", "yes"];
+    let (mut primary, mut replica) = pair(&[PATIENT, &settings].concat());
+    let mut publisher = primary.connect();
+    replica.signal("STOP");
+    publisher.send(&["PUBLISH", "news", &"long".repeat(1 << 19)]).unwrap();
+    assert_eq!(publisher.receive().unwrap().to_string(), "(integer) 0");
+    publisher.expect("DEBUG AOF-FLUSH-SLEEP 1000000000", "OK");
+    publisher.send(&["PUBLISH", "news", "short"]).unwrap();
+    wait::until("the message", || primary.run("INFO commandstats").text().contains("cmdstat_publish:calls=2"));
+    primary.wait_for_info("durability_held_clients", "1");
+    assert!(!has_input(&mut publisher));
+    primary.kill();
+    replica.kill();
+}
+
+#[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_late_replica_is_dropped_and_added_again() {
     let (primary, replica) = pair(HASTY);

@@ -10,8 +10,8 @@ use super::hooks::NodeHooks;
 use crate::control::Control;
 use crate::run::{Executor, Purpose, admission};
 
-/// Under `durability replicated`, how far publishers may run ahead of the AOF.
-const MOST_UNWRITTEN_BYTES: u64 = 1 << 20;
+/// Under `durability replicated`, how far publishers may run ahead of the AOF and the replicas.
+const MOST_PENDING_BYTES: u64 = 256 << 10;
 
 /// Applies the hold also to what no command has prepared, such as serving blocked clients.
 #[inline(always)]
@@ -69,11 +69,12 @@ impl<'s> Executor<'s> {
         }
     }
 
-    /// Whether the reply to a message that ends at `offset` waits for the disk. No guarantee covers a message, but replicas
-    /// get only what the AOF has passed, and commits would queue behind an unbounded backlog.
+    /// Whether the reply to a message that ends at `offset` waits for the disk. No guarantee covers a message, but commits
+    /// queue behind it. It never waits for a commit, so that Pub/Sub works without replicas too.
     fn throttles_publisher(&self, client: &Client, offset: u64) -> bool {
+        let journal = &self.server.journal;
         self.seen.latest().authority.awaits_commits()
-            && offset.saturating_sub(self.server.journal.written.get().0) > MOST_UNWRITTEN_BYTES
+            && offset.saturating_sub(journal.written.get().min(journal.committed.get()).0) > MOST_PENDING_BYTES
             // A hello that waited for a bad disk would block the connection on which its Sentinel orders the failover.
             && !crate::watched::is_sentinel(&client.info)
     }
