@@ -18,8 +18,6 @@ use super::bystanders::{Bystanders, Forecast};
 
 /// The longest pause between two fsyncs while clients wait.
 const MAX_GATHER: Duration = Duration::from_millis(2);
-/// While clients do not return during that pause, it is tried only once in so many flushes.
-const MOST_SKIPPED_GATHERS: u64 = 127;
 
 /// A write that takes longer than this is worth the round trip to the flush thread.
 const SLOW_WRITE_NANOS: u64 = 200_000;
@@ -62,7 +60,6 @@ struct State {
     /// How many clients the last flush was for.
     last_clients: usize,
     postponed: Option<Postponed>,
-    gathers: Backoff,
 }
 
 /// A deferred request that waits for one more poll.
@@ -70,30 +67,6 @@ struct Postponed {
     since_nanos: u64,
     /// How many clients waited before that poll.
     clients: usize,
-}
-
-/// Skips ever more attempts while over a third of them fail.
-#[derive(Default)]
-struct Backoff {
-    skips_left: u64,
-    skips_after_failure: u64,
-}
-
-impl Backoff {
-    fn skips(&mut self) -> bool {
-        let skips = self.skips_left > 0;
-        self.skips_left -= u64::from(skips);
-        skips
-    }
-
-    fn note(&mut self, has_succeeded: bool) {
-        if has_succeeded {
-            self.skips_after_failure /= 2;
-        } else {
-            self.skips_left = self.skips_after_failure;
-            self.skips_after_failure = (4 * self.skips_left + 3).min(MOST_SKIPPED_GATHERS);
-        }
-    }
 }
 
 impl FlushRequests {
@@ -216,21 +189,13 @@ impl FlushRequests {
     }
 
     /// Blocks until the `released` clients of a flush have sent their next writes, but at most half as long as that flush `took`.
-    /// Clients that write at their own pace do not return, so pauses that were in vain make the next ones rare.
+    /// It is never skipped after pauses in vain: in a group, clients that have split into two halves could then stay split.
     pub fn gather(&self, released: usize, took: Duration) {
         let mut state = self.state.lock();
-        let before = state.clients.unwrap_or(0);
-        if released == 0 || state.gathers.skips() {
-            return;
-        }
-        state.expected = released + before;
+        state.expected = released + state.clients.unwrap_or(0);
         let is_short = |state: &mut State| state.clients.unwrap_or(0) < state.expected;
         self.changed.wait_while_for(&mut state, is_short, (took / 2).min(MAX_GATHER));
         state.expected = 0;
-        // Only a pause that may have delayed a client counts. Random arrivals amount to at most half of `released`.
-        if let Some(clients) = state.clients.filter(|clients| *clients > 0 && released + before > 1) {
-            state.gathers.note(4 * clients.saturating_sub(before) >= 3 * released);
-        }
     }
 
     /// Ends the flush thread's wait for good.
@@ -299,18 +264,6 @@ mod tests {
         assert_eq!([polls(&[1]), polls(&[1])], [0, 0], "a lone client");
         assert_eq!(polls(&[20, 5, 0, 9]), 2);
         assert_eq!(polls(&[1; 100]), 5);
-    }
-
-    #[test]
-    fn pauses_for_clients_that_do_not_return_become_rare() {
-        let requests = FlushRequests::default();
-        requests.add(2);
-        let pauses = |_: &u32| {
-            let pauses = requests.state.lock().gathers.skips_left == 0;
-            requests.gather(3, Duration::ZERO);
-            pauses
-        };
-        assert_eq!(Vec::from_iter((0..400).filter(pauses)), [0, 1, 5, 21, 85, 213, 341]);
     }
 
     #[test]
