@@ -1,5 +1,6 @@
 //! The resource's status, from what was observed and decided.
 
+use crate::desired::memory;
 use crate::domain;
 use crate::names::Group;
 use crate::observed::{Member, Observed};
@@ -78,6 +79,7 @@ pub fn of(resource: &Rubellite, observed: &Observed, next: &Next, now: &str) -> 
     }
     let expiring = || Some(Cause::CertificateExpiring.with(&observed.expiry.as_ref()?.message));
     let problem = problem.or_else(expiring).or_else(|| observed.primaries().find_map(full));
+    let problem = problem.or_else(|| observed.servers().find_map(memory::outgrown));
     // Helm and Flux wait while Reconciling is true, and fail if Stalled is.
     let needs_recovery = failure.as_ref().filter(|it| it.cause == Cause::RecoveryNeeded);
     let stalled = match blocked.filter(|it| !may_pass(it.cause)).or(needs_recovery) {

@@ -11,7 +11,8 @@ use crate::desired::migration::{LIMITS, fence};
 use crate::desired::secrets::Secrets;
 use crate::desired::{Desired, final_size};
 use crate::names::{Group, Names, PORT};
-use crate::observed::{Claim, Member, Observed, Pod, Report, Trial};
+use crate::objects;
+use crate::observed::{Claim, Member, Observed, Pod, Report, Trial, text};
 use crate::plan::{self, Action, Next, health};
 use crate::problem::Problem;
 use crate::resource::{Files, Spec, Topology};
@@ -174,8 +175,10 @@ impl Model {
                 ..Pod::default()
             };
         }
+        let template = objects::pod::template(desired, &self.observed.names, &Default::default(), Some(group));
         Pod {
             name: name.into(),
+            memory_limit: text(&template["spec"]["containers"][0]["resources"]["limits"]["memory"]).into(),
             ip: name.into(),
             node: if fits { format!("{}{name}", if is_large { "large-" } else { "" }) } else { String::new() },
             revision: desired.revision(group).into(),

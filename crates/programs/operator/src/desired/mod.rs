@@ -2,6 +2,7 @@
 
 pub mod access;
 mod directives;
+pub mod memory;
 pub mod migration;
 mod programs;
 pub mod quantity;
@@ -13,7 +14,6 @@ mod users;
 
 use std::collections::BTreeMap;
 
-use cluster_admin::capacity::Memory;
 use serde_json::{Value, json};
 
 use self::access::Access;
@@ -23,8 +23,8 @@ pub use self::programs::{is_mutual, upstream};
 use self::secrets::{Secrets, State, hash};
 use self::trial::Trials;
 use crate::names::{COMPONENT, Group, INSTANCE, Names, PORT, SENTINELS, SYSTEM_USER};
-use crate::observed::{Member, Observed};
-use crate::problem::Cause::{DataWouldNotFit, InvalidSpec, RecoveryNeeded};
+use crate::observed::Observed;
+use crate::problem::Cause::{InvalidSpec, RecoveryNeeded};
 use crate::problem::Problem;
 use crate::resource::{Files, Object, Spec, Topology};
 
@@ -128,8 +128,9 @@ impl<'a> Desired<'a> {
         let restore = spec.restore_from.as_ref().filter(|_| state.origin.is_none());
         restore.and(spec.restore_secret()).map(|name| secrets.get(name)).transpose()?;
 
-        state.pod_limit = pod_limit(state.pod_limit, observed);
-        let mut server = programs::server(spec, names, password, state.pod_limit)?;
+        let limits = memory::Limits::new(spec, &state, observed)?;
+        state.pod_limit = limits.pods;
+        let mut server = programs::server(spec, names, password, limits)?;
         if let Some(following) = &following {
             // No Sentinel, here or at the source, may promote a server.
             server.set("replica-priority", 0)?;
@@ -137,7 +138,7 @@ impl<'a> Desired<'a> {
         }
         state.directives.extend(server.run_time_names());
         let directives = state.directives.iter().filter_map(|name| Some((name.clone(), server.show(name)?))).collect();
-        check_memory(&directives, observed)?;
+        memory::check(&directives, observed)?;
         check_databases(&server, observed)?;
 
         let image =
@@ -329,44 +330,4 @@ fn check_databases(server: &Directives, observed: &Observed) -> Result<(), Probl
         let wanted = server.show(name).and_then(|count| count.parse().ok());
         InvalidSpec.unless(wanted >= Some(current), format!("{name} cannot be reduced below {current}"))
     })
-}
-
-/// A lower `maxmemory` would make a server refuse writes, and a lower memory limit would keep it from loading its data.
-fn check_memory(directives: &BTreeMap<String, String>, observed: &Observed) -> Result<(), Problem> {
-    let evicts = directives.get("maxmemory-policy").is_some_and(|policy| policy.starts_with("allkeys-"));
-    let limit = directives.get("maxmemory").and_then(|limit| limit.parse::<u64>().ok());
-    let limit = limit.filter(|limit| *limit > 0 && !evicts);
-    if directives.get("value-compression").is_some_and(|value| value == "no") {
-        observed.servers().try_for_each(|server| check_plain_size(server, limit))?;
-    }
-    let Some(limit) = limit else { return Ok(()) };
-    observed.servers().try_for_each(|server| {
-        let name = &server.pod.name;
-        DataWouldNotFit.unless(fits(server, limit), format!("{name} uses more than the new maxmemory of {limit} bytes"))
-    })
-}
-
-/// Before compression is turned off. Even a cache must fit its pod then, because it evicts nothing while it loads.
-fn check_plain_size(server: &Member, maxmemory: Option<u64>) -> Result<(), Problem> {
-    let now = Memory::of(&server.report.info);
-    let room = maxmemory.or_else(|| quantity::bytes(&server.pod.memory_limit).map(programs::default_maxmemory));
-    let needed =
-        room.filter(|_| now.compresses).and_then(|room| now.outgrows(Memory { compresses: false, ..now }, room));
-    needed.map_or(Ok(()), |bytes| {
-        Err(DataWouldNotFit.with(format!("without value-compression, {} would need {bytes} bytes", server.pod.name)))
-    })
-}
-
-fn fits(server: &Member, maxmemory: u64) -> bool {
-    let now = Memory::of(&server.report.info);
-    now.used.saturating_add(now.growth_on(now)) <= maxmemory || (1..=maxmemory).contains(&now.limit)
-}
-
-/// The lowest memory limit of the servers' pods. No change of the spec asks for it, so it counts only once all data are seen to fit.
-fn pod_limit(previous: Option<u64>, observed: &Observed) -> Option<u64> {
-    let limit = observed.servers().filter_map(|member| quantity::bytes(&member.pod.memory_limit)).min();
-    let maxmemory = limit.map_or(u64::MAX, programs::default_maxmemory);
-    let is_safe = |it: &Member| it.report.info.is("loading", "0") && fits(it, maxmemory);
-    let mut servers = observed.expected().filter(|(group, _)| *group != Group::Sentinels);
-    if servers.all(|(_, name)| observed.member(&name).is_some_and(is_safe)) { limit } else { previous }
 }

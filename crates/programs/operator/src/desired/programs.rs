@@ -1,7 +1,8 @@
 //! The configuration of the servers, the Sentinels and the proxies.
 
 use super::directives::{Directives, of_proxy, scalar};
-use super::{quantity, users};
+use super::memory::Limits;
+use super::users;
 use crate::names::{Group, METRICS_PORT, MOUNT, Names, PORT, SENTINELS, SYSTEM_USER};
 use crate::problem::{Cause::InvalidSpec, Problem};
 use crate::resource::{Spec, Topology};
@@ -30,12 +31,7 @@ fn common(spec: &Spec) -> Result<Directives, Problem> {
     Ok(file)
 }
 
-pub fn default_maxmemory(memory_limit: u64) -> u64 {
-    memory_limit / 4 * 3
-}
-
-/// `pod_limit` is the lowest memory limit of the servers' pods, which a LimitRange or a pod template may have set.
-pub fn server(spec: &Spec, names: &Names, password: &str, pod_limit: Option<u64>) -> Result<Directives, Problem> {
+pub fn server(spec: &Spec, names: &Names, password: &str, limits: Limits) -> Result<Directives, Problem> {
     let mut file = common(spec)?;
     file.set("aclfile", format!("{MOUNT}/users.acl"))?;
     file.set("primaryuser", SYSTEM_USER)?;
@@ -58,14 +54,14 @@ pub fn server(spec: &Spec, names: &Names, password: &str, pod_limit: Option<u64>
     if let Some(archive) = &spec.archive {
         file.set("archive-url", &archive.url)?;
     }
-    let limit = memory_limit(spec)?;
-    if let Some(limit) = limit.or(pod_limit) {
-        file.set("maxmemory", default_maxmemory(limit))?;
+    if let Some(bytes) = limits.maxmemory() {
+        file.set("maxmemory", bytes)?;
     }
     file.set_from_spec(&spec.config, false)?;
 
     let is = |name, value| file.show(name).as_deref() == Some(value);
     let number = |name| file.show(name).and_then(|value| value.parse::<u64>().ok());
+    let limit = limits.requested;
     InvalidSpec.unless(limit.is_none() || number("maxmemory") < limit, "maxmemory must be below the memory limit")?;
     InvalidSpec.unless(
         spec.storage.is_none() || is("appendonly", "yes"),
@@ -99,12 +95,6 @@ pub fn trial(server: &Directives) -> Result<String, Problem> {
     file.set("bind", "127.0.0.1")?;
     file.set("save", "")?;
     Ok(file.text() + &server.startup_lines())
-}
-
-fn memory_limit(spec: &Spec) -> Result<Option<u64>, Problem> {
-    let Some(limit) = spec.resources.as_ref().and_then(|it| it.limits.get("memory")) else { return Ok(None) };
-    let bytes = scalar(limit).and_then(|text| quantity::bytes(&text)).filter(|bytes| *bytes >= 32 << 20);
-    bytes.map(Some).ok_or_else(|| InvalidSpec.with("resources.limits.memory must be a quantity of at least 32Mi"))
 }
 
 pub fn sentinel(spec: &Spec, names: &Names, password: &str) -> Result<String, Problem> {

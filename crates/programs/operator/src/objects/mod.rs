@@ -1,7 +1,7 @@
 //! The Kubernetes objects of a resource, and which of them must be applied.
 
 mod overlay;
-mod pod;
+pub mod pod;
 
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};

@@ -236,7 +236,13 @@ fn directives_are_set_in_a_safe_order_and_reset_when_removed() {
 fn maxmemory_does_not_grow_before_the_memory_limit() {
     let mut model = Model::settled(json!({"topology": "sentinel", "resources": {"limits": {"memory": "1Gi"}}}));
     model.spec["resources"]["limits"]["memory"] = json!("4Gi");
-    assert!(completes(&mut model).iter().all(|step| !step.contains("maxmemory")));
+    assert!(
+        completes(&mut model)
+            .iter()
+            .skip_while(|step| !step.contains("maxmemory"))
+            .all(|step| !step.contains("restarting"))
+    );
+    completes(&mut model);
     assert_eq!(model.member("db-shard-0-0").report.config.number("maxmemory"), 3 << 30);
 }
 
