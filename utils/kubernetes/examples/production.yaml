@@ -10,7 +10,7 @@ spec:
     requests: {cpu: 2}
     limits: {memory: 4Gi}
   storage: {size: 20Gi}
-  config: {durability: replicated, durability-min-copies: 2, appendfsync: always}
+  durable: true
   users:
     - {name: app, passwordSecret: production-app, rules: "~* &* +@all -@dangerous"}
   tls: {secretName: production-tls}

@@ -34,6 +34,9 @@ pub struct Spec {
     /// Replicas of each primary; 1 by default.
     #[schemars(range(min = 0, max = 8))]
     pub replicas: Option<i32>,
+    /// A cluster keeps each acknowledged write on two volumes. It needs storage and at least two replicas.
+    #[serde(default)]
+    pub durable: bool,
     /// Whether the operator keeps a cluster's slots even (auto, the default), or moves none (manual).
     pub balance: Option<Balance>,
     /// The image of all pods. The default is the operator's image when the resource was created.
@@ -86,6 +89,8 @@ pub struct Spec {
     pub paused: bool,
 }
 
+pub const DURABLE_NEEDS: &str = "durable needs the cluster topology, storage and at least two replicas";
+
 fn rules() -> Value {
     let rules = [
         ("self.topology == oldSelf.topology", "topology is immutable"),
@@ -100,6 +105,10 @@ fn rules() -> Value {
         ("has(self.passwordSecret) || !has(self.passwordKey)", "passwordKey needs passwordSecret"),
         ("self.topology == 'cluster' || !has(self.shards)", "shards needs the cluster topology"),
         ("self.topology == 'cluster' || !has(self.balance)", "balance needs the cluster topology"),
+        (
+            "!self.?durable.orValue(false) || self.topology == 'cluster' && has(self.storage) && self.?replicas.orValue(1) >= 2",
+            DURABLE_NEEDS,
+        ),
         (
             "self.topology != 'cluster' || !has(self.restoreFrom) || has(self.restoreFrom.time)",
             "a cluster needs restoreFrom.time, so that all shards restore the same moment",

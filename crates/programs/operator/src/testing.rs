@@ -228,6 +228,10 @@ impl Model {
             ..Report::default()
         };
         desired.directives.iter().for_each(|(name, value)| report.config.set(name, value));
+        let file = String::from_utf8_lossy(&desired.files["server.conf"]);
+        file.lines()
+            .filter_map(|line| line.strip_prefix("cluster "))
+            .for_each(|name| report.config.set("cluster", name));
         self.observed.members.push(Member { pod, group, ordinal, report });
     }
 
@@ -257,6 +261,9 @@ impl Model {
             if report.config.is("value-compression", "yes") {
                 report.info.set("value_compression", "yes");
                 report.info.set("compression_saved_bytes", keys * 2000);
+            }
+            if let Some(name) = report.config.get("cluster") {
+                report.info.set("cluster_name", name);
             }
             report.info.set("number_of_libraries", report.functions.iter().flatten().count());
             if self.is_cut_over {

@@ -2,6 +2,7 @@
 
 pub mod access;
 mod directives;
+mod durable;
 pub mod memory;
 pub mod migration;
 mod programs;
@@ -131,6 +132,7 @@ impl<'a> Desired<'a> {
         let limits = memory::Limits::new(spec, &state, observed)?;
         state.pod_limit = limits.pods;
         let mut server = programs::server(spec, names, password, limits)?;
+        durable::check(spec, &server, secrets, observed)?;
         if let Some(following) = &following {
             // No Sentinel, here or at the source, may promote a server.
             server.set("replica-priority", 0)?;

@@ -2,7 +2,7 @@
 
 use super::directives::{Directives, of_proxy, scalar};
 use super::memory::Limits;
-use super::users;
+use super::{durable, users};
 use crate::names::{Group, METRICS_PORT, MOUNT, Names, PORT, SENTINELS, SYSTEM_USER};
 use crate::problem::{Cause::InvalidSpec, Problem};
 use crate::resource::{Spec, Topology};
@@ -50,6 +50,9 @@ pub fn server(spec: &Spec, names: &Names, password: &str, limits: Limits) -> Res
         file.set("cluster-require-full-coverage", "no")?;
         file.set("cluster-seeds", format!("{}:{PORT}", names.service_host(&names.with("pods"))))?;
         file.set("tls-cluster", if spec.tls.is_some() { "yes" } else { "no" })?;
+    }
+    if spec.durable {
+        durable::set(&mut file, spec, &names.resource)?;
     }
     if let Some(archive) = &spec.archive {
         file.set("archive-url", &archive.url)?;

@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import data
+import durable
 import manual
 import operation
 import scenarios
@@ -56,7 +57,7 @@ def load_image(server: Path, operator: Path, *tags: str) -> None:
 
 
 def main() -> None:
-    alone, paired = {it.__name__: it for it in [*manual.ALL, *operation.ALL, *data.ALL]}, {it.__name__: it for it in scenarios.ALL}
+    alone, paired = {it.__name__: it for it in [*manual.ALL, *operation.ALL, *data.ALL, *durable.ALL]}, {it.__name__: it for it in scenarios.ALL}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binaries", nargs=2, metavar=("SERVER", "OPERATOR"), help="build and load the image first")
     parser.add_argument("--released", metavar="DIRECTORY", help="the last release, built in its target/debug, for the scenario upgrade")
