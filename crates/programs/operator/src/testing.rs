@@ -11,7 +11,8 @@ use crate::desired::migration::{LIMITS, fence};
 use crate::desired::secrets::Secrets;
 use crate::desired::{Desired, final_size};
 use crate::names::{Group, Names, PORT};
-use crate::observed::{Claim, Member, Observed, Pod, Report, Trial};
+use crate::objects;
+use crate::observed::{Claim, Member, Observed, Pod, Report, Trial, text};
 use crate::plan::{self, Action, Next, health};
 use crate::problem::Problem;
 use crate::resource::{Files, Spec, Topology};
@@ -174,8 +175,10 @@ impl Model {
                 ..Pod::default()
             };
         }
+        let template = objects::pod::template(desired, &self.observed.names, &Default::default(), Some(group));
         Pod {
             name: name.into(),
+            memory_limit: text(&template["spec"]["containers"][0]["resources"]["limits"]["memory"]).into(),
             ip: name.into(),
             node: if fits { format!("{}{name}", if is_large { "large-" } else { "" }) } else { String::new() },
             revision: desired.revision(group).into(),
@@ -225,6 +228,10 @@ impl Model {
             ..Report::default()
         };
         desired.directives.iter().for_each(|(name, value)| report.config.set(name, value));
+        let file = String::from_utf8_lossy(&desired.files["server.conf"]);
+        file.lines()
+            .filter_map(|line| line.strip_prefix("cluster "))
+            .for_each(|name| report.config.set("cluster", name));
         self.observed.members.push(Member { pod, group, ordinal, report });
     }
 
@@ -254,6 +261,9 @@ impl Model {
             if report.config.is("value-compression", "yes") {
                 report.info.set("value_compression", "yes");
                 report.info.set("compression_saved_bytes", keys * 2000);
+            }
+            if let Some(name) = report.config.get("cluster") {
+                report.info.set("cluster_name", name);
             }
             report.info.set("number_of_libraries", report.functions.iter().flatten().count());
             if self.is_cut_over {
