@@ -10,6 +10,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import chart
 import data
 import manual
 import operation
@@ -50,15 +51,16 @@ def link(name: str, target: str) -> None:
     (WORK / name).symlink_to(Path(target).absolute())
 
 
-def load_image(server: Path, operator: Path, *tags: str) -> None:
-    run(ROOT / "utils/container/build", server, WORK, "--operator", operator, *(f"--tag={tag}" for tag in tags))
+def load_image(server: Path, operator: Path | None, *tags: str) -> None:
+    run(ROOT / "utils/container/build", server, WORK, *([f"--operator={operator}"] if operator else []), *(f"--tag={tag}" for tag in tags))
     run("kube-up", "load", WORK / "image.tar")
 
 
 def main() -> None:
-    alone, paired = {it.__name__: it for it in [*manual.ALL, *operation.ALL, *data.ALL]}, {it.__name__: it for it in scenarios.ALL}
+    alone, paired = {it.__name__: it for it in [*chart.ALL, *manual.ALL, *operation.ALL, *data.ALL]}, {it.__name__: it for it in scenarios.ALL}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binaries", nargs=2, metavar=("SERVER", "OPERATOR"), help="build and load the image first")
+    parser.add_argument("--server", type=Path, help="the same without the operator, which the chart_ scenarios do not need")
     parser.add_argument("--released", metavar="DIRECTORY", help="the last release, built in its target/debug, for the scenario upgrade")
     parser.add_argument("--topology", choices=["sentinel", "cluster"])
     parser.add_argument("names", nargs="*", default=[*alone, *paired], help=" ".join([*alone, *paired]))
@@ -70,6 +72,8 @@ def main() -> None:
     if options.released:
         link("released", options.released)
         load_image(WORK / "released/target/debug/rubellite", WORK / "released/target/debug/rubellite-operator", RELEASED_IMAGE)
+    if options.server:
+        load_image(options.server, None, IMAGE, NEXT_IMAGE)
     if options.binaries:
         link("server", options.binaries[0])
         link("operator", options.binaries[1])
