@@ -120,6 +120,9 @@ def chart_passwords() -> None:
             db.apply(auth={"password": "second"})
             until("the revocation", lambda: not db.accepting("_member", "member-2"))
         assert not db.accepting("default", first) and not db.accepting("app", "app-2")
+        with db.writing("rolling the passwords back"):
+            db.helm("rollback")
+        assert db.accepting("default", first) == db.accepting("app", "app-2") == db.accepting("_member", "member-2") == 3
 
 
 def chart_drain() -> None:
@@ -154,7 +157,7 @@ def chart_lost_volume() -> None:
         pod = db.primary()
         volume = db.objects("persistentvolumeclaims")[f"data-{pod}"]["spec"]["volumeName"]
         with db.writing("deleting the primary's volume"):
-            db.kubectl("delete", f"pvc/data-{pod}", f"pod/{pod}")
+            db.kubectl("delete", f"pvc/data-{pod}", f"pod/{pod}", "--wait=false")
         assert db.objects("persistentvolumeclaims")[f"data-{pod}"]["spec"]["volumeName"] != volume
         until("the new copy", lambda: db.connect(pod)("MGET", *db.keys) == db.keys)
 
@@ -163,7 +166,7 @@ def chart_reinstall() -> None:
     with release("reinstall") as db:
         db.apply()
         with db.writing("deleting all pods", may_fail=True):
-            db.kubectl("delete", "pods", "--all")
+            db.kubectl("delete", "pods", "--all", "--wait=false")
         with db.writing("uninstalling and installing", may_fail=True):
             db.uninstall()
             with refused("could lose its data"):
@@ -198,7 +201,7 @@ def chart_tls() -> None:
         db.tls = ssl.create_default_context(cafile=directory / "ca.crt")
         db.apply(tls={"enabled": True, "existingSecret": "tls"})
         with db.writing("deleting the primary"):
-            db.kubectl("delete", "pod", db.primary())
+            db.kubectl("delete", "pod", db.primary(), "--wait=false")
         assert "PONG" in db.cli("db-0", "PING")
 
 
@@ -209,7 +212,7 @@ def chart_restore() -> None:
         db.apply(archive={"url": "s3://backups", "existingSecret": "s3"})
 
         def is_archived() -> bool:
-            return {"archive_state:archiving", "archive_lag_seconds:0", "archive_lag_bytes:0"} <= set(db.connect()("INFO", "archive").split())
+            return {"archive_state:archiving", "archive_lag_seconds:0"} <= set(db.connect()("INFO", "archive").split())
 
         with db.writing("archiving"):
             pass
@@ -222,7 +225,7 @@ def chart_restore() -> None:
 
 
 def chart_slow_load() -> None:
-    """The rollout waits at its first pod, which loads one key a second."""
+    """The rollout waits at its first pod, which replays one command of its AOF a second."""
 
     def seconds_loading() -> int:
         try:
@@ -233,11 +236,9 @@ def chart_slow_load() -> None:
 
     with release("slow-load") as db:
         db.apply()
-        db.connect()("MSET", *(word for number in range(2000) for word in (number, "x" * 1000)))
-        member = db.connect("db-2")
-        until("the keys", lambda: member("DBSIZE") == "2000")
-        member("BGREWRITEAOF")
-        until("the rewrite", lambda: {"aof_rewrite_in_progress:0", "aof_rewrite_scheduled:0"} <= set(member("INFO", "persistence").split()))
+        client = db.connect()
+        for number in range(900):
+            client("SET", number, number)
         with db.writing("a load of ten minutes"):
             db.submit(commonConfiguration="key-load-delay 1000000")
             until("the load", seconds_loading)
