@@ -13,6 +13,8 @@ const COPIES: &[(&str, &str)] = &[
     ("Cargo.toml", "\"console@"),
     ("utils/kubernetes/chart/Chart.yaml", "version: "),
     ("utils/kubernetes/chart/Chart.yaml", "appVersion: "),
+    ("utils/kubernetes/group-chart/Chart.yaml", "version: "),
+    ("utils/kubernetes/group-chart/Chart.yaml", "appVersion: "),
 ];
 
 pub fn check(root: &Path, findings: &mut Vec<Finding>) {
