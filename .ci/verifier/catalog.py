@@ -5,22 +5,22 @@ import re
 from dataclasses import replace
 from pathlib import Path
 
-from .check import MACHINE, Check
-from .store import SEEDS, VALKEY_UNITS
+from .check import IDLE, MACHINE, Check
+from .store import KUBERNETES, SEEDS, VALKEY_UNITS
 
 E2E = "crates/testing/e2e/tests/"
 SLOW = E2E + "slow/"
 ALL_PAGES = ("",)
-HALF, THIRD = MACHINE // 2, MACHINE // 3
+HALF, SIXTH = MACHINE // 2, MACHINE // 6
 
 # The areas that keep the CPU busy, or that use the default failure timeouts. The others mostly wait.
-SHARES = {"group": MACHINE, "operations": MACHINE, "stress": MACHINE, "kubernetes": MACHINE - THIRD}
+SHARES = {"group": MACHINE, "operations": MACHINE, "stress": MACHINE, "kubernetes": SIXTH}
 
 # Each of these tests starts up to a dozen hosts with the default failure timeouts, so it needs the machine for itself.
 SHARDS = "group::shards::"
 
 # The checks whose tests depend on a seed.
-SEEDED = ("quick-crates", "operations", "quick-e2e", "comparisons", "stress", "replication", "cluster", "persistence")
+SEEDED = ("simulator", "quick-crates", "operations", "quick-e2e", "comparisons", "stress", "replication", "cluster", "persistence")
 
 
 def shell(*words: str) -> tuple[str, ...]:
@@ -59,31 +59,33 @@ def catalog(root: Path, server: dict[str, str], server_build: tuple[str, ...]) -
 
     def area(name: str, *filters: str) -> Check:
         needs = ("test-build", "old-builds") if name in ("kubernetes", "upgrade") else ("test-build",)
-        limit = 120 if name == "kubernetes" else 30
+        limit, files = (120, KUBERNETES) if name == "kubernetes" else (30, ())
         command = shell("area", name, *filters)
-        return on_server(Check(name, command, SHARES.get(name, HALF), limit, needs, e2e_pages(f"{SLOW}{name}/"), (E2E + "quick/",)))
+        return on_server(Check(name, command, SHARES.get(name, HALF), limit, needs, e2e_pages(f"{SLOW}{name}/") + files, (E2E + "quick/",)))
 
     tests, testing = ("test-build",), ("crates/testing/",)
     areas = [area(directory.name, "--skip", SHARDS) for directory in sorted((root / SLOW).iterdir()) if directory.is_dir()]
     areas.append(replace(area("group", SHARDS), name="shards", environment=server | {"RUST_TEST_THREADS": "1"}))
-    units = [Check(f"valkey/{row[0]}", shell("valkey", *row), THIRD, ignores=testing) for row in rows(root / VALKEY_UNITS) if row[1:] != ["skip"]]
+    units = [Check(f"valkey/{row[0]}", shell("valkey", *row), SIXTH, ignores=testing) for row in rows(root / VALKEY_UNITS) if row[1:] != ["skip"]]
     checks = [
         Check("lint", (".ci/run", "lint"), pages=ALL_PAGES),
         Check("test-build", shell("test_build"), limit_minutes=60),
         Check("tidy", shell("tidy"), needs=tests, pages=ALL_PAGES),
         Check("release-build", shell("release_build"), limit_minutes=60, ignores=testing),
-        Check("old-builds", shell("old_builds"), limit_minutes=45, needs=tests),
-        on_server(Check("instructions", shell("instructions"), ignores=testing)),
+        Check("old-builds", shell("old_builds"), IDLE, 120, tests),
+        Check("simulator", shell("simulator"), IDLE, 120, tests, crate_pages, (E2E,)),
+        on_server(Check("install", shell("install"), IDLE, 120, ignores=testing)),
+        Check("rustdoc", shell("rustdoc"), IDLE, 120, ignores=(E2E,)),
         *(check for check in areas if check.share == MACHINE),
+        # The longest, `kubernetes`, starts first.
+        *sorted((check for check in areas if check.share < MACHINE), key=lambda check: check.share),
         Check("quick-crates", shell("quick_crates"), HALF, 45, tests, crate_pages, (E2E,)),
         Check("quick-e2e", shell("quick_e2e"), HALF, 30, tests, e2e_pages(E2E + "quick/"), (SLOW,)),
-        on_server(Check("install", shell("install"), HALF, 45, ignores=testing)),
+        on_server(Check("instructions", shell("instructions"), HALF, ignores=testing)),
         Check("sanitizers", shell("sanitizers"), HALF, ignores=(E2E,)),
-        Check("rustdoc", shell("rustdoc"), HALF, ignores=(E2E,)),
         Check("book", shell("book"), HALF, pages=ALL_PAGES),
         on_server(Check("comparisons", shell("comparisons"), HALF, 30, tests, crate_pages, (SLOW,))),
-        *sorted((check for check in areas if check.share < MACHINE), key=lambda check: check.share),
-        Check("valkey/listed", shell("valkey", "--listed", VALKEY_UNITS), THIRD, pages=(VALKEY_UNITS,)),
+        Check("valkey/listed", shell("valkey", "--listed", VALKEY_UNITS), SIXTH, pages=(VALKEY_UNITS,)),
         *map(on_server, units),
     ]
     seeded = {check.name: check for check in checks if check.name in SEEDED}

@@ -5,6 +5,8 @@ from dataclasses import dataclass, field
 
 # The shares of all running checks add up to at most this.
 MACHINE = 6
+# The share of a check that only computes, so that a delay cannot fail it. One such check at a time runs at the lowest priority.
+IDLE = 0
 
 
 @dataclass(frozen=True)

@@ -28,9 +28,6 @@ use_quick_tier() {
   [ -z "${SEED:-}" ] || export RUBELLITE_SCALE=${RUBELLITE_SCALE:-3} HOSTILE_COPIES=${HOSTILE_COPIES:-5000}
 }
 
-# For a build that runs beside another check.
-use_half_of_the_cores() { export CARGO_BUILD_JOBS=$((($(nproc) + 1) / 2)); }
-
 check_test_build() { build_tests; }
 
 check_release_build() {
@@ -39,12 +36,12 @@ check_release_build() {
 }
 
 check_old_builds() {
-  RUBELLITE_TEST_TIMEOUT=2700
+  RUBELLITE_TEST_TIMEOUT=7200
   use_test_build
   run_tests --workspace --test slow -- --exact upgrade::the_earlier_releases_build
 }
 
-# The next three are the quick tier.
+# The next four are the quick tier.
 check_tidy() {
   use_quick_tier
   run_tests --workspace --bin xtask --
@@ -57,7 +54,12 @@ check_quick_e2e() {
 
 check_quick_crates() {
   use_quick_tier
-  run_tests --workspace --config "$(skip_targets quick xtask)" --
+  run_tests --workspace --config "$(skip_targets simulation quick xtask)" --
+}
+
+check_simulator() {
+  use_quick_tier
+  run_tests --workspace --test simulation --
 }
 
 # Usage: check_area DIRECTORY [TEST-FILTER...]
@@ -86,14 +88,14 @@ check_comparisons() {
 check_sanitizers() {
   local host status=0
   host=$(rustc --print host-tuple)
-  use_half_of_the_cores
+  export CARGO_BUILD_JOBS=$((($(nproc) + 1) / 2))
   use_memory_for_tests
   unset RUSTC_WORKSPACE_WRAPPER
   export CARGO_TARGET_DIR=$target/sanitizer
   export RUSTC_BOOTSTRAP=1 RUSTFLAGS=-Zsanitizer=address PROPTEST_CASES=16
   run_tests --target "$host" -p structures --tests -- --skip _leaks_ || status=$?
   # Not the tests of `process`: they crash on purpose, and the sanitizer would take the signals from our own crash report.
-  run_tests --target "$host" -p runtime --lib --test reactor --test title --test alloc -- --include-ignored --skip _leaks_ ||
+  run_tests --target "$host" -p runtime --lib --test reactor --test title --test simulationoc -- --include-ignored --skip _leaks_ ||
     status=$?
   return "$status"
 }
@@ -108,7 +110,6 @@ check_book() {
 }
 
 check_rustdoc() {
-  use_half_of_the_cores
   # Links are checked and no page is written. Nothing is linked, so any file will do for the allocator.
   export CARGO_TARGET_DIR=$target/docs RUSTC_BOOTSTRAP=1 JEMALLOC_OVERRIDE=$PWD/Cargo.toml
   RUSTDOCFLAGS='-D warnings -Z unstable-options --check' cargo doc --quiet --workspace --no-deps
@@ -116,7 +117,6 @@ check_rustdoc() {
 
 check_install() {
   prepare install
-  use_half_of_the_cores
   .ci/install "$SERVER"
 }
 

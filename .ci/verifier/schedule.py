@@ -9,8 +9,11 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from .check import MACHINE, Check, Result, count_passed
+from .check import IDLE, MACHINE, Check, Result, count_passed
 from .store import Store, load, reset, save
+
+# Where Linux schedules each session as a group, `nice` only counts within that group.
+LOWEST_PRIORITY = ("sh", "-c", 'echo 19 2>/dev/null >/proc/self/autogroup; exec nice -n 19 "$@"', "-")
 
 
 def cpu_model() -> str:
@@ -22,7 +25,8 @@ class Job:
     def __init__(self, check: Check, entry: Path, root: Path) -> None:
         reset(entry)
         self.check, self.log, self.start = check, entry / "log", time.monotonic()
-        command = [sys.executable, str(Path(__file__).with_name("supervise.py")), *check.command]
+        priority = LOWEST_PRIORITY if check.share == IDLE else ()
+        command = [sys.executable, str(Path(__file__).with_name("supervise.py")), *priority, *check.command]
         with self.log.open("w") as log:
             self.process = subprocess.Popen(
                 command, cwd=root, env=os.environ | check.environment, stdin=subprocess.PIPE, stdout=log, stderr=log, start_new_session=True
@@ -36,6 +40,11 @@ class Job:
     def end(self, status: str) -> Result:
         self.process.communicate()
         return Result(status, time.monotonic() - self.start, count_passed(self.log.read_text(errors="replace")), str(self.log), cpu_model())
+
+
+def fit_together(checks: list[Check]) -> bool:
+    shares = [check.share for check in checks]
+    return sum(shares) <= MACHINE and shares.count(IDLE) <= 1
 
 
 def with_builds(wanted: list[Check], catalog: list[Check]) -> list[Check]:
@@ -71,7 +80,7 @@ def run(wanted: list[Check], catalog: list[Check], store: Store, should_stop: Ca
             if not all(results[need].passed for need in check.needs):
                 waiting.remove(check)
                 results[check.name] = Result("not run")
-            elif check.share + sum(job.check.share for job in running) <= MACHINE:
+            elif fit_together([check, *(job.check for job in running)]):
                 waiting.remove(check)
                 running.append(Job(check, entries[check.name], store.root))
                 print(f"{check.name}: started, log in {os.path.relpath(running[-1].log)}", flush=True)

@@ -12,13 +12,17 @@ from .check import Check, Result
 # Each line of these becomes the arguments of one check, and affects no other.
 SEEDS, VALKEY_UNITS = ".ci/seeds", ".ci/valkey-units"
 
+# The group chart and the Kubernetes scenarios. Like documentation, they are compiled into nothing.
+KUBERNETES = ("utils/kubernetes/group-chart/", "crates/testing/e2e/tests/slow/kubernetes/")
+
 # Untracked files count only with these names, so that a stray log does not invalidate every result.
 NEW_SOURCES = ("*.rs", "*.toml", "*.py", "*.sh", "*.js", "*.cjs", "*.md", "crates/*/scenarios/*", "fuzz/seeds/*")
 
 
 def is_input(path: str, check: Check) -> bool:
     # Markdown in the crates is not documentation: it holds the commands' specs.
-    if path.startswith("docs/") or ("/" not in path and path.endswith(".md")) or path in (SEEDS, VALKEY_UNITS):
+    is_page = path.startswith("docs/") or ("/" not in path and path.endswith(".md"))
+    if is_page or (path.startswith((SEEDS, VALKEY_UNITS, *KUBERNETES)) and not path.endswith(".rs")):
         return path.startswith(check.pages)
     return not path.startswith(check.ignores)
 

@@ -14,7 +14,7 @@ from unittest import mock
 
 from . import main, valkey
 from .catalog import HALF, SEEDED, SLOW, catalog, rows
-from .check import Check
+from .check import IDLE, Check
 from .schedule import run
 from .search import search
 from .store import SEEDS, Store, is_input
@@ -128,6 +128,11 @@ class Runs(unittest.TestCase):
         halves = [check(name, meet.format(name, other), share=HALF) for name, other in (("a", "b"), ("b", "a"))]
         self.assertEqual(self.verify([halves[0], check("whole", "cat a.done b.done"), halves[1]])[1], ["passed"] * 3)
 
+    def test_idle_checks_take_turns_beside_a_whole_at_the_lowest_priority(self) -> None:
+        first = check("a", "until [ -e started ]; do sleep 0.02; done; [ $(nice) = 19 ] && touch a.done", share=IDLE)
+        whole = check("whole", "touch started; until [ -e b.done ]; do sleep 0.02; done")
+        self.assertEqual(self.verify([first, check("b", "mv a.done b.done", share=IDLE), whole])[1], ["passed"] * 3)
+
     def test_a_search_records_the_seed_that_fails(self) -> None:
         checks = [check("a", "echo $SEED >>tried; [ $(wc -l <tried) = 1 ] || { echo 'test x::y ... FAILED'; false; }")]
         search(checks, checks, self.store, lambda: False, 2)
@@ -171,6 +176,7 @@ class Catalog(unittest.TestCase):
 
         self.assertEqual(readers("docs/internals/release.md"), {"lint", "tidy", "book"})
         self.assertLessEqual({"group", "manual"}, readers("docs/guide/production.md"))
+        self.assertEqual(readers("utils/kubernetes/group-chart/values.yaml"), {"lint", "tidy", "book", "kubernetes"})
         self.assertIn("manual", readers("README.md"))
         self.assertIn("quick-crates", readers("docs/reference/compatibility.md"))
         self.assertEqual(readers("crates/core/node/src/lib.rs"), set(self.names))
