@@ -38,6 +38,11 @@ pub fn is_absent(stream: &Stream, prefix: &str) -> bool {
     matches!(peek(stream, prefix), Start::Other)
 }
 
+/// Whether a connection has already sent a whole preamble.
+pub fn is_present(stream: &Stream, prefix: &str) -> bool {
+    matches!(peek(stream, prefix), Start::Line(_))
+}
+
 struct Held {
     incoming: Incoming,
     until: Instant,

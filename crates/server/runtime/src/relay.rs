@@ -14,9 +14,12 @@
 //! Invariants
 //! 1. A connection holds at most `CHUNK` bytes per direction, and no buffer while both sides keep up.
 //! 2. In one turn a connection moves at most one chunk per direction, so a large transfer delays no other.
-//! 3. A client is not read before its connection to the server is established. Until then it can be given back.
+//! 3. A client is not read before its connection to the server is established, which includes the reply to its
+//!    [`Greeting`]. Until then it can be given back.
 //! 4. The end of a client's input is passed on, and its replies still arrive. The end of the server's closes both.
 //! 5. Once the server has closed, a client that takes no byte for `LINGER` is closed without the rest.
+//! 6. A server that closes instead of replying to a greeting may be full, or about to be replaced. Its client stays
+//!    unread until `CONNECT_TIMEOUT`, so that [`Relay::clear`] can give it back.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice};
@@ -46,6 +49,14 @@ pub struct Target {
     pub source: Option<IpAddr>,
 }
 
+/// How a connection to the server begins. By default, with nothing.
+#[derive(Default)]
+pub struct Greeting {
+    pub preamble: Vec<u8>,
+    /// The reply with which the server takes the client. Any other is a refusal, and goes to the client.
+    pub confirmation: &'static [u8],
+}
+
 /// What a turn has found.
 #[derive(Default)]
 pub struct Report {
@@ -53,6 +64,8 @@ pub struct Report {
     pub server_has_closed: bool,
     /// The clients whose connection to the server has failed.
     pub unconnected: Vec<Incoming>,
+    /// The clients of invariant 6 whose time is up.
+    pub unconfirmed: Vec<Incoming>,
 }
 
 /// Why a client is given back at once.
@@ -144,6 +157,8 @@ struct Pipe {
     source: Option<SocketAddr>,
     /// The deadline, until the connection is established.
     connects_until: Option<Instant>,
+    /// What the server has yet to send of its confirmation.
+    awaited: &'static [u8],
     /// Invariant 5.
     lingers_until: Option<Instant>,
     is_due: bool,
@@ -152,6 +167,34 @@ struct Pipe {
 impl Pipe {
     fn deadline(&self) -> Option<Instant> {
         self.connects_until.or(self.lingers_until)
+    }
+
+    /// Continues to connect and to greet, and returns whether both are done.
+    fn establish(&mut self) -> io::Result<bool> {
+        let Pipe { client, server, awaited, .. } = self;
+        // A reset after the server has accepted may follow an error for the client.
+        if !server.is_closing || crate::stream::unread(server.stream.as_raw_fd()) == 0 {
+            if !server.stream.is_connected()? {
+                return Ok(false);
+            }
+            if !client.unsent.is_empty() {
+                client.unsent = send(&mut server.stream, &client.unsent)?;
+            }
+        }
+        while !awaited.is_empty() {
+            let mut reply = Vec::with_capacity(awaited.len());
+            match server.stream.receive(&mut reply, awaited.len()) {
+                Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
+                Ok(read) if awaited.starts_with(&reply) => *awaited = &awaited[read..],
+                Ok(_) => {
+                    server.unsent = reply;
+                    break;
+                }
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(true)
     }
 
     fn into_client(self) -> Incoming {
@@ -188,13 +231,12 @@ impl Relay {
         self.pipes.len() - self.free.len()
     }
 
-    /// Begins to connect for a client, and returns the client if that fails. The server first gets `preamble`.
-    /// `keepalive` is `tcp-keepalive`.
+    /// Begins to connect for a client, and returns the client if that fails. `keepalive` is `tcp-keepalive`.
     pub fn add(
         &mut self,
         client: Incoming,
         target: Target,
-        preamble: Vec<u8>,
+        greeting: Greeting,
         keepalive: u32,
     ) -> Option<(Incoming, Failure)> {
         let index = self.free.last().copied().unwrap_or(self.pipes.len());
@@ -213,9 +255,10 @@ impl Relay {
         }
         let connects_until = Some(Instant::now() + CONNECT_TIMEOUT);
         self.check_at = self.check_at.into_iter().chain(connects_until).min();
+        let Greeting { preamble, confirmation: awaited } = greeting;
         let (info, client) = (client.info, End { unsent: preamble, ..End::new(client.stream) });
         self.pipes[index] =
-            Some(Pipe { client, server, info, source, connects_until, lingers_until: None, is_due: false });
+            Some(Pipe { client, server, info, source, connects_until, awaited, lingers_until: None, is_due: false });
         None
     }
 
@@ -270,24 +313,23 @@ impl Relay {
     fn serve(&mut self, index: usize, report: &mut Report) -> bool {
         let Some(pipe) = &mut self.pipes[index] else { return false };
         pipe.is_due = false;
-        let Pipe { client, server, .. } = pipe;
         if pipe.connects_until.is_some() {
-            let mut register = || self.poll.registry().register(&mut client.stream, Token(2 * index), BOTH);
-            // Unlike a refusal, a reset after the connection was established may follow an error for the client.
-            let is_connected = if server.is_closing && crate::stream::unread(server.stream.as_raw_fd()) > 0 {
-                Ok(true)
-            } else {
-                server.stream.is_connected()
-            };
-            match is_connected.and_then(|is_connected| is_connected.then(&mut register).transpose()) {
+            let is_established = pipe.establish();
+            let register = || self.poll.registry().register(&mut pipe.client.stream, Token(2 * index), BOTH);
+            match is_established.and_then(|is_established| is_established.then(register).transpose()) {
                 Ok(Some(())) => pipe.connects_until = None,
                 Ok(None) => return false,
+                Err(_) if !pipe.awaited.is_empty() && pipe.client.unsent.is_empty() => {
+                    (pipe.server.has_ended, report.server_has_closed) = (true, true);
+                    return false;
+                }
                 Err(_) => {
                     report.unconnected.extend(self.remove(index).map(Pipe::into_client));
                     return false;
                 }
             }
         }
+        let Pipe { client, server, .. } = pipe;
         if !client.has_ended {
             client.forward(&mut server.stream, &mut self.buffer);
             if client.has_ended {
@@ -315,8 +357,10 @@ impl Relay {
         let now = Instant::now();
         for index in 0..self.pipes.len() {
             if self.pipes[index].as_ref().and_then(Pipe::deadline).is_some_and(|until| until <= now) {
-                let unconnected = self.remove(index).filter(|pipe| pipe.connects_until.is_some());
-                report.unconnected.extend(unconnected.map(Pipe::into_client));
+                match self.remove(index).filter(|pipe| pipe.connects_until.is_some()) {
+                    Some(pipe) if pipe.server.has_ended => report.unconfirmed.push(pipe.into_client()),
+                    pipe => report.unconnected.extend(pipe.map(Pipe::into_client)),
+                }
             }
         }
         self.check_at = self.pipes.iter().flatten().filter_map(Pipe::deadline).min();
@@ -338,21 +382,25 @@ mod tests {
     const TURN: Option<Duration> = Some(Duration::from_millis(5));
 
     /// Adds a client that is relayed to `address`, and returns its own end.
-    fn add_client(relay: &mut Relay, address: SocketAddr) -> TcpStream {
+    fn add_client(relay: &mut Relay, address: SocketAddr, greeting: Greeting) -> TcpStream {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (accepted, peer) = listener.accept().unwrap();
         [&client, &accepted].iter().for_each(|socket| socket.set_nonblocking(true).unwrap());
         let accepted = mio::net::TcpStream::from_std(accepted);
         let incoming = Incoming { info: ConnInfo::tcp(&accepted, peer), stream: Stream::Tcp(accepted) };
-        assert!(relay.add(incoming, Target { address, source: None }, Vec::new(), 300).is_none());
+        assert!(relay.add(incoming, Target { address, source: None }, greeting, 300).is_none());
         client
     }
 
     /// The client's and the server's end of a relayed connection.
     fn connect(relay: &mut Relay) -> (TcpStream, TcpStream) {
+        connect_with(relay, Greeting::default())
+    }
+
+    fn connect_with(relay: &mut Relay, greeting: Greeting) -> (TcpStream, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let client = add_client(relay, listener.local_addr().unwrap());
+        let client = add_client(relay, listener.local_addr().unwrap(), greeting);
         let server = listener.accept().unwrap().0;
         server.set_nonblocking(true).unwrap();
         (client, server)
@@ -435,12 +483,43 @@ mod tests {
         let closed = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
         closed.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).unwrap();
         let mut relay = Relay::new().unwrap().0;
-        let mut client = add_client(&mut relay, closed.local_addr().unwrap().as_socket().unwrap());
+        let mut client = add_client(&mut relay, closed.local_addr().unwrap().as_socket().unwrap(), Greeting::default());
         client.write_all(b"request").unwrap();
-        let mut returned = std::iter::repeat_with(|| relay.turn(TURN).unwrap().unconnected).flatten().next().unwrap();
+        assert_unread(std::iter::repeat_with(|| relay.turn(TURN).unwrap().unconnected).flatten().next().unwrap());
+        assert_eq!(relay.clients(), 0);
+    }
+
+    #[test]
+    fn a_client_is_given_back_unread_unless_the_server_answers_the_greeting() {
+        for (reply, received) in [("", None), ("+YES reply", Some("reply")), ("-ERR full", Some("-ERR full"))] {
+            let mut relay = Relay::new().unwrap().0;
+            let greeting = Greeting { preamble: b"?".to_vec(), confirmation: b"+YES " };
+            let (mut client, mut server) = connect_with(&mut relay, greeting);
+            if received.is_none() {
+                client.write_all(b"request").unwrap();
+            }
+            while server.read_exact(&mut [0]).is_err() {
+                relay.turn(TURN).unwrap();
+            }
+            for byte in reply.bytes() {
+                server.write_all(&[byte]).unwrap();
+                relay.turn(TURN).unwrap();
+            }
+            drop(server);
+            match received {
+                Some(text) => assert_eq!(read_to_end(&mut relay, &mut client).0, text.as_bytes()),
+                None => {
+                    while !relay.turn(TURN).unwrap().server_has_closed {}
+                    assert_unread(relay.clear().remove(0));
+                }
+            }
+        }
+    }
+
+    fn assert_unread(mut returned: Incoming) {
         let mut request = [0; 7];
         SockRef::from(&returned.stream).set_nonblocking(false).unwrap();
         returned.stream.read_exact(&mut request).unwrap();
-        assert_eq!((&request, relay.clients()), (b"request", 0));
+        assert_eq!(&request, b"request");
     }
 }

@@ -18,14 +18,14 @@ use config::Config;
 use log_text::Complaint;
 use newtypes::HostPort;
 use node::run::admission::group_port as admission;
-use node::server::Server;
+use node::server::{Leadership, Server};
 use parking_lot::Mutex;
 use resp::error::client::{MAX_CLIENTS, PROTECTED_MODE};
 use runtime::accept::{Acceptor, Detour, Transport};
 use runtime::listen::{self, Listener, TcpOptions};
 use runtime::preamble::{self, Arrival, Preambles};
 use runtime::reactor::Incoming;
-use runtime::relay::{Failure, Relay, RelayWaker, Target};
+use runtime::relay::{Failure, Greeting, Relay, RelayWaker, Target};
 use runtime::{crash, errno, log};
 use service::group_port::header::{CONFIRMATION, HEARTBEAT_MS, PREFIX};
 use service::group_port::primary::{self, Announced};
@@ -161,7 +161,11 @@ impl GroupPortThread<'_> {
             if report.server_has_closed && self.route.action == Action::Relay {
                 group_port::doubt_leader(self.server);
             }
-            has_news |= relay.clients() != before;
+            has_news |= report.server_has_closed || relay.clients() != before;
+            // A leader that still confirms heartbeats has refused them.
+            if self.target.is_none() {
+                self.waiting.extend(report.unconfirmed);
+            }
             report.unconnected.into_iter().for_each(|client| self.connection_failed(client));
         } else {
             first = self.events.recv_timeout(timeout.unwrap_or(Duration::MAX)).ok();
@@ -185,6 +189,11 @@ impl GroupPortThread<'_> {
         if let Some(line) = header {
             match client.info.peer.and_then(|peer| primary::accept(self.server, &line, peer)) {
                 Some(Announced::Client { relay, address }) => {
+                    // Without a confirmation the member keeps its client for the next leader.
+                    let is_demoted = self.server.leadership(&self.server.control.load()) == Leadership::Lost;
+                    if is_demoted || client.stream.write_all(CONFIRMATION).is_err() {
+                        return;
+                    }
                     (client.info.relay, client.info.peer) = (Some(relay), Some(address))
                 }
                 Some(Announced::Heartbeat) => {
@@ -329,13 +338,18 @@ impl GroupPortThread<'_> {
                 while let (Some(relay), Some(target)) = (&mut self.relay, self.target)
                     && let Some(client) = self.waiting.pop_front()
                 {
+                    // Another member has not yet noticed that this one no longer leads.
+                    if preamble::is_present(&client.stream, PREFIX) {
+                        continue;
+                    }
                     if !client.info.has_local_address() && admission::is_protected(self.server) {
                         self.acceptor.refuse(client, &self.transport, &PROTECTED_MODE);
                         continue;
                     }
                     let header =
                         self.route.ticket.as_ref().map(|it| group_port::sign(self.server, it, client.info.peer));
-                    match relay.add(client, target, header.unwrap_or_default(), keepalive) {
+                    let greeting = header.map(|preamble| Greeting { preamble, confirmation: CONFIRMATION });
+                    match relay.add(client, target, greeting.unwrap_or_default(), keepalive) {
                         None => {}
                         Some((client, Failure::Unreachable)) => self.connection_failed(client),
                         Some((client, Failure::Local(error))) => {

@@ -17,7 +17,7 @@ use sha2::Sha256;
 
 /// How a header begins.
 pub const PREFIX: &str = "*RELAY ";
-/// The reply to a valid heartbeat.
+/// The leader's reply to a valid header.
 pub const CONFIRMATION: &[u8] = b"+RELAY\r\n";
 /// The pause between two heartbeats.
 pub const HEARTBEAT_MS: u64 = 200;

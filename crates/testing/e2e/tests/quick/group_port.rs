@@ -63,6 +63,25 @@ fn every_member_answers_as_the_primary_until_the_leader_changes() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
+fn a_client_that_reconnects_to_another_member_is_not_disconnected_again() {
+    let group = Builder::ours().config("durability-timeout 5000").members(3);
+    group.servers.iter().for_each(|member| connect(member).expect("PING", "PONG"));
+    // The other members relay no client whose end would show them the failover.
+    let reconnect_at = |member: &Server| {
+        let (mut client, address) = (connect(&group.servers[group.primary()]), front(member));
+        client.expect("PING", "PONG");
+        std::thread::spawn(move || {
+            assert_closed(&mut client);
+            Connection::open_at(address).unwrap().expect("SET key value", "OK");
+        })
+    };
+    let clients = Vec::from_iter(group.servers.iter().map(reconnect_at));
+    group.fail_over(0);
+    clients.into_iter().for_each(|client| client.join().unwrap());
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn tls_passes_through_to_the_leader() {
     let group = Builder::ours().tls().members(3);
     for (member, count) in group.servers.iter().zip(1..) {
