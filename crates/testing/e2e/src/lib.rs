@@ -40,6 +40,7 @@ mod hosts;
 pub mod load;
 mod log;
 pub mod members;
+pub mod page;
 pub mod ports;
 pub mod power;
 mod program;

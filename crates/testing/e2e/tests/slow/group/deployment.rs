@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use e2e::page::Block;
 use e2e::{Hosts, Shell, require};
 use tempfile::TempDir;
 
@@ -30,38 +31,8 @@ until s3 -XPUT $AWS_ENDPOINT_URL/backups; s3 -XPUT -H Content-Type:text/plain -d
   test "$(s3 $probe)" = ready; do sleep 1; done
 "#;
 
-/// A fenced block of a page.
-struct Block {
-    heading: String,
-    is_command: bool,
-    text: String,
-    /// The block that follows a command with no prose in between.
-    output: String,
-}
-
 fn blocks(page: &str) -> Vec<Block> {
-    let page = fs::read_to_string(Path::new(GUIDES).join(page)).unwrap();
-    let (mut blocks, mut heading, mut lines) = (Vec::<Block>::new(), "", page.lines());
-    let mut follows_command = false;
-    while let Some(line) = lines.next() {
-        if let Some(language) = line.strip_prefix("```") {
-            let text: String = lines.by_ref().take_while(|line| *line != "```").flat_map(|line| [line, "\n"]).collect();
-            if follows_command && language == "text" {
-                blocks.last_mut().unwrap().output = text;
-            } else {
-                blocks.push(Block {
-                    heading: heading.to_owned(),
-                    is_command: language == "sh",
-                    text,
-                    output: String::new(),
-                });
-            }
-        } else if line.starts_with('#') {
-            heading = line.trim_start_matches(['#', ' ']);
-        }
-        follows_command = line == "```sh" || (follows_command && line.is_empty());
-    }
-    blocks
+    e2e::page::blocks(&fs::read_to_string(Path::new(GUIDES).join(page)).unwrap())
 }
 
 /// The block under this heading that is neither a shell command nor its output.
@@ -137,18 +108,12 @@ impl Deployment {
 
     /// Also checks that they print the lines that the page shows, in order. Digits may differ, as sizes and roles do.
     pub fn follow_and_compare(&mut self, heading: &str) {
-        let shape = |line: &str| line.replace(|c: char| c.is_ascii_digit() || c == ' ', "");
         for block in self.take(heading) {
             let before = self.shell.output().len();
             self.run(&block.text);
             let printed = self.shell.output().split_off(before);
             println!("{printed}");
-            let mut lines = printed.lines();
-            let missing = block
-                .output
-                .lines()
-                .filter(|line| !["", "..."].contains(&line.trim()))
-                .find(|shown| !lines.any(|line| shape(line) == shape(shown)));
+            let missing = block.first_unprinted(&printed);
             self.unprinted.extend(missing.map(|line| format!("{heading}: {line}")));
         }
     }
