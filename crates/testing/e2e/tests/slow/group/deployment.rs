@@ -101,7 +101,7 @@ impl Deployment {
     /// Installs this binary on the hosts, and follows the page until the group runs and has its user.
     pub fn start(binary: &Path) -> Deployment {
         let mut deployment = Deployment::prepare("production.md", &["db1", "db2", "db3", "db4", "dr1"], binary);
-        deployment.follow("Start the group");
+        deployment.follow_and_compare("Start the group");
         deployment
     }
 
@@ -125,7 +125,7 @@ impl Deployment {
             Deployment { shell, _store: store, machines, hosts, directory, unread, unprinted: Vec::new(), scripts: 0 };
 
         deployment.run(&format!("cd; {CREATE_BUCKET}"));
-        deployment.follow("Create certificates");
+        deployment.follow_and_compare("Create certificates");
         fs::write(deployment.on_workstation("rubellite.conf"), file_in(page, "Write the configuration")).unwrap();
         deployment
     }

@@ -45,7 +45,7 @@ fn the_guide_runs_as_it_is_printed() {
         assert_eq!(Output::of(host.command("pgrep -c rubellite")).success(), "1\n", "on {}", host.name);
     }
 
-    deployment.follow("Connect");
+    deployment.follow_and_compare("Connect");
     deployment.run("everywhere greeting hello; test \"$(app db1 FLUSHALL 2>&1 | cut -c-6)\" = NOPERM");
     deployment.run("for host in $hosts; do for port in 6379 16379 26379; do verified $host $port; done; done");
     deployment.run(&format!(
@@ -55,8 +55,8 @@ fn the_guide_runs_as_it_is_printed() {
     ));
 
     // The standby goes through all the other tasks.
-    deployment.follow("Keep a standby in another region");
-    deployment.follow("Rotate a password");
+    deployment.follow_and_compare("Keep a standby in another region");
+    deployment.follow_and_compare("Rotate a password");
     deployment.run(
         "for host in $hosts dr1; do
            app $host -p 6379 PING 2>&1 | grep WRONGPASS
@@ -72,7 +72,7 @@ fn the_guide_runs_as_it_is_printed() {
 
     deployment.lose("db3", Loss::Silent);
     deployment.run("eventually app db1 SET before-replacement yes");
-    deployment.follow("Replace a host");
+    deployment.follow_and_compare("Replace a host");
     deployment.run("everywhere before-replacement yes; eventually verified db4 16379");
 
     let binary = Program::ours().by_own_name().get_program().display().to_string();
@@ -80,14 +80,14 @@ fn the_guide_runs_as_it_is_printed() {
         "for host in $hosts dr1; do ssh $host ln -sf {binary} /usr/local/bin/rubellite; done
          test $(field db1 rubellite_source_id) != {source_id}"
     ));
-    deployment.follow("Upgrade");
-    deployment.follow("Change a setting");
+    deployment.follow_and_compare("Upgrade");
+    deployment.follow_and_compare("Change a setting");
     deployment.run("for host in $hosts; do test $(field $host maxclients) = 2000; done");
     deployment.run(&format!("for host in $hosts; do test $(field $host rubellite_source_id) = {source_id}; done"));
     deployment.run("everywhere failover survived");
 
     deployment.run(&format!("when={}; app db1 SET greeting mistake", instant()));
-    deployment.follow("Restore");
+    deployment.follow_and_compare("Restore");
     deployment.run(
         "everywhere greeting hello; everywhere before-replacement yes; test $(app dr1 -p 6379 GET greeting) = hello
          app db2 SET after-restore yes; cli -h db1 -p 16379 ARCHIVE FLUSH
@@ -99,7 +99,7 @@ fn the_guide_runs_as_it_is_printed() {
          follows() { test $(primary db1) != $former && test \"$(field dr1 master_host)\" = $(primary db1); }
          eventually follows; group wait dr1:6379; eventually app db1 SET last write",
     );
-    deployment.follow("Switch to the standby");
+    deployment.follow_and_compare("Switch to the standby");
     deployment.run(
         "app db1 SET too late 2>&1 | grep NOREPLICAS
          test $(app dr1 -p 6379 GET last) = write; app dr1 -p 6379 SET first write
@@ -107,4 +107,5 @@ fn the_guide_runs_as_it_is_printed() {
          test $(app dr1 -p 6379 GET first) = write",
     );
     assert_eq!(deployment.unread(), [""; 0]);
+    assert_eq!(deployment.unprinted, [""; 0]);
 }
