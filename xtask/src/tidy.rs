@@ -15,6 +15,7 @@
 //! | every directive is read, or says that it does nothing | `directives.rs` |
 //! | every link, anchor and path to the manual resolves | `links.rs` |
 //! | the book lists every page of the manual, and no page has text that HTML would hide | `book.rs` |
+//! | every message that the troubleshooting page quotes is in the source | `messages.rs` |
 //! | every test runs in the quick or the slow tier | `programs.rs` |
 //! | no test target is empty, and none that has tests is switched off | `targets.rs` |
 //! | every public item is used | `unused.rs` |
@@ -31,6 +32,7 @@ mod errors;
 mod features;
 mod layers;
 mod links;
+mod messages;
 mod module_order;
 mod programs;
 mod purity;
@@ -104,6 +106,7 @@ pub fn run(root: &Path) -> Vec<Finding> {
     directives::check(root, &members, &mut findings);
     links::check(root, &mut findings);
     book::check(root, &mut findings);
+    messages::check(root, &members, &mut findings);
     programs::check(&members, &mut findings);
     targets::check(root, &members, &mut findings);
     unused::check(&members, &mut findings);
