@@ -9,6 +9,7 @@ const INTRODUCTION: &str = "\
 
 Besides its data in `dump.rdb` and `appendonlydir`, a server keeps these files. They are in `dir`, or beside the file that they are named after.
 Only a file with a checksum is certain to be recognised as damaged. [Formats on disk](formats.md) specifies their contents.
+It also lists the [data files that a server sets aside](formats.md#files-that-are-set-aside), such as `damaged-files` and `aof-tail.cut`.
 
 Before you start a copied or restored directory, run [`rubellite reset-identity`](cli.md#reset-identity), which resets the files marked in the last
 column.
