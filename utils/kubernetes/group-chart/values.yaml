@@ -66,3 +66,5 @@ tolerations: []
 priorityClassName: ""
 serviceAccountName: ""
 terminationGracePeriodSeconds: 120
+preStopSeconds: 5
+skipUpgradeChecks: false

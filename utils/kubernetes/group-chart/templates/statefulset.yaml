@@ -1,6 +1,7 @@
 {{- $name := include "rubellite.name" . }}
 {{- $labels := include "rubellite.labels" . }}
 {{- $repository := required "Set image.repository to the name of the image from utils/container/build" .Values.image.repository }}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion }}
 {{- $users := list }}
 {{- range $user, $it := include "rubellite.users" . | fromJson }}
   {{- $users = append $users (cat $user $it.passwordKey $it.permissions) }}
@@ -8,7 +9,8 @@
 {{- /* What a pod reads only at its start, apart from its own spec. */}}
 {{- $inputs := list (include "rubellite.domain" .) .Values.auth (.Files.Glob "scripts/*").AsConfig }}
 {{- range compact (list .Values.auth.existingSecret .Values.archive.existingSecret) }}
-  {{- $inputs = append $inputs (lookup "v1" "Secret" $.Release.Namespace .).data }}
+  {{- /* Not its data: after a rollback, pods may have read other data than their checksum stands for. */}}
+  {{- $inputs = append $inputs (lookup "v1" "Secret" $.Release.Namespace . | dig "metadata" "resourceVersion" "") }}
 {{- end }}
 {{- $annotations := dict "checksum/inputs" (toJson $inputs | sha256sum) }}
 {{- if .Values.metrics.enabled }}
@@ -38,23 +40,21 @@ spec:
       {{- end }}
       securityContext: {{ toJson .Values.podSecurityContext }}
       topologySpreadConstraints:
-        {{- range $key, $rule := dict "kubernetes.io/hostname" "DoNotSchedule" "topology.kubernetes.io/zone" "ScheduleAnyway" }}
-        - topologyKey: {{ $key }}
+        - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
-          whenUnsatisfiable: {{ $rule }}
-          nodeTaintsPolicy: Honor
+          whenUnsatisfiable: ScheduleAnyway
           labelSelector: {matchLabels: {{ $labels }}}
-        {{- end }}
-      {{- if eq .Values.podAntiAffinityPreset "hard" }}
       affinity:
         podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector: {matchLabels: {{ $labels }}}
-      {{- end }}
+          {{- $term := printf "{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: %s}}" $labels }}
+          {{- if eq .Values.podAntiAffinityPreset "hard" }}
+          requiredDuringSchedulingIgnoredDuringExecution: [{{ $term }}]
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, podAffinityTerm: {{ $term }}}]
+          {{- end }}
       containers:
         - name: server
-          image: {{ printf "%s:%v" $repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+          image: {{ printf "%s:%v" $repository (kindIs "string" $tag | ternary $tag (int64 $tag)) | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [/etc/rubellite/scripts/start]
           # Settings are part of the pod's spec, so a bad one reaches only the first pod of a rollout.
@@ -87,7 +87,7 @@ spec:
           livenessProbe: {httpGet: {path: /healthz, port: metrics}, timeoutSeconds: 10, failureThreshold: 6}
           readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 5}
           # The pod leaves the Service before its ports close.
-          lifecycle: {preStop: {sleep: {seconds: 3}}}
+          lifecycle: {preStop: {sleep: {seconds: {{ .Values.preStopSeconds }}}}}
           resources: {{ toJson .Values.resources }}
           securityContext:
             allowPrivilegeEscalation: false
