@@ -3,11 +3,12 @@
 import base64
 import json
 import ssl
+import subprocess
 import time
 from typing import Any
 
 import s3
-from kube import IMAGE, NEXT_IMAGE, WORK, Failed, kubectl, run, until
+from kube import IMAGE, NEXT_IMAGE, WORK, Failed, exclusive, kubectl, run, until
 from release import CHART, Release, image, refused, release
 
 
@@ -31,6 +32,7 @@ def chart_template() -> None:
     assert full == render(**values)
     kinds = {line[6:] for line in full.splitlines() if line.startswith("kind: ")}
     assert kinds == {"ConfigMap", "PodDisruptionBudget", "PodMonitor", "Service", "StatefulSet"}
+    assert '"r:20270102"' in render(image={"repository": "r", "tag": 20270102})
     bad: list[tuple[dict[str, Any], str]] = [
         ({"auth": {}}, "Set auth.password or auth.existingSecret"),
         ({"auth": {"pasword": "x"}}, "pasword"),
@@ -49,6 +51,14 @@ def chart_template() -> None:
         ({"tls": {"enabled": True}}, "tls.existingSecret"),
         ({"archive": {"url": "file:///data"}}, "url"),
         ({"commonConfiguration": "hz 20\n AppendOnly no"}, "must not set AppendOnly"),
+        ({"commonConfiguration": "maxmemory 8gb"}, "maxmemory follows"),
+        ({"commonConfiguration": "durability-min-copies 3"}, "below replicaCount"),
+        ({"commonConfiguration": 'rename-command CONFIG ""'}, "instead of renaming"),
+        ({"auth": {"existingSecret": "x", "aclUsers": {"app": {"permissions": "+get (+@all ~x)"}}}}, "A selector"),
+        ({"auth": {"existingSecret": "x", "aclUsers": {"app": {"permissions": "+get", "passwordKey": "password.previous"}}}}, "reserved"),
+        ({"archive": {"url": "s3://backups", "path": "../other"}}, "path"),
+        ({"resources": {"limits": {"memory": "1M"}}}, "memory"),
+        ({"preStopSeconds": 110}, "hand over"),
     ]
     for values, reason in bad:
         with refused(reason):
@@ -78,6 +88,15 @@ def chart_rollout() -> None:
 
 
 def chart_bad_input() -> None:
+    def stops_at_first_pod(reason: str, **values: object) -> None:
+        with db.writing(reason):
+            db.submit(**values)
+            logs = ["kubectl", "-n", db.namespace, "logs", "db-2"]
+            until("a crash", lambda: any(it["restartCount"] for pod in db.pods().values() for it in pod["status"].get("containerStatuses", [])))
+            until("its reason", lambda: reason in subprocess.run(logs, capture_output=True, text=True).stdout, 60)
+            db.helm("rollback")
+        assert len(db.processes() & before) == 2
+
     with release("bad-input") as db:
         db.apply()
         before = db.processes()
@@ -88,27 +107,26 @@ def chart_bad_input() -> None:
             with refused("tls.enabled cannot change"):
                 db.submit(tls={"enabled": True, "existingSecret": "tls"})
             db.put_secret("auth", {"other": "x"})
-            with refused("no password under the key"):
-                db.submit(auth={"existingSecret": "auth"})
+            for secret, reason in ("auth", "no password under the key"), ("absent", "does not exist"), ("db", "Helm would delete"):
+                with refused(reason):
+                    db.submit(auth={"existingSecret": secret})
             with refused("NOPERM"):
                 db.connect()("ACL", "SETUSER", "default", ">other")
             with refused("NOPERM"):
                 db.connect()("CONFIG", "SET", "requirepass", "other")
             db.apply()
         assert db.processes() == before
-        with db.writing("a bad directive"):
-            db.submit(commonConfiguration="maxmemory-policy often")
-            until("a crash", lambda: any(it["restartCount"] for pod in db.pods().values() for it in pod["status"].get("containerStatuses", [])))
-            db.helm("rollback")
-        assert len(db.processes() & before) == 2
+        stops_at_first_pod("maxmemory-policy", commonConfiguration="maxmemory-policy often")
+        db.connect()("SETRANGE", "ballast", 30 << 20, "x")
+        stops_at_first_pod("more than the new maxmemory", maxmemoryPercent=10)
 
 
 def chart_passwords() -> None:
     with release("passwords") as db:
         db.login = first = "a \"first\" $password\\"
-        db.put_secret("auth", {"password": first, "app": "app-1", "member-password": "member-1"})
+        db.put_secret("auth", {"password": first, "app": "app-1\n", "member-password": "member-1"})
         db.apply(auth={"existingSecret": "auth", "aclUsers": {"app": {"permissions": "~app:* +@read"}}})
-        assert db.accepting("app", "app-1") == db.accepting("_member", "member-1") == 3
+        assert db.accepting("app", "app-1") == db.accepting("app", "app-1\n") == db.accepting("_member", "member-1") == 3
         with db.writing("new passwords in the Secret"):
             db.put_secret("auth", {"password": "second", "password.previous": first, "app": "app-2", "member-password": "member-2"})
             db.apply()
@@ -125,6 +143,7 @@ def chart_passwords() -> None:
         assert db.accepting("default", first) == db.accepting("app", "app-2") == db.accepting("_member", "member-2") == 3
 
 
+@exclusive
 def chart_drain() -> None:
     with release("drain") as db:
         install_spread(db)
@@ -135,8 +154,18 @@ def chart_drain() -> None:
             assert node not in map(db.node, db.pods())
         finally:
             kubectl("uncordon", node)
+        with db.writing("a member without a node"):
+            kubectl("label", "nodes", "--all", "may-fail-")
+            db.kubectl("delete", "pod", "db-0")
+            with refused("would stop the group"):
+                db.submit(image=image(NEXT_IMAGE))
+            with refused("disruption budget"):
+                eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "db-1"}}
+                kubectl("create", "--raw", f"/api/v1/namespaces/{db.namespace}/pods/db-1/eviction", "-f-", stdin=eviction)
+            kubectl("label", "node", node, "may-fail=yes")
 
 
+@exclusive
 def chart_dead_node() -> None:
     with release("dead-node") as db:
         install_spread(db)
@@ -200,8 +229,12 @@ def chart_tls() -> None:
         db.put_secret("tls", {name: (directory / name).read_text() for name in ("ca.crt", "tls.crt", "tls.key")})
         db.tls = ssl.create_default_context(cafile=directory / "ca.crt")
         db.apply(tls={"enabled": True, "existingSecret": "tls"})
-        with db.writing("deleting the primary"):
-            db.kubectl("delete", "pod", db.primary(), "--wait=false")
+        derived = db.kubectl("exec", "db-0", "--", "cat", "/data/member-password").strip()
+        assert db.accepting("_member", derived) == 3
+        with db.writing("a new password, and so a new member password"):
+            db.apply(auth={"password": "second", "previousPassword": db.login})
+            until("the revocation", lambda: not db.accepting("_member", derived))
+        assert db.accepting("default", "second") == 3
         assert "PONG" in db.cli("db-0", "PING")
 
 
@@ -214,8 +247,9 @@ def chart_restore() -> None:
         def is_archived() -> bool:
             return {"archive_state:archiving", "archive_lag_seconds:0"} <= set(db.connect()("INFO", "archive").split())
 
-        with db.writing("archiving"):
-            pass
+        with db.writing("losing one volume, which needs no restore"):
+            db.kubectl("delete", "pvc/data-db-2", "pod/db-2", "--wait=false")
+        assert db.cli("db-2", "CONFIG", "GET", "archive-restore-on-start").split()[1] == "no"
         until("the archive", is_archived)
         db.uninstall()
         db.kubectl("delete", "pvc", "--all")

@@ -15,7 +15,7 @@ from typing import Any
 
 import s3
 from deployment import Deployment
-from kube import CHART, IMAGE, NEXT_IMAGE, WORK, get, install_operator, kubectl, restricted_namespace, run, until
+from kube import CHART, IMAGE, NEXT_IMAGE, WORK, exclusive, get, install_operator, kubectl, one_at_a_time, restricted_namespace, run, until
 from load import Connection, Refused, Writer
 from operation import Issuer, helm_install
 
@@ -24,6 +24,7 @@ STORED = {**SMALL, "storage": {"size": "1Gi"}}
 DURABLE = {**STORED, "config": {"threads": 1, "durability": "replicated"}}
 KEYS = [f"key:{number}" for number in range(100)]
 SOURCE = "10.200.0.1"
+uses_source = one_at_a_time(threading.Lock())
 
 
 @contextlib.contextmanager
@@ -155,6 +156,7 @@ def lost_witnesses() -> None:
         db.settle()
 
 
+@exclusive
 def unsynced_replica() -> None:
     """The primary stays away while its only replica waits for the first sync. It returns with its volume, or from its archive."""
     s3.start()
@@ -233,6 +235,7 @@ def own_claim() -> None:
         db.reports("ShardLost", "no volume has the data")
 
 
+@exclusive
 def wrong_domain() -> None:
     """A corrected `clusterDomain` reaches the deployments that never worked, and a wrong one leaves them working."""
 
@@ -286,6 +289,7 @@ def own_archive() -> None:
         db.check_keys([*KEYS, "later"])
 
 
+@exclusive
 def lost_zone() -> None:
     """The last two of four nodes share a zone."""
     zones = {node["metadata"]["name"]: node["metadata"]["labels"]["topology.kubernetes.io/zone"] for node in get("/api/v1/nodes")["items"]}
@@ -356,6 +360,7 @@ def running_source(*arguments: str, tls: ssl.SSLContext | None = None) -> Iterat
             source.kill()
 
 
+@uses_source
 def lost_source() -> None:
     """The source dies, and returns empty. The follower keeps the only copy, and takes over when a person says so."""
     for spec, returns in ({"topology": "standalone", **SMALL}, True), ({"topology": "sentinel", **STORED}, False):
@@ -380,6 +385,7 @@ def lost_source() -> None:
             assert db.ask(db.primary(), "CONFIG", "GET", "repl-sync-guard")[1] == "no"
 
 
+@uses_source
 def move_in_with_tls() -> None:
     """The source's password is never sent in plain text, and a source with TLS is followed."""
     issuer = Issuer()
@@ -403,6 +409,7 @@ def move_in_with_tls() -> None:
         db.check_keys(KEYS)
 
 
+@uses_source
 def move_in_with_helm() -> None:
     """Helm waits until a follower is in sync, and then for the cutover."""
     with namespace("chart") as db, running_source() as old:
@@ -417,6 +424,7 @@ def move_in_with_helm() -> None:
         serves_keys(db)
 
 
+@uses_source
 def move_in() -> None:
     """Every write that the source has acknowledged arrives, and it acknowledges none after the cutover."""
     host, password, program = SOURCE, 'old "password"', valkey()
@@ -472,20 +480,21 @@ def move_in() -> None:
                     db.kubectl("delete", "pod", db.primary())
 
 
+# Those that use the source are far apart, so that none waits for another.
 ALL = [
+    move_in,
     copied_group,
     copied_cluster,
     lost_sentinels,
+    lost_source,
     lost_witnesses,
-    unsynced_replica,
     lost_primaries,
     lost_volume,
-    own_claim,
-    wrong_domain,
-    own_archive,
-    lost_zone,
-    move_in,
     move_in_with_tls,
+    own_claim,
+    own_archive,
     move_in_with_helm,
-    lost_source,
+    unsynced_replica,
+    wrong_domain,
+    lost_zone,
 ]

@@ -5,7 +5,7 @@ import secrets
 from typing import Any
 
 import s3
-from data import STORED, namespace
+from data import STORED, lose, namespace
 from deployment import Deployment
 from kube import Failed, until
 from load import Refused
@@ -50,14 +50,14 @@ def durable_cluster() -> None:
         with db.writing("deleting a primary"):
             db.kubectl("delete", "pod", db.primary())
         with db.writing("losing a primary's volume", may_fail=True):
-            primary = db.primary()
-            db.kubectl("delete", f"pvc/data-{primary}", f"pod/{primary}")
+            lose(db, db.primary())
         for shards in 4, 3:
             with db.writing(f"scaling to {shards} shards"):
                 db.patch(shards=shards)
             check_durable(db)
         db.put_secret("own", {"password": "new"})
         until("the new password", lambda: db.password() == "new")
+        until("the revocation", lambda: not any(accepts(db, pod, "old") for pod in db.pods()))
         with db.writing("deleting all pods", may_fail=True):
             db.kubectl("delete", "pods", "-l", "rubellite.io/instance=db")
         assert all(accepts(db, pod, "new") and not accepts(db, pod, "old") for pod in db.pods())

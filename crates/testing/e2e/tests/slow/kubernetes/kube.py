@@ -1,5 +1,6 @@
 """kubectl, Helm and waiting, in the cluster that kube-up has started."""
 
+import functools
 import http.client
 import json
 import os
@@ -7,10 +8,13 @@ import ssl
 import subprocess
 import time
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any, TypeVar
 
 T = TypeVar("T")
+Scenario = Callable[[], None]
+EXCLUSIVE: set[Scenario] = set()
 ROOT = Path(__file__).resolve().parents[6]
 IMAGE, NEXT_IMAGE = "localhost/rubellite:1", "localhost/rubellite:2"
 RELEASED_IMAGE = "localhost/rubellite:released"
@@ -20,10 +24,29 @@ OPERATOR = ["-n", "rubellite-system"]
 if "KUBE_DIR" not in os.environ or os.environ.get("KUBECONFIG") != f"{os.environ['KUBE_DIR']}/kubeconfig":
     raise SystemExit("These tests run only under utils/kubernetes/kube-up")
 WORK = Path(os.environ["KUBE_DIR"]) / "tests"
+API_TLS = ssl.create_default_context(cafile=WORK.parent / "ca.crt")
 
 
 class Failed(Exception):
     """A command has failed."""
+
+
+def exclusive(scenario: Scenario) -> Scenario:
+    """Marks a scenario that disturbs nodes or the operator, and so runs alone."""
+    EXCLUSIVE.add(scenario)
+    return scenario
+
+
+def one_at_a_time(lock: AbstractContextManager[object]) -> Callable[[Scenario], Scenario]:
+    def decorate(function: Scenario) -> Scenario:
+        @functools.wraps(function)
+        def locked() -> None:
+            with lock:
+                function()
+
+        return locked
+
+    return decorate
 
 
 def run(*command: str | Path, stdin: str = "", cwd: Path | None = None) -> str:
@@ -47,7 +70,7 @@ def until(what: str, check: Callable[[], T], seconds: int = 600) -> T:
 
 def get(path: str) -> Any:
     """Polling with kubectl would take more CPU time than the cluster."""
-    connection = http.client.HTTPSConnection("10.200.0.1", 6443, timeout=60, context=ssl.create_default_context(cafile=WORK.parent / "ca.crt"))
+    connection = http.client.HTTPSConnection("10.200.0.1", 6443, timeout=60, context=API_TLS)
     connection.request("GET", path, headers={"Authorization": "Bearer " + (WORK.parent / "token").read_text()})
     return json.load(connection.getresponse())
 

@@ -1,6 +1,11 @@
-"""Runs scenarios in a cluster of kube-up, for a Sentinel group and a cluster side by side. It can be run again in the same cluster."""
+"""Runs scenarios in a cluster of kube-up, and lists the failed ones at the end. It can be run again in the same cluster.
+
+First come those that can share the cluster, several at once. Then those that disturb nodes or the operator, and last those that
+use a Sentinel group and a cluster side by side.
+"""
 
 import argparse
+import functools
 import os
 import subprocess
 import threading
@@ -17,7 +22,22 @@ import manual
 import operation
 import scenarios
 from deployment import Deployment
-from kube import IMAGE, NEXT_IMAGE, OPERATOR, RELEASED_IMAGE, ROOT, WORK, install_operator, restricted_namespace, run
+from kube import (
+    EXCLUSIVE,
+    IMAGE,
+    NEXT_IMAGE,
+    OPERATOR,
+    RELEASED_IMAGE,
+    ROOT,
+    WORK,
+    Failed,
+    Scenario,
+    get,
+    install_operator,
+    kubectl,
+    restricted_namespace,
+    run,
+)
 
 
 def prepare(db: Deployment) -> None:
@@ -44,7 +64,56 @@ def side_by_side(scenario: Callable[[Deployment], None], deployments: list[Deplo
         subprocess.run(["kubectl", *OPERATOR, "logs", "deployment/rubellite-operator", "--tail=30"])
         # These show whether the fault is in the test cluster.
         subprocess.run("kubectl get nodes; ip neighbour; tail -n 4 $KUBE_DIR/log/* | cut -c1-300", shell=True)
-        raise SystemExit(f"FAILED {scenario.__name__}")
+        raise Failed("see above")
+
+
+def reset_cluster() -> None:
+    """Undoes what a failed scenario may have left."""
+    for node in WORK.parent.glob("node-*"):
+        run("kube-up", "on" if (node / "off").exists() else "join", node.name)
+    kubectl("uncordon", "-l", "kubernetes.io/hostname")
+    kubectl("wait", "nodes", "--all", "--for=condition=Ready", "--timeout=5m")
+    if (WORK / "operator").exists():
+        install_operator()
+        kubectl("delete", "rubellites", "--all", "--all-namespaces")
+    kubectl("delete", "statefulsets,pods,secrets,pvc", "--all", "--wait=false")
+    names = {it["metadata"]["name"] for it in get("/api/v1/namespaces")["items"]} - {"default", OPERATOR[1]}
+    if unused := [name for name in names if not name.startswith("kube-")]:
+        kubectl("delete", "namespace", *unused, "--ignore-not-found", "--timeout=5m")
+
+
+def run_all(alone: dict[str, Scenario], paired: dict[str, Callable[[Deployment], None]], topologies: list[str], jobs: int) -> list[str]:
+    """Returns the names of those that have failed."""
+    failed: list[str] = []
+
+    def passes(name: str, scenario: Scenario) -> bool:
+        start, error = time.monotonic(), ""
+        print(f"{time.strftime('%X')} started {name}\n", end="", flush=True)
+        try:
+            scenario()
+        except Exception:
+            error = traceback.format_exc()
+            failed.append(name)
+        print(f"{error}{time.strftime('%X')} {'FAILED' if error else 'passed'} {name} in {time.monotonic() - start:.0f} s\n", end="", flush=True)
+        return not error
+
+    with ThreadPoolExecutor(jobs) as pool, ThreadPoolExecutor() as idle:
+        for name, scenario in alone.items():
+            if scenario not in EXCLUSIVE:
+                (idle if scenario is chart.chart_slow_load else pool).submit(passes, name, scenario)
+    if failed:
+        passes("cleanup", reset_cluster)
+    for name, scenario in alone.items():
+        if scenario in EXCLUSIVE and not passes(name, scenario):
+            passes("cleanup", reset_cluster)
+    barrier = threading.Barrier(len(topologies))
+    deployments = [Deployment(topology, barrier) for topology in topologies]
+    for name, function in paired.items():
+        if not passes(name, functools.partial(side_by_side, function, deployments)):
+            passes("cleanup", reset_cluster)
+            barrier.reset()
+            deployments = [Deployment(topology, barrier) for topology in topologies]
+    return failed
 
 
 def link(name: str, target: str) -> None:
@@ -58,13 +127,14 @@ def load_image(server: Path, operator: Path | None, *tags: str) -> None:
 
 
 def main() -> None:
-    alone = {it.__name__: it for it in [*chart.ALL, *manual.ALL, *operation.ALL, *data.ALL, *durable.ALL]}
+    alone = {it.__name__: it for it in [*chart.ALL, *durable.ALL, *manual.ALL, *operation.ALL, *data.ALL]}
     paired = {it.__name__: it for it in scenarios.ALL}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binaries", nargs=2, metavar=("SERVER", "OPERATOR"), help="build and load the image first")
     parser.add_argument("--server", type=Path, help="the same without the operator, which the chart_ scenarios do not need")
     parser.add_argument("--released", metavar="DIRECTORY", help="the last release, built in its target/debug, for the scenario upgrade")
     parser.add_argument("--topology", choices=["sentinel", "cluster"])
+    parser.add_argument("--jobs", type=int, default=3, help="how many scenarios share the cluster, besides chart_slow_load, which only waits")
     parser.add_argument("names", nargs="*", default=[*alone, *paired], help=" ".join([*alone, *paired]))
     options = parser.parse_args()
     if unknown := set(options.names) - {*alone, *paired}:
@@ -75,6 +145,7 @@ def main() -> None:
         link("released", options.released)
         load_image(WORK / "released/target/debug/rubellite", WORK / "released/target/debug/rubellite-operator", RELEASED_IMAGE)
     if options.server:
+        link("server", options.server)
         load_image(options.server, None, IMAGE, NEXT_IMAGE)
     if options.binaries:
         link("server", options.binaries[0])
@@ -83,15 +154,10 @@ def main() -> None:
         run("kube-up", "image", "broken:1", "/bin/false")
         install_operator()
     topologies = [options.topology] if options.topology else ["sentinel", "cluster"]
-    barrier = threading.Barrier(len(topologies))
-    deployments = [Deployment(topology, barrier) for topology in topologies]
-    for name in options.names:
-        start = time.monotonic()
-        if name in alone:
-            alone[name]()
-        else:
-            side_by_side(paired[name], deployments)
-        print(f"passed {name} in {time.monotonic() - start:.0f} s", flush=True)
+    alone = {name: alone[name] for name in options.names if name in alone}
+    paired = {name: paired[name] for name in options.names if name in paired}
+    if failed := run_all(alone, paired, topologies, options.jobs):
+        raise SystemExit(f"FAILED: {' '.join(failed)}")
 
 
 main()

@@ -1,11 +1,14 @@
-"""What the manual says about the image and the operator, run as it is printed."""
+"""What the manual says about the image, the chart and the operator, run as it is printed."""
 
-import os
+import atexit
+import functools
 import re
 import subprocess
+import tempfile
+from pathlib import Path
 
 import s3
-from kube import IMAGE, ROOT, WORK, install_operator, kubectl, run
+from kube import IMAGE, ROOT, WORK, exclusive, install_operator, kubectl, run
 
 
 def image() -> None:
@@ -21,19 +24,45 @@ def image() -> None:
     kubectl("delete", "pod", "plain")
 
 
-def guide() -> None:
+def blocks(heading: str) -> list[tuple[str, str]]:
+    """The commands of one part of the guide, each with the output that it shows."""
+    part = (ROOT / "docs/guide/kubernetes.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    found = re.findall(r"\n```sh\n(.*?)```(?:\n\n```text\n(.*?)```)?", part.replace("registry.example.com", "10.200.0.1:5000"), re.S)
+    assert found
+    return found
+
+
+@functools.cache
+def push_image() -> str:
+    """The image gets the programs under test instead of a new build, and goes to the cluster's own registry. Returns its name."""
+    with open(WORK / "registry.log", "w") as log:
+        atexit.register(subprocess.Popen(["kube-up", "registry"], stdout=log, stderr=log).kill)
+    ((script, _),) = blocks("Build the image")
+    operator = f"--operator {WORK}/operator" if (WORK / "operator").exists() else ""
+    script = script.replace("target/image", f"{WORK}/guide").replace("container/build", f"container/build {WORK}/server {operator}")
+    return run("env", f"SSL_CERT_FILE={WORK.parent}/ca.crt", "bash", "-exc", script + "echo $IMAGE", cwd=ROOT).split()[-1]
+
+
+def follow(heading: str) -> None:
+    """In the output that the guide shows, `...` stands for any text, and spacing is ignored."""
     s3.start()
-    blocks = re.findall(r"\n```sh\n(.*?)```", (ROOT / "docs/guide/kubernetes.md").read_text(), re.S)
-    assert len(blocks) >= 9
-    # The image gets the programs under test instead of a new build, and goes to the cluster's own registry.
-    script = "".join(blocks).replace("registry.example.com", "10.200.0.1:5000").replace("target/image", f"{WORK}/guide")
-    script = script.replace("utils/container/build", f"utils/container/build {WORK}/server --operator {WORK}/operator")
-    os.environ.update(s3.ENVIRONMENT)
-    with open(WORK / "registry.log", "w") as log, subprocess.Popen(["kube-up", "registry"], stdout=log, stderr=log) as registry:
-        try:
-            run("env", f"SSL_CERT_FILE={WORK.parent}/ca.crt", "bash", "-e", "-o", "pipefail", "-xc", script, cwd=ROOT)
-        finally:
-            registry.kill()
+    directory, steps = Path(tempfile.mkdtemp(dir=WORK)), blocks(heading)
+    (directory / "utils").symlink_to(ROOT / "utils")
+    script = "".join(f"exec >output-{number}\n{commands}" for number, (commands, _) in enumerate(steps))
+    variables = [f"{name}={value}" for name, value in {**s3.ENVIRONMENT, "IMAGE": push_image()}.items()]
+    run("env", *variables, "bash", "-e", "-o", "pipefail", "-xc", "exec 3>&2; BASH_XTRACEFD=3\n" + script, cwd=directory)
+    for number, (commands, shown) in enumerate(steps):
+        output, pattern = (directory / f"output-{number}").read_text(), ".*".join(map(re.escape, "".join(shown.split()).split("...")))
+        assert not shown or re.fullmatch(pattern, "".join(output.split())), f"{commands}printed:\n{output}"
+
+
+def chart_guide() -> None:
+    follow("The chart")
+
+
+@exclusive
+def guide() -> None:
+    follow("The operator")
     install_operator()
 
 
@@ -51,4 +80,4 @@ def examples() -> None:
     kubectl("delete", "rubellite/single", "pvc/data-single-shard-0-0")
 
 
-ALL = [image, guide, examples]
+ALL = [chart_guide, image, guide, examples]

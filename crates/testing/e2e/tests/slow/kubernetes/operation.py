@@ -18,6 +18,7 @@ from kube import (
     RELEASED_IMAGE,
     WORK,
     Failed,
+    exclusive,
     get,
     install_operator,
     kubectl,
@@ -221,6 +222,7 @@ def chart() -> None:
         assert run("sh", "-c", f"kubectl auth can-i {verb} rubellites -n {db.topology} --as={role} || true").strip() == answer
 
 
+@exclusive
 def lease() -> None:
     """Of two operators one manages a resource, and the other takes over when it stops."""
     db = fresh("lease")
@@ -246,6 +248,7 @@ def lease() -> None:
     db.delete()
 
 
+@exclusive
 def upgrade() -> None:
     """From the last release: first the chart and the operator, which restarts no pod, and then the image."""
     run("helm", "uninstall", "rubellite", *OPERATOR, "--wait", "--ignore-not-found")

@@ -5,13 +5,15 @@ import functools
 import os
 import subprocess
 import tempfile
+import threading
 
-from kube import WORK, until
+from kube import WORK, one_at_a_time, until
 
 ENDPOINT = "http://10.200.0.1:8333"
 ENVIRONMENT = {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test-secret", "AWS_ENDPOINT_URL": ENDPOINT, "AWS_EC2_METADATA_DISABLED": "true"}
 
 
+@one_at_a_time(threading.Lock())
 @functools.cache
 def start() -> None:
     command = "weed server -dir=. -ip=10.200.0.1 -master.telemetry=false -master.volumeSizeLimitMB=64 -volume.max=50 -s3 -s3.port.iceberg=0"
