@@ -52,7 +52,8 @@ def follow(heading: str) -> None:
     variables = [f"{name}={value}" for name, value in {**s3.ENVIRONMENT, "IMAGE": push_image()}.items()]
     run("env", *variables, "bash", "-e", "-o", "pipefail", "-xc", "exec 3>&2; BASH_XTRACEFD=3\n" + script, cwd=directory)
     for number, (commands, shown) in enumerate(steps):
-        output, pattern = (directory / f"output-{number}").read_text(), ".*".join(map(re.escape, "".join(shown.split()).split("...")))
+        output = (directory / f"output-{number}").read_text()
+        pattern = ".*".join(re.escape("".join(piece.split())) for piece in shown.split("..."))
         assert not shown or re.fullmatch(pattern, "".join(output.split())), f"{commands}printed:\n{output}"
 
 
