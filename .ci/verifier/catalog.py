@@ -14,7 +14,7 @@ ALL_PAGES = ("",)
 HALF, SIXTH = MACHINE // 2, MACHINE // 6
 
 # The areas that keep the CPU busy, or that use the default failure timeouts. The others mostly wait.
-SHARES = {"group": MACHINE, "operations": MACHINE, "stress": MACHINE, "kubernetes": SIXTH}
+SHARES = {"group": MACHINE, "operations": MACHINE, "stress": MACHINE, "kubernetes": 4 * SIXTH}
 
 # Each of these tests starts up to a dozen hosts with the default failure timeouts, so it needs the machine for itself.
 SHARDS = "group::shards::"
@@ -76,9 +76,7 @@ def catalog(root: Path, server: dict[str, str], server_build: tuple[str, ...]) -
         Check("simulator", shell("simulator"), IDLE, 120, tests, crate_pages, (E2E,)),
         on_server(Check("install", shell("install"), IDLE, 120, ignores=testing)),
         Check("rustdoc", shell("rustdoc"), IDLE, 120, ignores=(E2E,)),
-        *(check for check in areas if check.share == MACHINE),
-        # The longest, `kubernetes`, starts first.
-        *sorted((check for check in areas if check.share < MACHINE), key=lambda check: check.share),
+        *sorted(areas, key=lambda check: -check.share),
         Check("quick-crates", shell("quick_crates"), HALF, 45, tests, crate_pages, (E2E,)),
         Check("quick-e2e", shell("quick_e2e"), HALF, 30, tests, e2e_pages(E2E + "quick/"), (SLOW,)),
         on_server(Check("instructions", shell("instructions"), HALF, ignores=testing)),
