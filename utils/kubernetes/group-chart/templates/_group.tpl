@@ -24,6 +24,10 @@ labels: {{ include "rubellite.labels" . }}
 {{ .Values.replicaCount }} members of {{ include "rubellite.domain" . }}
 {{- end }}
 
+{{- define "rubellite.identityName" -}}
+{{ .Release.Name }}-{{ kebabcase .Chart.Name }}.identity
+{{- end }}
+
 {{- /* All users, each with its key in the Secret. */}}
 {{- define "rubellite.users" }}
 {{- $auth := .Values.auth }}

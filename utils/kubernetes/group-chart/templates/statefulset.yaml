@@ -64,6 +64,7 @@ spec:
             - {name: PASSWORD_KEY, value: {{ quote .Values.auth.existingSecretPasswordKey }}}
             - {name: MEMBERS, value: {{ include "rubellite.members" . | quote }}}
             - {name: DOMAIN, value: {{ include "rubellite.domain" . }}}
+            - {name: INSTALLED_DOMAIN, valueFrom: {configMapKeyRef: {name: {{ include "rubellite.identityName" . }}, key: domain}}}
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             {{- if ((.Values.resources).limits).memory }}
             - {name: MEMORY_LIMIT, valueFrom: {resourceFieldRef: {resource: limits.memory, divisor: "1"}}}

@@ -121,6 +121,29 @@ def chart_bad_input() -> None:
         stops_at_first_pod("more than the new maxmemory", maxmemoryPercent=10)
 
 
+def chart_rendered() -> None:
+    """As under Argo CD, the templates cannot see the cluster."""
+
+    def sync(**values: object) -> None:
+        manifests = run("helm", "-n", db.namespace, "template", db.name, CHART, "-f-", stdin=json.dumps(db.values | values))
+        run("kubectl", "apply", "-f-", stdin=manifests)
+
+    with release("rendered") as db:
+        sync()
+        db.settle()
+        before = db.processes()
+        with db.writing("refused changes"):
+            with refused("Forbidden"):
+                sync(replicaCount=5)
+            with refused("immutable"):
+                sync(fullnameOverride="other")
+            logs = ["kubectl", "-n", db.namespace, "logs", "other-0"]
+            until("the reason", lambda: "its data in the group db." in subprocess.run(logs, capture_output=True, text=True).stdout)
+            db.kubectl("delete", "statefulset/other", "pdb/other", "--cascade=foreground")
+            sync()
+        assert db.processes() == before
+
+
 def chart_passwords() -> None:
     with release("passwords") as db:
         db.login = first = "a \"first\" $password\\"
@@ -287,6 +310,7 @@ ALL = [
     chart_template,
     chart_rollout,
     chart_bad_input,
+    chart_rendered,
     chart_passwords,
     chart_drain,
     chart_dead_node,
