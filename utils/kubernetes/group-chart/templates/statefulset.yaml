@@ -87,8 +87,9 @@ spec:
           startupProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 1, timeoutSeconds: 10, failureThreshold: 86400}
           livenessProbe: {httpGet: {path: /healthz, port: metrics}, timeoutSeconds: 10, failureThreshold: 6}
           readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 5}
-          # The pod leaves the Service before its ports close.
-          lifecycle: {preStop: {sleep: {seconds: {{ .Values.preStopSeconds }}}}}
+          # The last 30 seconds are left for a handover.
+          {{- $longestWait := sub (.Values.terminationGracePeriodSeconds | default 30) 30 }}
+          lifecycle: {preStop: {exec: {command: [/etc/rubellite/scripts/stop, {{ quote .Values.preStopSeconds }}, {{ quote $longestWait }}]}}}
           resources: {{ toJson .Values.resources }}
           securityContext:
             allowPrivilegeEscalation: false

@@ -87,6 +87,22 @@ def chart_rollout() -> None:
         check(IMAGE, 192)
 
 
+def chart_second_restart() -> None:
+    """A rollback during a rollout deletes the last pod while another is away. Here a quota keeps that one away."""
+    with release("second-restart") as db:
+        db.apply()
+        with db.writing("deleting a pod of a bare majority") as flows:
+            db.kubectl("create", "quota", "full", "--hard=pods=0")
+            until("the quota", lambda: db.kubectl("get", "quota/full", "-ojsonpath={.status.hard}"))
+            db.kubectl("delete", "pod/db-1")
+            db.kubectl("delete", "pod/db-2", "--wait=false")
+            until("the pod to wait", lambda: "needs this pod" in db.kubectl("logs", "db-2"), 60)
+            flows()
+            db.kubectl("delete", "quota/full")
+            # Ends the controller's backoff.
+            db.kubectl("annotate", "statefulset/db", "quota=deleted")
+
+
 def chart_bad_input() -> None:
     def stops_at_first_pod(reason: str, **values: object) -> None:
         with db.writing(reason):
@@ -309,6 +325,7 @@ def chart_slow_load() -> None:
 ALL = [
     chart_template,
     chart_rollout,
+    chart_second_restart,
     chart_bad_input,
     chart_rendered,
     chart_passwords,
