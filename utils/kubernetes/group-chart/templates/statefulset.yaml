@@ -64,6 +64,7 @@ spec:
             - {name: PASSWORD_KEY, value: {{ quote .Values.auth.existingSecretPasswordKey }}}
             - {name: MEMBERS, value: {{ include "rubellite.members" . | quote }}}
             - {name: DOMAIN, value: {{ include "rubellite.domain" . }}}
+            - {name: INSTALLED_DOMAIN, valueFrom: {configMapKeyRef: {name: {{ include "rubellite.identityName" . }}, key: domain}}}
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             {{- if ((.Values.resources).limits).memory }}
             - {name: MEMORY_LIMIT, valueFrom: {resourceFieldRef: {resource: limits.memory, divisor: "1"}}}
@@ -86,8 +87,9 @@ spec:
           startupProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 1, timeoutSeconds: 10, failureThreshold: 86400}
           livenessProbe: {httpGet: {path: /healthz, port: metrics}, timeoutSeconds: 10, failureThreshold: 6}
           readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 5}
-          # The pod leaves the Service before its ports close.
-          lifecycle: {preStop: {sleep: {seconds: {{ .Values.preStopSeconds }}}}}
+          # The last 30 seconds are left for a handover.
+          {{- $longestWait := sub (.Values.terminationGracePeriodSeconds | default 30) 30 }}
+          lifecycle: {preStop: {exec: {command: [/etc/rubellite/scripts/stop, {{ quote .Values.preStopSeconds }}, {{ quote $longestWait }}]}}}
           resources: {{ toJson .Values.resources }}
           securityContext:
             allowPrivilegeEscalation: false

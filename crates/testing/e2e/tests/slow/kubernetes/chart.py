@@ -87,6 +87,22 @@ def chart_rollout() -> None:
         check(IMAGE, 192)
 
 
+def chart_second_restart() -> None:
+    """A rollback during a rollout deletes the last pod while another is away. Here a quota keeps that one away."""
+    with release("second-restart") as db:
+        db.apply()
+        with db.writing("deleting a pod of a bare majority") as flows:
+            db.kubectl("create", "quota", "full", "--hard=pods=0")
+            until("the quota", lambda: db.kubectl("get", "quota/full", "-ojsonpath={.status.hard}"))
+            db.kubectl("delete", "pod/db-1")
+            db.kubectl("delete", "pod/db-2", "--wait=false")
+            until("the pod to wait", lambda: "needs this pod" in db.kubectl("logs", "db-2"), 60)
+            flows()
+            db.kubectl("delete", "quota/full")
+            # Ends the controller's backoff.
+            db.kubectl("annotate", "statefulset/db", "quota=deleted")
+
+
 def chart_bad_input() -> None:
     def stops_at_first_pod(reason: str, **values: object) -> None:
         with db.writing(reason):
@@ -119,6 +135,29 @@ def chart_bad_input() -> None:
         stops_at_first_pod("maxmemory-policy", commonConfiguration="maxmemory-policy often")
         db.connect()("SETRANGE", "ballast", 30 << 20, "x")
         stops_at_first_pod("more than the new maxmemory", maxmemoryPercent=10)
+
+
+def chart_rendered() -> None:
+    """As under Argo CD, the templates cannot see the cluster."""
+
+    def sync(**values: object) -> None:
+        manifests = run("helm", "-n", db.namespace, "template", db.name, CHART, "-f-", stdin=json.dumps(db.values | values))
+        run("kubectl", "apply", "-f-", stdin=manifests)
+
+    with release("rendered") as db:
+        sync()
+        db.settle()
+        before = db.processes()
+        with db.writing("refused changes"):
+            with refused("Forbidden"):
+                sync(replicaCount=5)
+            with refused("immutable"):
+                sync(fullnameOverride="other")
+            logs = ["kubectl", "-n", db.namespace, "logs", "other-0"]
+            until("the reason", lambda: "its data in the group db." in subprocess.run(logs, capture_output=True, text=True).stdout)
+            db.kubectl("delete", "statefulset/other", "pdb/other", "--cascade=foreground")
+            sync()
+        assert db.processes() == before
 
 
 def chart_passwords() -> None:
@@ -286,7 +325,9 @@ def chart_slow_load() -> None:
 ALL = [
     chart_template,
     chart_rollout,
+    chart_second_restart,
     chart_bad_input,
+    chart_rendered,
     chart_passwords,
     chart_drain,
     chart_dead_node,
