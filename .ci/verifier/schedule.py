@@ -75,6 +75,9 @@ def run(wanted: list[Check], catalog: list[Check], store: Store, should_stop: Ca
 
     while (waiting or running) and not should_stop():
         for check in list(waiting):
+            # Later checks with smaller shares would keep this one waiting until they had all ended.
+            if any(job.check.name in check.needs for job in running):
+                break
             if any(need not in results for need in check.needs):
                 continue
             if not all(results[need].passed for need in check.needs):

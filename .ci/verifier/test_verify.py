@@ -133,6 +133,9 @@ class Runs(unittest.TestCase):
         whole = check("whole", "touch started; until [ -e b.done ]; do sleep 0.02; done")
         self.assertEqual(self.verify([first, check("b", "mv a.done b.done", share=IDLE), whole])[1], ["passed"] * 3)
 
+    def test_a_check_keeps_its_turn_while_its_build_runs(self) -> None:
+        self.assertEqual(self.verify([check("build", share=IDLE), check("a", needs=("build",)), check("b")])[0], "build a b")
+
     def test_a_search_records_the_seed_that_fails(self) -> None:
         checks = [check("a", "echo $SEED >>tried; [ $(wc -l <tried) = 1 ] || { echo 'test x::y ... FAILED'; false; }")]
         search(checks, checks, self.store, lambda: False, 2)
