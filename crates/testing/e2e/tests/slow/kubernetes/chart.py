@@ -316,7 +316,7 @@ def chart_slow_load() -> None:
             db.submit(commonConfiguration="key-load-delay 1000000")
             until("the load", seconds_loading)
             until("three started pods", lambda: len(db.processes()) == 3)
-            before, end = db.processes(), time.monotonic() + 602 - seconds_loading()
+            before, end = db.processes(), time.monotonic() + 602
             until("ten minutes", lambda: time.monotonic() > end or db.processes() != before, seconds=900)
             assert db.processes() == before and seconds_loading() >= 600
             db.helm("rollback")
