@@ -108,7 +108,12 @@ impl Edit {
                 next.users.clear();
                 None
             }
-            Edit::Unshare => next.settings.remove(value::shared(args.at(2))?).and(None),
+            Edit::Unshare => {
+                if next.unknown.remove(&args.at(2).to_ascii_lowercase()).is_none() {
+                    next.settings.remove(value::shared(args.at(2))?);
+                }
+                None
+            }
         };
         if let Some(new) = new {
             check_reserved(config, &old, &new)?;

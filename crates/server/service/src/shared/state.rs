@@ -415,7 +415,9 @@ fn with_reverted_items(last: &Value, next: &Value, own: &Stored) -> Value {
 fn summary(value: &Value, own: &Stored) -> String {
     let (number, overrides) = (value.version.number, value.overrides(own).join(", "));
     let note = if overrides.is_empty() { "" } else { ". It overrides this node's files and flags for: " };
-    format!("Shared configuration: version {number} is in effect{note}{overrides}")
+    let unknown = Vec::from_iter(value.unknown.keys().map(|name| name.escape_ascii().to_string())).join(", ");
+    let lack = if unknown.is_empty() { "" } else { ". This release lacks, and does not apply: " };
+    format!("Shared configuration: version {number} is in effect{note}{overrides}{lack}{unknown}")
 }
 
 fn loss(last: &Value, next: &Value) -> String {

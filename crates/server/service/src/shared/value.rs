@@ -25,6 +25,11 @@ pub(super) const MAX_BYTES: usize = 1 << 20;
 pub(super) const REMEMBERED: usize = 64;
 /// The low bits of the ID of a version whose maker tags deleted users. 0.6.0 does not, and refuses any new line.
 const TAGS_DELETIONS: u16 = 0xde1e;
+/// 0.6.0 refuses a `set` line for this directive, but keeps any number in `retired`. So one of these marks stands for
+/// that line. No tag equals a mark, because tags have 32 bits.
+const MARKED: &str = "value-compression";
+const MARKS: [(u64, Option<&[u8]>); 3] =
+    [(0x1_0000_0000, None), (0x1_0000_0001, Some(b"no")), (0x1_0000_0002, Some(b"yes"))];
 /// The name of the user table among the items.
 pub(super) const USERS: &str = "users";
 
@@ -56,6 +61,8 @@ pub struct Value {
     pub(super) retired: Vec<u64>,
     /// Values of directives, as `CONFIG GET` shows them.
     pub(super) settings: BTreeMap<&'static str, Vec<u8>>,
+    /// The same for directives of later releases, which this node only stores and passes on.
+    pub(super) unknown: BTreeMap<Vec<u8>, Vec<u8>>,
     /// All users, or none if they are not shared.
     pub(super) users: Vec<Declared>,
 }
@@ -126,8 +133,25 @@ impl Value {
         // A version of an earlier epoch could still be outranked by one that a replaced node has.
         if self != from || !from.is_empty() && from.version.epoch < epoch {
             self.advance(epoch, entropy() << 16 | u64::from(TAGS_DELETIONS));
+            self.renew_mark();
         }
         if self.encode().len() > MAX_BYTES { Err(error::TOO_LARGE) } else { Ok(()) }
+    }
+
+    /// The entry of [`MARKS`] that it has.
+    fn mark(&self) -> Option<(u64, Option<&'static [u8]>)> {
+        MARKS.into_iter().find(|(mark, _)| self.retired.contains(mark))
+    }
+
+    /// Puts the current mark first, so that new tags do not push it out. One stays after `CONFIG UNSHARE`, because a list
+    /// that is not full would claim to have lost no tag.
+    fn renew_mark(&mut self) {
+        let setting = self.settings.get(MARKED).map(Vec::as_slice);
+        if setting.is_some() || self.mark().is_some() {
+            self.retired.retain(|tag| MARKS.iter().all(|(mark, _)| mark != tag));
+            self.retired.splice(..0, MARKS.iter().find(|(_, it)| *it == setting).map(|(mark, _)| *mark));
+            self.retired.truncate(REMEMBERED);
+        }
     }
 
     /// Makes it the successor of the version that it has.
@@ -170,9 +194,11 @@ impl Value {
         let version = hex(&[epoch, number, id, self.origin]);
         let head = format!("version{version}\nafter{}\nretired{}\n", hex(&self.ancestors), hex(&self.retired));
         let mut text = head.into_bytes();
-        self.settings
-            .iter()
-            .for_each(|(name, value)| line(&mut text, "set", name.as_bytes(), std::slice::from_ref(value)));
+        let marked = self.mark().and_then(|(_, setting)| setting);
+        let known = self.settings.iter().filter(|(name, value)| **name != MARKED || marked != Some(value.as_slice()));
+        let mut settings = BTreeMap::from_iter(known.map(|(name, value)| (name.as_bytes(), value)));
+        settings.extend(self.unknown.iter().map(|(name, value)| (name.as_slice(), value)));
+        settings.into_iter().for_each(|(name, value)| line(&mut text, "set", name, std::slice::from_ref(value)));
         self.users.iter().for_each(|user| line(&mut text, "user", &user.name, &user.rules));
         String::from_utf8_lossy(&text).into_owned()
     }
@@ -196,8 +222,14 @@ impl Value {
         let [epoch, number, id, origin] = version[..] else { return Err(error::MALFORMED) };
         let mut value =
             Value { version: Version { epoch, number, id }, origin, ancestors, retired, ..Value::default() };
+        if let Some((_, Some(setting))) = value.mark() {
+            value.settings.insert(MARKED, setting.to_vec());
+        }
         for words in lines {
             match &words[..] {
+                [kind, name, setting] if kind == b"set" && directives::find(name).is_none() => {
+                    value.unknown.insert(name.clone(), setting.clone());
+                }
                 [kind, name, setting] if kind == b"set" => _ = value.settings.insert(shared(name)?, setting.clone()),
                 [kind, name, rules @ ..] if kind == b"user" => {
                     value.users.push(Declared { name: name.clone(), rules: rules.to_vec() });

@@ -356,3 +356,47 @@ fn a_start_without_the_directive_needs_the_shared_users_in_the_files() {
     server.boot();
     assert!(admits(&server, "app", "app") && !admits(&server, "default", "other"));
 }
+
+#[test]
+fn a_directive_of_a_later_release_is_kept_and_not_applied() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let mut server = Builder::ours().shared("member").server();
+    let later = "set \"later\" \"yes\"\n";
+    let value = format!("version 0 1 1 1\nafter\nretired\nset \"hz\" \"20\"\n{later}set \"timeout\" \"600\"\n");
+    let reply = server.connect().call(&["SYNCCONFIG", &value]).unwrap();
+    assert!(!reply.is_error(), "{reply}");
+    server.wait_for_log("does not apply: later");
+    server.kill_and_restart();
+    assert_eq!(server.info("hz"), "20");
+    for (change, is_kept) in [("CONFIG SET hz 30", true), ("CONFIG UNSHARE later", false)] {
+        server.connect().expect(change, "OK");
+        assert_eq!(fs::read_to_string(server.file("shared.state")).unwrap().contains(later), is_kept);
+    }
+}
+
+#[test]
+fn value_compression_is_stored_without_a_line_and_outlasts_retired_passwords() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let mut server = Builder::ours().shared("member").server();
+    let passwords = String::from_iter((0..70).map(|n| format!(" >{n}")));
+    server.connect().expect(&format!("ACL SETUSER app{passwords}"), "OK");
+    for (change, items, setting) in [
+        ("CONFIG SET value-compression no", "users,value-compression", "no"),
+        ("CONFIG SET value-compression yes", "users,value-compression", "yes"),
+        ("ACL SETUSER app resetpass", "users,value-compression", "yes"),
+        ("CONFIG UNSHARE value-compression", "users", "no"),
+    ] {
+        server.connect().expect(change, "OK");
+        assert!(!fs::read_to_string(server.file("shared.state")).unwrap().contains("value-compression"));
+        server.kill_and_restart();
+        assert_eq!(
+            [server.info("shared_config_items"), server.info("value_compression")],
+            [items, setting],
+            "{change}"
+        );
+    }
+}

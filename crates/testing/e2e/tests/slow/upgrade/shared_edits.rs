@@ -1,4 +1,4 @@
-//! Edited files in a group that also has members of the last release.
+//! Edited files and new directives in a group that also has members of the last release.
 
 use e2e::{Builder, Program, Server};
 
@@ -30,4 +30,27 @@ fn an_edit_reaches_released_members_and_survives_a_rollback() {
     group.settle();
     assert_password(&group.servers, "default", "second", &["first"]);
     assert!(!group.servers.iter().any(|it| admits(it, "app", "a")));
+}
+
+#[test]
+fn released_members_keep_a_directive_that_they_lack() {
+    let mut group = Builder::of(&Program::released()).shared("between").plan_members(3);
+    group.servers[0].set_program(&Program::ours());
+    group.servers.iter_mut().for_each(|it| include(it, ""));
+    group.servers.iter_mut().for_each(Server::boot);
+    group.settle();
+    group.servers[0].connect().expect("CONFIG SET value-compression no", "OK");
+    group.servers[0].wait_for_info("shared_config_version", "1");
+    assert_eq!(restart(&mut group.servers[0], "value-compression yes"), "");
+    group.settle();
+    group.servers[1].connect().expect("ACL SETUSER app on >first", "OK");
+    group.servers[1].connect().expect("ACL SETUSER app <first >second", "OK");
+    assert_password(&group.servers, "app", "second", &["first"]);
+
+    for (at, program) in [(0, Program::released()), (1, Program::ours())] {
+        group.servers[at].set_program(&program);
+        restart(&mut group.servers[at], "");
+        group.servers[group.settle()].wait_for_info("durability_copies", "3");
+    }
+    assert_eq!(group.servers[1].info("value_compression"), "yes");
 }
