@@ -180,6 +180,9 @@ fn every_reason_of_the_authority_stops_every_way_to_write_and_is_reported() {
             let info = node.say(monitor, "INFO replication");
             assert!(info.contains(&format!("serving_state:{state}\r\nserving_reason:{}\r\n", reason.name())), "{info}");
             assert_eq!(node.server.readiness(), Readiness::Unready(reason.text()));
+            let reply = if matches!(expected, Held) { "-none".to_owned() } else { node.say(monitor, "SET k 1") };
+            let code = reply[1..].split(' ').next().unwrap();
+            assert!(info.contains(&format!("serving_write_error:{code}\r\n")), "{reply}: {info}");
         });
     }
 }

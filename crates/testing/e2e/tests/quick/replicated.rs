@@ -186,6 +186,7 @@ fn too_few_copies_refuse_new_commands_and_close_waiting_ones() {
     primary.wait_for_log("writes are refused");
     assert_eq!(primary.info("durability_reason"), "too-few-copies");
     assert!(refusal(&primary, "SET refused 1").contains("NOREPLICAS"));
+    assert_eq!(primary.info("serving_write_error"), "NOREPLICAS");
     waiting.set_patience(Duration::from_secs(20)).unwrap();
     // On a slow machine even the first command can come too late to run.
     let was_refused = waiting.receive().inspect(|reply| assert!(reply.is_error())).is_ok();

@@ -55,7 +55,21 @@ pub(crate) fn check_write(server: &Server, control: &Control) -> Result<(), Refu
 
 /// The error that a client's write would get now. A write that is held gets none.
 pub fn write_error(server: &Server, control: &Control) -> Option<Error> {
-    check_write(server, control).err().filter(|it| !matches!(it, Refusal::Held(_))).map(|it| it.for_command())
+    match (check_write(server, control), server.verdict(control)) {
+        // Admission asks the cluster and the site before `check_write`.
+        (
+            _,
+            Verdict::Refuse(
+                reason @ (Reason::ClusterRecovering
+                | Reason::ClusterDown
+                | Reason::LeaseExpired
+                | Reason::SiteRefilling),
+            ),
+        )
+        | (Ok(()) | Err(Refusal::Held(_)), Verdict::Refuse(reason)) => Some(error_for(reason)),
+        (Ok(()) | Err(Refusal::Held(_)), _) => None,
+        (Err(refusal), _) => Some(refusal.for_command()),
+    }
 }
 
 /// The error for a command that the authority stops.
