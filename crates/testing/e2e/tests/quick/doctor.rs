@@ -122,3 +122,17 @@ fn passwords_that_only_open_links_survive_are_reported_without_a_failed_login() 
     assert!(!text.contains("[login-fails]") && !text.contains("[unsaved-users]"), "{text}");
     assert!(admin.run("ACL LOG").items().is_empty());
 }
+
+#[test]
+fn the_suggested_memory_limit_ends_the_finding() {
+    let server = Server::start(&[]);
+    server.run("SETRANGE big 8000000 x");
+    server.run("CONFIG SET maxmemory 1mb");
+    let report = || run(&["doctor", &server.port().to_string()]).map(|(_, text)| text);
+    let Some(text) = report() else { return };
+    let (_, finding) = text.split_once("[memory-full]").expect(&text);
+    let remedy = finding.lines().find_map(|line| line.find("CONFIG SET maxmemory ").map(|at| &line[at..]));
+    server.connect().expect(remedy.expect(&text), "OK");
+    server.connect().expect("SET key value", "OK");
+    assert!(!report().unwrap().contains("[memory-full]"), "{text}");
+}

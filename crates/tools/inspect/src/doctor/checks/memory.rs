@@ -162,9 +162,10 @@ fn needs_compression(picture: &Picture, server: &Server) -> Option<Case> {
     })
 }
 
-/// Half as much again, if the machine has that.
+/// Suggests 50% more than the limit or the memory in use, whichever is higher, if the machine has that.
 fn with_more(server: &Server, limit: i64, case: Case) -> Case {
-    let better = limit / MEGABYTE * 3 / 2 + 1;
+    let needed = used_of_limit(server).map_or(limit, |(used, _)| used.max(limit));
+    let better = needed.saturating_add(needed / 2) / MEGABYTE + 1;
     match available(server) {
         Some((whole, owner)) if better > whole / MEGABYTE / 5 * 4 => {
             case.say(format!("The {owner} has no spare memory: add memory, or shard the data with a cluster."))
