@@ -9,4 +9,4 @@ mod server;
 pub use request::Request;
 pub(crate) use request::{Parsed, parse};
 pub use response::Response;
-pub use server::{Service, serve};
+pub use server::{Port, Service, serve};

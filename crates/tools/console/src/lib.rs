@@ -135,9 +135,9 @@ fn start(settings: Settings, invite: impl Fn(&str) + Send + Sync + 'static) -> R
     Ok(address)
 }
 
-/// Serves a server's own console (`console-port`) as long as the process lives. `server` says how the console connects to it,
+/// Serves a server's own console (`console-port`) until the port is closed. `server` says how the console connects to it,
 /// without credentials.
-pub fn attend(server: Server, rules: impl RemoteRules, listeners: Vec<TcpListener>) -> io::Result<()> {
+pub fn attend(server: Server, rules: impl RemoteRules, listeners: Vec<TcpListener>) -> io::Result<http::Port> {
     let lobby = Lobby::new(server, rules);
     http::serve("console-page", listeners, move |request: &http::Request| lobby.answer(request))
 }

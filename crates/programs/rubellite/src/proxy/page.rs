@@ -20,7 +20,7 @@ pub fn begin(shared: Arc<Shared>, config: &Config) -> Result<(), String> {
     if listeners.is_empty() {
         return Ok(());
     }
-    http::serve("page", listeners, Monitoring(shared)).map_err(|why| format!("metrics-port: {why}"))
+    http::serve("page", listeners, Monitoring(shared)).map(drop).map_err(|why| format!("metrics-port: {why}"))
 }
 
 struct Monitoring(Arc<Shared>);

@@ -9,19 +9,19 @@ use command::Lookup;
 use config::directives::security::{DebugCommand, ProtectedAction};
 use config::{Config, directives};
 use console::RemoteRules;
-use console::http::Response;
+use console::http::{Port, Response};
 use resp::OwnedArgs;
 
 use super::page;
 use super::tls::keys;
 
-/// Serves the console, if a port is configured, as long as the process lives. The error is a line for the log.
-pub fn begin(server: &'static node::server::Server, config: &Config) -> Result<(), String> {
+/// Serves the console, if a port is configured. The error is a line for the log.
+pub fn begin(server: &'static node::server::Server, config: &Config) -> Result<Option<Port>, String> {
     let listeners = page::listeners("console-port", config.network.console_port, &config.network.console_bind, config)?;
     if listeners.is_empty() {
-        return Ok(());
+        return Ok(None);
     }
-    console::attend(itself(config), Rules(server), listeners).map_err(|why| format!("console-port: {why}"))
+    console::attend(itself(config), Rules(server), listeners).map(Some).map_err(|why| format!("console-port: {why}"))
 }
 
 struct Rules(&'static node::server::Server);

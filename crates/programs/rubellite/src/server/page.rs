@@ -14,7 +14,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use config::Config;
-use console::http::{self, Request, Response, Service};
+use console::http::{self, Port, Request, Response, Service};
 use node::server::{Readiness, Server};
 use runtime::listen::{self, Listener, TcpOptions};
 use runtime::log;
@@ -26,13 +26,13 @@ const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=
 pub const PROTECTED_MODE: &str = "DENIED The server is running in protected mode: the default user has no password, so only \
                               loopback clients are served. Set a password, or set 'protected-mode no'.\n";
 
-/// Serves the port, if one is configured, as long as the process lives. The error is a line for the log.
-pub fn begin(server: &'static Server, config: &Config) -> Result<(), String> {
+/// Serves the port, if one is configured. The error is a line for the log.
+pub fn begin(server: &'static Server, config: &Config) -> Result<Option<Port>, String> {
     let listeners = listeners("metrics-port", config.network.metrics_port, &config.network.metrics_bind, config)?;
     if listeners.is_empty() {
-        return Ok(());
+        return Ok(None);
     }
-    http::serve("page", listeners, Monitoring(server)).map_err(|why| format!("metrics-port: {why}"))
+    http::serve("page", listeners, Monitoring(server)).map(Some).map_err(|why| format!("metrics-port: {why}"))
 }
 
 /// Listens on `addresses`, which have the syntax of `bind`; on none if the port is 0. The error names the directive.

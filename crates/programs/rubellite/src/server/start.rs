@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{Arc, OnceLock};
 
+use ::console::http::Port;
 use ::sentinel::driver::{SentinelHost, state_file};
 use acl::Declared;
 use cluster::Cluster;
@@ -280,14 +281,13 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     // It lives as long as the process: a crash report may need it at any time, and freeing the data at the end helps nobody.
     let server: &'static Server = Box::leak(Box::new(server));
     let _ = reported.set(server);
-    if let Err(why) = page::begin(server, &config)
-        .and_then(|()| console::begin(server, &config))
-        .and_then(|()| traces::begin(server, &config))
-        .and_then(|()| super::watchdog::begin(server, outside.watchdog.clone()))
-    {
-        log::warning(why);
-        return Ok(1);
-    }
+    let http_ports = match begin_monitoring(server, &config, &outside) {
+        Ok(ports) => ports,
+        Err(why) => {
+            log::warning(why);
+            return Ok(1);
+        }
+    };
     let archive = super::archive::begin(server, &config, threads)?;
     let served = serve(server, &config, &outside, threads, &mut control_reactor, watcher)
         .map_err(during("cannot start the server's threads"))?;
@@ -321,6 +321,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     if let Some(node) = &server.cluster {
         node.file.release();
     }
+    http_ports.into_iter().flatten().for_each(Port::close);
     in_use::WORKING.release();
     log::finish();
     drop(connections);
@@ -328,6 +329,14 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         again::begin(delay);
     }
     Ok(server.life.exit_code() as u8)
+}
+
+/// Starts the HTTP ports, tracing and the watchdog. The error is a line for the log.
+fn begin_monitoring(server: &'static Server, config: &Config, outside: &Outside) -> Result<[Option<Port>; 2], String> {
+    let ports = [page::begin(server, config)?, console::begin(server, config)?];
+    traces::begin(server, config)?;
+    super::watchdog::begin(server, outside.watchdog.clone())?;
+    Ok(ports)
 }
 
 /// Who supervises this process, if anybody is to.

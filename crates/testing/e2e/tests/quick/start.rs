@@ -1,6 +1,6 @@
 //! Starting, configuring and ending a server as users and service managers do.
 
-use e2e::{Connection, Output, Program, Server, Shell, wait};
+use e2e::{Builder, Connection, Output, Program, Server, Shell, members, ports, wait};
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{Read, Write};
 use std::os::unix::process::ExitStatusExt;
@@ -263,7 +263,7 @@ fn the_list_of_processes_names_the_port_that_is_listened_on() {
     if !Program::ours().is_rubellite() {
         return;
     }
-    let port = e2e::ports::claim();
+    let port = ports::claim();
     let mut client = server.connect();
     client.expect(&format!("CONFIG SET port {port}"), "OK");
     let title = std::fs::read(format!("/proc/{}/cmdline", server.process_id())).expect("it runs");
@@ -301,4 +301,28 @@ fn a_requirepass_that_an_acl_file_voids_is_logged() {
     if Program::ours().is_rubellite() {
         server.wait_for_log("the default user needs NO PASSWORD");
     }
+}
+
+#[test]
+fn all_ports_are_free_when_shutdown_returns() {
+    if !crate::support::is_rubellite("metrics-port") {
+        return;
+    }
+    let (metrics, console) = (ports::claim(), ports::claim());
+    let builder = Builder::ours().config(&format!("metrics-port {metrics}; console-port {console}"));
+    let check = |server: &mut Server, further: &[u16]| {
+        let all = [&[metrics, console, server.port()], further].concat();
+        assert!(server.connect().call(&["SHUTDOWN", "NOSAVE"]).is_err());
+        assert_eq!(all.iter().find(|port| !ports::is_free(**port)), None, "{all:?}");
+        assert!(server.wait_for_end().success());
+    };
+    let mut node = builder.node();
+    let bus = node.port() + 10_000;
+    check(&mut node, &[bus]);
+
+    let mut member = builder.plan_members(3).servers.remove(0);
+    member.boot();
+    member.wait_for_log("the Sentinel listens");
+    let further = [members::front(&member).port(), members::sentinel(&member).port()];
+    check(&mut member, &further);
 }

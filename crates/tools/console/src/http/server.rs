@@ -14,9 +14,10 @@ use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, TcpListener, TcpStream};
 use std::os::unix::net::UnixStream;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender, SyncSender};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
+use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant, SystemTime};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -56,8 +57,25 @@ impl<F: Fn(&Request) -> Response + Send + Sync + 'static> Service for F {
     }
 }
 
-/// Serves requests as long as the process lives, on threads called `name`.
-pub fn serve(name: &str, listeners: Vec<TcpListener>, service: impl Service) -> io::Result<()> {
+/// A port that is being served. Dropping this leaves it open.
+pub struct Port {
+    is_closing: Arc<AtomicBool>,
+    workers: Arc<Workers>,
+    thread: JoinHandle<()>,
+}
+
+impl Port {
+    /// Returns when the listeners and connections are closed. It does not wait for the workers.
+    pub fn close(self) {
+        self.is_closing.store(true, Ordering::Release);
+        self.workers.wake_event_loop();
+        // A panic has closed them too.
+        let _ = self.thread.join();
+    }
+}
+
+/// Serves requests until the port is closed, on threads called `name`.
+pub fn serve(name: &str, listeners: Vec<TcpListener>, service: impl Service) -> io::Result<Port> {
     let open_files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let max_connections = (open_files / 16).clamp(64, MAX_CONNECTIONS as u64) as usize;
     serve_at_most(max_connections, name, listeners, service)
@@ -68,7 +86,7 @@ fn serve_at_most(
     name: &str,
     listeners: Vec<TcpListener>,
     service: impl Service,
-) -> io::Result<()> {
+) -> io::Result<Port> {
     listeners.iter().try_for_each(|listener| listener.set_nonblocking(true))?;
     let (wakeups, waker) = UnixStream::pair()?;
     wakeups.set_nonblocking(true)?;
@@ -91,12 +109,14 @@ fn serve_at_most(
         responses,
         wakeups,
     };
-    thread::Builder::new().name(name.to_owned()).spawn(move || {
-        loop {
+    let is_closing = Arc::new(AtomicBool::new(false));
+    let should_end = is_closing.clone();
+    let thread = thread::Builder::new().name(name.to_owned()).spawn(move || {
+        while !should_end.load(Ordering::Acquire) {
             event_loop.turn();
         }
     })?;
-    Ok(())
+    Ok(Port { is_closing, workers, thread })
 }
 
 /// Connections are numbered in the order of their arrival.
@@ -114,9 +134,13 @@ impl Workers {
         let next = || self.requests.lock().unwrap_or_else(PoisonError::into_inner).recv();
         while let Ok((id, request)) = next() {
             let _ = self.done.send((id, encode(&self.service.answer(&request), &request.method)));
-            // A full socket already holds a wakeup.
-            let _ = (&self.waker).write(&[0]);
+            self.wake_event_loop();
         }
+    }
+
+    fn wake_event_loop(&self) {
+        // A full socket already holds a wakeup.
+        let _ = (&self.waker).write(&[0]);
     }
 }
 
