@@ -109,6 +109,8 @@ pub(crate) struct Leader {
     pub uncompared: BTreeSet<CopyId>,
     /// `None` once they have all ended. Until then nothing is committed.
     leases: Option<Leases>,
+    /// The last primary. It may have handed over in order to stop.
+    predecessor: Option<CopyId>,
     copies: BTreeMap<CopyId, Progress>,
     newcomer: Option<Newcomer>,
     /// Every byte after a mark's offset was appended after its time.
@@ -152,6 +154,7 @@ impl Leader {
             is_stopping: false,
             uncompared: BTreeSet::new(),
             leases,
+            predecessor: failed.or(leases.and_then(|it| it.last).map(|(primary, _)| primary)),
             copies: failed.map(late).into_iter().collect(),
             end: at.end,
             newcomer: None,
@@ -400,8 +403,17 @@ impl Leader {
         let newcomer = self.newcomer.filter(is_ready).map(|newcomer| newcomer.copy);
         let spare = (terms.roster.members.len() + usize::from(newcomer.is_some())).saturating_sub(terms.min_copies);
         let others = || terms.roster.members.iter().filter(|copy| **copy != terms.roster.primary);
-        let slow = others().filter(|copy| self.health.is_slow(**copy) && !is_late(copy));
-        let mut dropped = Vec::from_iter(others().filter(is_late).chain(slow).take(spare));
+        let is_due = |copy: &&CopyId| is_late(copy) || self.health.is_slow(**copy);
+        let is_leaving =
+            |copy: &CopyId| self.copies.get(copy).is_some_and(|it| it.leaves_at.is_some() || it.has_resigned);
+        // If not all can go, those that are likeliest to answer again stay. One that leaves counts even in its grace period.
+        let mut dropped = Vec::from_iter(others().filter(|copy| is_due(copy) || is_leaving(copy)));
+        dropped.sort_by_key(|copy| {
+            let heard = self.copies.get(*copy).and_then(|it| it.heard);
+            (!is_leaving(copy), !is_late(copy), heard, self.predecessor != Some(**copy))
+        });
+        dropped.truncate(spare);
+        dropped.retain(is_due);
         // A leader that cannot store writes gains nothing by dropping a copy that could replace it.
         let is_failing = |copy: CopyId| self.health.impairment(now, copy) >= Some(Impairment::DiskFailing);
         dropped.retain(|copy| !is_failing(terms.roster.primary) || !self.health.has(**copy) || is_failing(**copy));

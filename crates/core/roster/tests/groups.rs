@@ -95,6 +95,54 @@ fn two_copies_that_may_have_shrunk_wait_for_the_third() -> Verdict {
     Ok(())
 }
 
+#[test]
+fn a_late_replica_stays_if_the_only_spare_copy_is_leaving() -> Verdict {
+    for (late, leaving) in [(1, 2), (2, 1)] {
+        let mut model = Model::group(1, 3)?;
+        model.sides[late] = 1;
+        model.write(0)?;
+        model.run(TIMEOUT)?;
+        model.shut_down(leaving)?;
+        model.run(500)?;
+        model.sides[late] = 0;
+        assert!(commits(&mut model, 0, 3 * TIMEOUT)?);
+        assert_eq!(model.servers[0].member.status(model.now).drops, 1);
+    }
+    Ok(())
+}
+
+#[test]
+fn of_two_late_replicas_the_one_that_has_answered_last_stays() -> Verdict {
+    for (late, dead) in [(1, 2), (2, 1)] {
+        let mut model = Model::group(1, 3)?;
+        model.crash(dead);
+        model.run(500)?;
+        model.sides[late] = 1;
+        // A pause of the primary restarts both timeouts.
+        model.write(0)?;
+        model.now += TIMEOUT;
+        model.run(2 * TIMEOUT)?;
+        model.sides[late] = 0;
+        assert!(commits(&mut model, 0, 3 * TIMEOUT)?);
+        assert_eq!(model.servers[0].member.status(model.now).drops, 1);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_successor_that_has_heard_from_no_copy_drops_the_former_primary() -> Verdict {
+    for seed in 1..=8 {
+        let mut model = Model::group(seed, 3)?;
+        model.crash(0);
+        model.promote(1, true)?;
+        model.run(3 * TIMEOUT)?;
+        fail_over(&mut model, 1)?;
+        assert!(commits(&mut model, 1, 3 * TIMEOUT)?);
+        assert_eq!(model.servers[1].member.status(model.now).drops, 1, "seed {seed}");
+    }
+    Ok(())
+}
+
 /// A replica shuts down, and its grace has just ended.
 fn propose_drop(model: &mut Model, n: usize) -> Verdict {
     model.shut_down(n)?;
