@@ -69,14 +69,19 @@ fn has_roster(server: &Server) -> bool {
 /// Whether no server of a group leads, and none is about to.
 fn has_stopped(servers: &[&Server]) -> bool {
     let any = |name: &str, values: &[&str]| servers.iter().any(|it| values.contains(&it.info.text(name)));
-    let is_served = any("durability_state", &["leading", "taking-over"])
-        || any("durability_reason", &["too-few-copies"])
-        || any("loading", &["1"])
-        || servers.iter().any(|it| it.info.is("durability_state", "following") && it.info.is_linked());
-    let can_take_over = |it: &&Server| {
-        it.info.is("durability_member", "1")
-            && it.info.number("durability_witnesses_up") * 2 > it.info.number("durability_witnesses")
+    let has_majority =
+        |it: &Server| it.info.number("durability_witnesses_up") * 2 > it.info.number("durability_witnesses");
+    // Neither a takeover nor a new copy can then be decided.
+    let lacks_votes = |it: &Server| it.info.number("durability_witnesses") > 0 && !has_majority(it);
+    let is_primary_stuck = servers.iter().any(|it| it.info.is("durability_state", "stalled") && lacks_votes(it));
+    let will_serve = |it: &&Server| match it.info.text("durability_state") {
+        "leading" => true,
+        "taking-over" => !lacks_votes(it),
+        "following" => it.info.is_linked() && !is_primary_stuck,
+        _ => it.info.is("durability_reason", "too-few-copies") && !lacks_votes(it),
     };
+    let is_served = any("loading", &["1"]) || servers.iter().any(will_serve);
+    let can_take_over = |it: &&Server| it.info.is("durability_member", "1") && has_majority(it);
     !is_served && (any("durability_reason", &["awaiting-members"]) || !servers.iter().any(can_take_over))
 }
 

@@ -116,6 +116,24 @@ fn a_healthy_group_has_no_findings_with_or_without_a_standby() {
 }
 
 #[test]
+fn a_survivor_needs_a_recovery_only_without_a_majority_of_the_witnesses() {
+    for (up, is_needed) in [(1, true), (2, false)] {
+        let with = |host, changes: &str| member(host, &format!("{changes} durability_witnesses_up:{up}"));
+        let stalled = || with("a", "durability_state:stalled durability_reason:too-few-copies");
+        let candidate = with("b", "durability_state:taking-over master_link_status:down");
+        let empty = format!("{WAITS} durability_version:3 durability_member:0 durability_reason:not-a-member");
+        for servers in [
+            [stalled(), away("b", Failure::NotListening), away("c", Failure::NotListening)],
+            [stalled(), with("b", "durability_member:0"), with("c", "durability_member:0")],
+            [with("a", &empty), candidate, with("c", &empty)],
+        ] {
+            let (names, text) = report(&picture(servers));
+            assert_eq!(names.contains(&"recovery-needed"), is_needed, "{text}");
+        }
+    }
+}
+
+#[test]
 fn no_damaged_member_is_to_be_forced() {
     let stopped = format!("{WAITS} durability_version:3 durability_member:0 group_reason:damaged db0:keys=0");
     assert!(report(&all(&stopped)).0.contains(&"recovery-needed"));
