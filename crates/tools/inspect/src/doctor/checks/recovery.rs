@@ -96,6 +96,9 @@ fn recovery_needed(picture: &Picture, server: &Server) -> Option<Case> {
     up.retain(|it| {
         it.info.text("group_damaged_files").is_empty() || it.info.keys() > 0 || !it.info.is("group_reason", "damaged")
     });
+    // Such a replica has nothing that its primary lacks, but seems ahead if it was asked later.
+    let lacks_copies = |primary: &Server| primary.info.is("durability_reason", "too-few-copies");
+    up.retain(|it| !it.info.is_linked() || !picture.primary_of(it).is_some_and(lacks_copies));
     if up.is_empty() {
         return None;
     }

@@ -124,11 +124,16 @@ fn a_survivor_needs_a_recovery_only_without_a_majority_of_the_witnesses() {
         let empty = format!("{WAITS} durability_version:3 durability_member:0 durability_reason:not-a-member");
         for servers in [
             [stalled(), away("b", Failure::NotListening), away("c", Failure::NotListening)],
-            [stalled(), with("b", "durability_member:0"), with("c", "durability_member:0")],
+            [
+                stalled(),
+                with("b", "durability_member:0"),
+                with("c", "durability_member:0 slave_repl_offset:9 master_repl_offset:9 db0:keys=1"),
+            ],
             [with("a", &empty), candidate, with("c", &empty)],
         ] {
             let (names, text) = report(&picture(servers));
             assert_eq!(names.contains(&"recovery-needed"), is_needed, "{text}");
+            assert!(!text.contains("c:1 has the best"), "{text}");
         }
     }
 }
