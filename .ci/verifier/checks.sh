@@ -95,7 +95,7 @@ check_sanitizers() {
   export RUSTC_BOOTSTRAP=1 RUSTFLAGS=-Zsanitizer=address PROPTEST_CASES=16
   run_tests --target "$host" -p structures --tests -- --skip _leaks_ || status=$?
   # Not the tests of `process`: they crash on purpose, and the sanitizer would take the signals from our own crash report.
-  run_tests --target "$host" -p runtime --lib --test reactor --test title --test simulationoc -- --include-ignored --skip _leaks_ ||
+  run_tests --target "$host" -p runtime --lib --test reactor --test title --test alloc -- --include-ignored --skip _leaks_ ||
     status=$?
   return "$status"
 }
