@@ -194,3 +194,7 @@ class ValkeySuite(unittest.TestCase):
         self.assertFalse(valkey.is_expected(log + "[TIMEOUT]: clients\n" + end, 1, None))
         self.assertTrue(valkey.is_expected(log, 0, 1))
         self.assertFalse(valkey.is_expected(log, 0, 2))
+
+    def test_the_message_of_a_failure_is_not_counted_again(self) -> None:
+        self.assertEqual(valkey.count("[err]: hints\nTest case 'a' FAILED: x\nTest case 'b' FAILED: y\n")[:2], (0, 1))
+        self.assertEqual(valkey.count("10:00:01> a: OK\n10:00:02> b: FAILED: x\nFAILED: caught an error\n")[:2], (1, 2))

@@ -15,7 +15,8 @@ ISOLATE = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "-"
 
 def count(log: str) -> tuple[int, int, bool]:
     """Returns how many tests have passed and failed, and whether the unit has reached its end."""
-    passed, failed = re.findall(r"^\[ok\]|: OK$", log, re.M), re.findall(r"^\[err\]|FAILED: ", log, re.M)
+    # The second form of each is the Sentinel suite's.
+    passed, failed = re.findall(r"^\[ok\]|: OK$", log, re.M), re.findall(r"^\[err\]|^([\d:]+> .*)?FAILED: ", log, re.M)
     has_ended = re.search(r"^ +The End$|^GOOD! No errors", log, re.M) and not re.search(r"^\[(TIMEOUT|exception)\]", log, re.M)
     return len(passed), len(failed), bool(has_ended)
 
