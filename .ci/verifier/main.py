@@ -97,8 +97,10 @@ def notes(result: Result) -> list[str]:
 def table(results: dict[str, Result], collapse: bool) -> str:
     """`collapse` gives the units of Valkey's suite one row per status, unless they have notes."""
     rows: dict[tuple[str, str], list[Result]] = {}
+    units = [name for name in results if name.startswith("valkey/")]
+    collapsed = {name: results[name].status for name in units if collapse and not notes(results[name])}
     for name, result in results.items():
-        label = "valkey" if collapse and name.startswith("valkey/") and not notes(result) else name
+        label = f"valkey, {list(collapsed.values()).count(result.status)} of {len(units)}" if name in collapsed else name
         rows.setdefault((label, result.status), []).append(result)
     width = max(len("Check"), *(len(name) for name, _ in rows))
     lines = [f"{'Check':{width}}  {'Result':14}  Tests    Time"]

@@ -89,6 +89,10 @@ class Runs(unittest.TestCase):
         self.assertEqual(self.verify(checks), ("a", ["passed", "passed"]))
         self.assertIn("failed earlier", main.table(self.results, collapse=True))
 
+    def test_the_table_does_not_say_that_valkey_has_passed_if_a_unit_has_failed(self) -> None:
+        self.verify([check("valkey/a"), check("valkey/b"), check("valkey/c", "false")])
+        self.assertRegex(main.table(self.results, collapse=True), r"valkey, 2 of 3 +passed.*\nvalkey/c +FAILED")
+
     def test_the_exit_code_covers_the_selected_checks(self) -> None:
         os.environ.pop("CARGO_TARGET_DIR", None)
         checks = [check("good"), check("bad/one", "kill -9 $$")]
