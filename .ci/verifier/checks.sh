@@ -112,7 +112,7 @@ check_book() {
 check_rustdoc() {
   # Links are checked and no page is written. Nothing is linked, so any file will do for the allocator.
   export CARGO_TARGET_DIR=$target/docs RUSTC_BOOTSTRAP=1 JEMALLOC_OVERRIDE=$PWD/Cargo.toml
-  RUSTDOCFLAGS='-D warnings -Z unstable-options --check' cargo doc --quiet --workspace --no-deps
+  RUSTDOCFLAGS='-D warnings -Z unstable-options --check' cargo doc --quiet --keep-going --workspace --no-deps
 }
 
 check_install() {

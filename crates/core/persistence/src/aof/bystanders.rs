@@ -13,7 +13,7 @@ const AFTER_ONE_VISIT: u32 = 64;
 /// The same after a visit that follows another within so many fsyncs: about a second of continuous writes.
 const AFTER_REPEATED_VISITS: u32 = 2048;
 
-/// The bystanders since the last fsync: [`NONE`], a client ID or [`SEVERAL`]. A lost update only misplaces an fsync.
+/// The bystanders since the last fsync: `NONE`, a client ID or `SEVERAL`. A lost update only misplaces an fsync.
 #[derive(Default)]
 #[repr(align(128))]
 pub struct Bystanders(AtomicU64);
