@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import collections
 import contextlib
 import dataclasses
 import json
@@ -29,6 +30,8 @@ AOF = "--appendonly yes --auto-aof-rewrite-percentage 0"
 ALWAYS = f"{AOF} --appendfsync always"
 CLUSTER = "--cluster-enabled yes"
 THREE_SHARDS = [(0, 5460), (5461, 10922), (10923, 16383)]
+RECENT_PORTS: collections.deque[int] = collections.deque(maxlen=1000)
+RECENT_PORTS_LOCK = threading.Lock()
 
 
 def wire(*words: Word) -> bytes:
@@ -38,10 +41,13 @@ def wire(*words: Word) -> bytes:
 
 
 def free_port() -> int:
-    """A loopback port that is unused at the moment."""
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        return int(free.getsockname()[1])
+    """A loopback port that is unused at the moment, and was not recently given to a server that may still be starting."""
+    while True:
+        with RECENT_PORTS_LOCK, socket.socket() as free:
+            free.bind(("127.0.0.1", 0))
+            if (port := int(free.getsockname()[1])) not in RECENT_PORTS:
+                RECENT_PORTS.append(port)
+                return port
 
 
 def until(what: str, condition: Callable[[], bool], pause: float = 0.005) -> None:
