@@ -15,6 +15,7 @@ const SCENARIOS: [&str; 3] = [
 const SCHEDULE: &str = "calm-ms 4000\nrun-ms 4100\nload-ms 6000\nfault crash-primary 1";
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_loading_primary_that_counts_as_serving_is_caught() {
     for text in SCENARIOS {
         let lines = Vec::from_iter(text.lines().filter(|line| !line.starts_with("fault ")).chain([SCHEDULE]));

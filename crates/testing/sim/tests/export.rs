@@ -284,6 +284,7 @@ impl Sink for Valve {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_slot_export_runs_beside_bgsave() {
     let orders = (0..6).map(|seed| {
         let mut world = World::new(seed, "");
@@ -322,6 +323,7 @@ fn a_slot_export_runs_beside_a_full_sync() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn exports_with_slow_sinks_interleave_and_resume() {
     for seed in 0..3 {
         let mut world = World::new(seed, "");

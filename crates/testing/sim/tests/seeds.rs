@@ -20,12 +20,13 @@ const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");
 const REPEATED_SEEDS: u64 = if cfg!(long_tests) { 3 } else { 0 };
 const SEEDS: u64 = if cfg!(long_tests) { MIN_RUNS as u64 } else { 1 };
 
-/// A test for each scenario, so that they run beside each other.
+/// A test for each scenario, so that they run in parallel. The short form ignores those marked as long.
 macro_rules! scenarios {
-    ($($test:ident: $file:literal,)*) => {
+    ($($test:ident: $file:literal $(=> $reason:literal)?,)*) => {
         const SCENARIOS: &[&str] = &[$($file),*];
         $(
             #[test]
+            $(#[cfg_attr(not(long_tests), ignore = $reason)])?
             fn $test() {
                 nothing_is_lost_and_all_agree_in_the_end($file);
             }
@@ -38,21 +39,21 @@ scenarios! {
     cluster: "cluster.txt",
     cluster_early: "cluster-early.txt",
     cluster_hung_disk: "cluster-hung-disk.txt",
-    cluster_layouts: "cluster-layouts.txt",
-    cluster_migration: "cluster-migration.txt",
-    cluster_named: "cluster-named.txt",
+    cluster_layouts: "cluster-layouts.txt" => "long",
+    cluster_migration: "cluster-migration.txt" => "long",
+    cluster_named: "cluster-named.txt" => "long",
     cluster_planned: "cluster-planned.txt",
     cluster_reshard: "cluster-reshard.txt",
-    cluster_restart: "cluster-restart.txt",
-    cluster_spread: "cluster-spread.txt",
-    cluster_zones: "cluster-zones.txt",
+    cluster_restart: "cluster-restart.txt" => "long",
+    cluster_spread: "cluster-spread.txt" => "long",
+    cluster_zones: "cluster-zones.txt" => "long",
     durable: "durable.txt",
     files: "files.txt",
     group_bit_rot: "group-bit-rot.txt",
-    group_five: "group-five.txt",
-    group_founding: "group-founding.txt",
+    group_five: "group-five.txt" => "long",
+    group_founding: "group-founding.txt" => "long",
     group_log: "group-log.txt",
-    group_sick: "group-sick.txt",
+    group_sick: "group-sick.txt" => "long",
     group_three: "group-three.txt",
     planned: "planned.txt",
     replicated_cluster: "replicated-cluster.txt",
@@ -60,8 +61,8 @@ scenarios! {
     replicated_cluster_members: "replicated-cluster-members.txt",
     replicated_cluster_min_copies: "replicated-cluster-min-copies.txt",
     replicated_cluster_recovery: "replicated-cluster-recovery.txt",
-    replicated_cluster_sick: "replicated-cluster-sick.txt",
-    replicated_cluster_zones: "replicated-cluster-zones.txt",
+    replicated_cluster_sick: "replicated-cluster-sick.txt" => "long",
+    replicated_cluster_zones: "replicated-cluster-zones.txt" => "long",
     replicated_disks: "replicated-disks.txt",
     replicated_members: "replicated-members.txt",
     replicated_memory: "replicated-memory.txt",
@@ -78,19 +79,19 @@ scenarios! {
     replication: "replication.txt",
     replication_aof: "replication-aof.txt",
     sentinel: "sentinel.txt",
-    sentinel_addresses: "sentinel-addresses.txt",
+    sentinel_addresses: "sentinel-addresses.txt" => "long",
     sentinel_durable: "sentinel-durable.txt",
     sentinel_early: "sentinel-early.txt",
-    sentinel_groups: "sentinel-groups.txt",
+    sentinel_groups: "sentinel-groups.txt" => "long",
     sentinel_hung_disk: "sentinel-hung-disk.txt",
     sentinel_restart: "sentinel-restart.txt",
     sentinel_zones: "sentinel-zones.txt",
-    shared_cluster: "shared-cluster.txt",
+    shared_cluster: "shared-cluster.txt" => "long",
     shared_sentinel: "shared-sentinel.txt",
     sites: "sites.txt",
     sites_cluster: "sites-cluster.txt",
     sites_cluster_failover: "sites-cluster-failover.txt",
-    sites_durable: "sites-durable.txt",
+    sites_durable: "sites-durable.txt" => "long",
     sites_outage: "sites-outage.txt",
     sites_outage_restore: "sites-outage-restore.txt",
     sites_restore: "sites-restore.txt",
