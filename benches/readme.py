@@ -30,7 +30,7 @@ TABLE = {
 }
 # The largest losses of throughput: the region, the row, and what it is compared with. One that is no longer a loss is left out.
 SLOWER = {
-    "for workers blocked in `BRPOP`": ("apps", "blocked workers", "for the peer"),
+    "for 1,000 clients without pipelining": ("settings", "GET, no pipeline, 1,000 clients", "for the peer"),
     "for `WAIT` with 5,000 idle clients": ("settings", "SET and WAIT, 5,000 idle clients", "for the peer"),
     "for reads that a group relays": ("group", "relayed GET", "directly"),
     "for active-active writes": ("sites", "pipelined SET", "with an ordinary replica"),
