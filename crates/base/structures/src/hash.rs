@@ -42,10 +42,10 @@ pub fn seed_by(text: &[u8]) {
     seed(hash(text), hash(&[text, b"\0"].concat()));
 }
 
-/// A name of the seeds, in hexadecimal: who has the same order of keys has the same name.
+/// A name of the seeds, in hexadecimal. A scan's cursor means the same on all servers that have the same name.
 pub fn name() -> [u8; 8] {
-    // Half of one hash gives nobody the seeds.
-    let half = hash(b"") >> 32;
+    // Half of one hash does not reveal the seeds. The text must change with the format of cursors.
+    let half = hash(b"reversed cursors") >> 32;
     std::array::from_fn(|at| b"0123456789abcdef"[(half >> (4 * at)) as usize & 15])
 }
 

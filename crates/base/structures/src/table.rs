@@ -36,8 +36,7 @@
 //! Costs: 10.8 bytes per entry on average, 11.6 at worst from a thousand entries on, buckets and directory together
 //! (`memory() / len()` of a growing table, sampled after each 1% of growth).
 //! Redis keeps a chained table that doubles (a 16-byte slot or more, and a second table during the move); Valkey has
-//! cache-line buckets too, but doubles, and pays about 17 bytes at a million entries. Both encode cursors by reversed binary
-//! increments, which can return elements again after a shrink; ours never goes back.
+//! cache-line buckets too, but doubles, and pays about 17 bytes at a million entries. Their cursors are reversed positions too.
 //!
 //! Deliberately absent: iteration by insertion order, entries without a key, weak references.
 
@@ -60,7 +59,7 @@ mod snapshot;
 
 pub use find::{Found, FoundMut, Probe, Vacant};
 pub use lookahead::{CACHED, Prefetch};
-pub use scan::{IntoIter, Iter};
+pub use scan::{IntoIter, Iter, reverse_cursor};
 pub use snapshot::{Watch, walk_cost};
 
 use crate::footprint::Footprint;

@@ -117,8 +117,8 @@ impl Db {
         one.into_iter().chain(all.into_iter().flatten()).flat_map(|table| table.iter()).map(View)
     }
 
-    /// Shows the entries at a position of the table and answers the next position, 0 at the end. Begin with 0; positions
-    /// have [`ShardMap::position_bits`] bits, and any number is one. A key that is there from the first call to the last is shown at
+    /// Shows the entries at a position of the table and answers the next position, 0 at the end. Begin with 0; any
+    /// number is a position. A key that is there from the first call to the last is shown at
     /// least once.
     pub fn scan<'d>(&'d self, position: u64, mut f: impl FnMut(View<'d>)) -> u64 {
         self.tables.scan(position, |found| f(View(found)))

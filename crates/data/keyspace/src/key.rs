@@ -1,6 +1,7 @@
 //! Names of keys and places: which shard, which slot.
 
 use structures::crc16;
+use structures::table::reverse_cursor;
 
 /// A shard's number, `0 .. shards`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug, Default)]
@@ -96,14 +97,26 @@ impl ShardMap {
         ShardId(slot & self.mask)
     }
 
-    /// How many low bits of a SCAN cursor name the shard.
+    /// How many low bits of a hash, and of a slot, name the shard.
     pub fn bits(self) -> u32 {
         (self.mask + 1).trailing_zeros()
     }
 
-    /// How many bits a position of [`crate::Db::scan`] has.
-    pub fn position_bits(self) -> u32 {
-        if self.by_slot { POSITION_BITS + self.places().trailing_zeros() } else { POSITION_BITS }
+    /// The `SCAN` cursor for a position of [`crate::Db::scan`] in a shard. Its low bits name the table: the shard, or in a
+    /// cluster the slot. The rest is that table's cursor, so the whole grows with the data.
+    pub fn cursor(self, shard: ShardId, position: u64) -> u64 {
+        let table = (position >> POSITION_BITS) << self.bits() | u64::from(shard.0);
+        reverse_cursor(position) << self.table_bits() | table
+    }
+
+    /// The shard and the position that a cursor stands for. Any number is a cursor.
+    pub fn of_cursor(self, cursor: u64) -> (ShardId, u64) {
+        let table = cursor & ((1 << self.table_bits()) - 1);
+        (self.of(table), (table >> self.bits()) << POSITION_BITS | reverse_cursor(cursor >> self.table_bits()))
+    }
+
+    fn table_bits(self) -> u32 {
+        if self.by_slot { crc16::SLOTS.trailing_zeros() } else { self.bits() }
     }
 
     /// The position of [`crate::Db::scan`] at which the keys of a slot begin.

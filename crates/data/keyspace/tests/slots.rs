@@ -56,7 +56,7 @@ impl Node {
             loop {
                 position =
                     shard.db(DB).scan(position, |view| names.push(String::from_utf8_lossy(view.key()).into_owned()));
-                assert!(position >> self.map.position_bits() == 0, "positions have the bits that they say");
+                assert_eq!(self.map.of_cursor(self.map.cursor(ShardId(0), position)), (ShardId(0), position));
                 if position == 0 {
                     break;
                 }

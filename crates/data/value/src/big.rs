@@ -14,7 +14,7 @@ use structures::footprint::Footprint;
 use structures::hash::hash;
 use structures::packed::size_class;
 use structures::ranked::Member;
-use structures::table::{Found, FoundMut, Probe, Table, Thin, Watch, walk_cost};
+use structures::table::{Found, FoundMut, Probe, Table, Thin, Watch, reverse_cursor, walk_cost};
 
 use crate::changes::Changes;
 
@@ -219,17 +219,17 @@ impl<E: Element> Big<E> {
 /// Answers the next cursor, 0 at the end.
 pub(crate) fn scan<E: Thin>(table: &Table<E>, cursor: u64, count: usize, mut f: impl FnMut(Found<'_, E>)) -> u64 {
     let mut shown = 0;
-    let mut cursor = cursor;
+    let mut position = reverse_cursor(cursor);
     for _ in 0..=count.saturating_mul(10) {
-        cursor = table.scan(cursor, |found| {
+        position = table.scan(position, |found| {
             shown += 1;
             f(found);
         });
-        if cursor == 0 || shown >= count {
+        if position == 0 || shown >= count {
             break;
         }
     }
-    cursor
+    reverse_cursor(position)
 }
 
 /// Shows `count` different elements chosen at random, all if there are fewer.

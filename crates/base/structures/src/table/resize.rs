@@ -375,8 +375,12 @@ impl<E: Thin> Table<E> {
 
     /// The cursor position where bucket `index` of the segment whose first index is `at` begins; `index` may be `n`.
     pub(super) fn position(&self, at: usize, segment: Segment, index: usize) -> u64 {
-        let prefix = self.prefix(at) >> (64 - CURSOR_BITS);
-        prefix + (segment.first_fraction(index) << (CURSOR_BITS - segment.depth() - segment.bits()))
+        self.position_of_fraction(at, segment, segment.first_fraction(index))
+    }
+
+    /// The same for a fraction of that segment, or for its end.
+    pub(super) fn position_of_fraction(&self, at: usize, segment: Segment, fraction: u64) -> u64 {
+        (self.prefix(at) >> (64 - CURSOR_BITS)) + (fraction << (CURSOR_BITS - segment.depth() - segment.bits()))
     }
 
     /// Panics if the structure contradicts itself. O(entries); for tests.

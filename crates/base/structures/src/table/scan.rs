@@ -6,34 +6,51 @@ use super::find::Found;
 use super::segment::{LARGEST, PLACES, Segment};
 use super::{CURSOR_BITS, Table, Thin};
 
+/// Converts a position of [`Table::scan`] into the cursor that a client gets, and back: it reverses the 48 bits.
+///
+/// A position has only its top bits set, one for each doubling of the table. So a cursor is smaller than the number of
+/// buckets, as in Redis. Programs rely on that when they keep a cursor in a double or in 32 bits.
+#[inline]
+pub fn reverse_cursor(cursor: u64) -> u64 {
+    cursor.reverse_bits() >> (64 - CURSOR_BITS)
+}
+
 impl<E: Thin> Table<E> {
-    /// Visits the entries of one home bucket and answers the next cursor, 0 at the end. Begin with 0.
+    /// Visits the entries from `position` to the end of its step, and returns the next position, 0 at the end. Begin with 0.
     ///
-    /// A cursor is a position in hash space below 2^48; cursors of a scan only rise. An entry that is in the table from the first
-    /// call to the last is visited at least once, however the table grows or shrinks between the calls; it is visited again only
-    /// when its home bucket grew over the cursor. Any number is a valid cursor.
-    pub fn scan<'a>(&'a self, cursor: u64, mut f: impl FnMut(Found<'a, E>)) -> u64 {
-        let hash = cursor << (64 - CURSOR_BITS);
+    /// A position is a place in hash space below 2^48, and any number is a valid one. An entry that is in the table from the
+    /// first call to the last is visited at least once, however the table grows or shrinks between the calls.
+    ///
+    /// A step is the 256 fractions of a segment that differ only in their tag: the entries of one or two buckets. Unlike the
+    /// boundaries of buckets, those of steps have few significant bits; see [`reverse_cursor`].
+    pub fn scan<'a>(&'a self, position: u64, mut f: impl FnMut(Found<'a, E>)) -> u64 {
+        let hash = position << (64 - CURSOR_BITS);
         let at = self.directory_index(hash);
         let Some(&segment) = self.segments.get(at) else { return 0 };
-        let (home, _) = segment.home(hash);
-        // SAFETY: a segment of the directory is alive, and `&self` keeps it unchanged.
-        let spills = unsafe { segment.bucket(home) }.spills() | 1;
-        for code in (0..PLACES).filter(|code| spills >> code & 1 == 1) {
-            // SAFETY: as above.
-            let bucket = unsafe { segment.bucket(segment.place(home, code)) };
-            for slot in (0..bucket.len()).filter(|&slot| bucket.word(slot).code() == code) {
-                // SAFETY: the slot is in use.
-                f(unsafe { Found::new(bucket, slot) });
+        let first = segment.fraction(hash);
+        let (step, last_home) = (first & !0xff, segment.home_of_fraction(first | 0xff));
+        for home in segment.home_of_fraction(first)..last_home + 1 {
+            // A home has each tag for at most one fraction, which may be in a neighbouring step.
+            let is_in_step = |fraction| fraction >= first && segment.home_of_fraction(fraction) == home;
+            // SAFETY: a segment of the directory is alive, and `&self` keeps it unchanged.
+            let spills = unsafe { segment.bucket(home) }.spills() | 1;
+            for code in (0..PLACES).filter(|code| spills >> code & 1 == 1) {
+                // SAFETY: as above.
+                let bucket = unsafe { segment.bucket(segment.place(home, code)) };
+                for slot in 0..bucket.len() {
+                    if bucket.word(slot).code() == code && is_in_step(step | u64::from(bucket.tag(slot))) {
+                        // SAFETY: the slot is in use.
+                        f(unsafe { Found::new(bucket, slot) });
+                    }
+                }
             }
         }
-        if home + 1 < segment.buckets() {
+        if last_home + 1 < segment.buckets() {
             // The next call is likely to look there.
             // SAFETY: as above.
-            fetch(unsafe { segment.bucket(home + 1) });
+            fetch(unsafe { segment.bucket(last_home + 1) });
         }
-        let next = self.position(self.first_index(at, segment), segment, home + 1);
-        next & ((1 << CURSOR_BITS) - 1)
+        self.position_of_fraction(self.first_index(at, segment), segment, step + 256) & ((1 << CURSOR_BITS) - 1)
     }
 
     /// An entry, every one with the same probability. Expected O(1): it draws a slot until it hits one in use.

@@ -106,8 +106,18 @@ impl Segment {
     /// Home bucket and tag of a hash that belongs to this segment.
     #[inline]
     pub(super) fn home(self, hash: u64) -> (usize, u8) {
-        let fraction = (hash << self.depth()) >> self.shift();
-        (((fraction * self.buckets() as u64) >> self.bits()) as usize, fraction as u8)
+        let fraction = self.fraction(hash);
+        (self.home_of_fraction(fraction), fraction as u8)
+    }
+
+    #[inline]
+    pub(super) fn fraction(self, hash: u64) -> u64 {
+        (hash << self.depth()) >> self.shift()
+    }
+
+    #[inline]
+    pub(super) fn home_of_fraction(self, fraction: u64) -> usize {
+        ((fraction * self.buckets() as u64) >> self.bits()) as usize
     }
 
     /// The first fraction whose home is `home`; for `home == n` the end of the segment.

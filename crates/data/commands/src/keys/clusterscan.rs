@@ -1,7 +1,7 @@
 //! CLUSTERSCAN: the keys of all nodes, slot by slot.
 //!
 //! ```text
-//!   cursor = layout - {tag of the slot} - position in the slot's table
+//!   cursor = layout - {tag of the slot} - cursor of the slot's table
 //!
 //!   slot 0 ──► slot 1 ──► … last slot of this node ──► 0-{tag}-0: the next slot, on whatever node has it ──► … ──► 0
 //! ```
@@ -19,7 +19,7 @@ use resp::error::{self, Error};
 use resp::reply::Reply;
 use structures::crc16::{self, SLOTS};
 use structures::number;
-use structures::table::CURSOR_BITS;
+use structures::table::reverse_cursor;
 
 use super::scan::{ScanOptions, Scanned, Seen, Walk};
 use super::sort::pattern;
@@ -150,7 +150,8 @@ impl Walk for ClusterScan<'_> {
     fn answer(&self, reply: &mut Reply) {
         let cursor = match self.place {
             Place::Here { slot, position } => {
-                [&self.layout[..], b"-{", crc16::tag_of(slot), b"}-", &number::unsigned(position)].concat()
+                let in_slot = number::unsigned(reverse_cursor(position));
+                [&self.layout[..], b"-{", crc16::tag_of(slot), b"}-", &in_slot].concat()
             }
             Place::Next(slot) => [b"0-{", crc16::tag_of(slot), b"}-0"].concat(),
             Place::End => b"0".to_vec(),
@@ -169,8 +170,7 @@ fn parse(cursor: &[u8], layout: &[u8]) -> Result<Option<(u16, u64)>, Error> {
         return Err(error::cluster::INVALID_CURSOR);
     };
     let position = number::parse_u64(position).ok_or(error::cluster::INVALID_CURSOR)?;
-    // Any number is a position of a table, cut to its size.
-    let position = if of == layout { position % (1 << CURSOR_BITS) } else { 0 };
+    let position = if of == layout { reverse_cursor(position) } else { 0 };
     Ok(Some((crc16::slot(tag), position)))
 }
 

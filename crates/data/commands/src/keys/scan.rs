@@ -1,11 +1,11 @@
-//! SCAN: all keys, a few at a time, while everybody else goes on.
+//! SCAN: all keys, a few at a time, while other clients go on.
 //!
 //! ```text
-//!   cursor = position in the shard's table << bits | shard
-//!
 //!   shard 0 ──────────► shard 1 ──────────► …  last shard ──────────► 0
 //!   position 0 … 2^48   position 0 … 2^48      position 0 … 2^48
 //! ```
+//!
+//! [`ShardMap::cursor`] encodes a shard and a position as a cursor.
 //!
 //! The shards are visited one after the other; a [`Scan`] goes from one to the next, so that only one is locked at a time
 //! (in EXEC and in scripts, which hold them all, the handler itself goes through them). Positions are places in hash order, so they stay valid whatever the
@@ -119,17 +119,6 @@ struct Place {
     position: u64,
 }
 
-impl Place {
-    fn of(cursor: u64, map: ShardMap) -> Place {
-        let shard = (cursor & ((1 << map.bits()) - 1)) as u16;
-        Place { shard: ShardId(shard), position: (cursor >> map.bits()) & ((1 << map.position_bits()) - 1) }
-    }
-
-    fn cursor(self, map: ShardMap) -> u64 {
-        self.position << map.bits() | u64::from(self.shard.0)
-    }
-}
-
 /// A scan at work. It can be taken from shard to shard, so that whoever runs it locks one at a time.
 pub trait Walk {
     /// The shard in which the walk goes on; `None` when this call has done its work.
@@ -221,7 +210,8 @@ impl<'a> Scan<'a> {
     pub fn begin(args: &Args<'a>, map: ShardMap) -> Result<Self, Error> {
         let cursor = cursor(args.at(1))?;
         let options = ScanOptions::parse(args, 2, Scanned::Keyspace)?;
-        let mut place = Place::of(cursor, map);
+        let (shard, position) = map.of_cursor(cursor);
+        let mut place = Place { shard, position };
         let mut limit = None;
         if let (true, Some(slot)) = (map.is_by_slot(), options.pattern.and_then(pattern::slot)) {
             let shard = map.of_slot(slot);
@@ -262,7 +252,7 @@ impl Walk for Scan<'_> {
     }
 
     fn answer(&self, reply: &mut Reply) {
-        let cursor = self.place.map_or(0, |place| place.cursor(self.map));
+        let cursor = self.place.map_or(0, |place| self.map.cursor(place.shard, place.position));
         self.seen.answer(&number::unsigned(cursor), reply);
     }
 }
@@ -320,12 +310,46 @@ mod tests {
 
     #[test]
     fn cursors_are_places() {
-        let map = ShardMap::new(64);
-        for place in [(0, 0), (63, 0), (5, 1 << 47), (63, (1 << 48) - 1)] {
-            let place = Place { shard: ShardId(place.0), position: place.1 };
-            assert_eq!(Place::of(place.cursor(map), map), place);
+        let (plain, by_slot) = (ShardMap::new(64), ShardMap::by_slot(64));
+        for (shard, position) in [(0, 0), (63, 0), (5, 1 << 47), (63, (1 << 48) - 1)] {
+            for (map, position) in [(plain, position), (by_slot, by_slot.position_of_slot(16383) + position)] {
+                assert_eq!(map.of_cursor(map.cursor(ShardId(shard), position)), (ShardId(shard), position));
+            }
         }
-        assert_eq!(Place::of(u64::MAX, map).shard, ShardId(63));
+        assert_eq!(plain.of_cursor(u64::MAX).0, ShardId(63));
+    }
+
+    /// Scans with `command`, in which `#` stands for the cursor. Returns the largest cursor and the number of elements.
+    fn largest_cursor(s: &mut Keyspace, command: &str) -> (u64, usize) {
+        let (mut cursor, mut largest, mut found) = (0, 0, 0);
+        loop {
+            let reply = s.run(&command.replace('#', &cursor.to_string()));
+            cursor = reply.split('"').nth(1).and_then(|text| text.parse().ok()).expect("a cursor");
+            (largest, found) = (largest.max(cursor), found + reply.split('"').count() / 2 - 1);
+            if cursor == 0 {
+                return (largest, found);
+            }
+        }
+    }
+
+    #[test]
+    fn cursors_grow_with_the_data() {
+        let count = if cfg!(long_tests) { 1_000_000 } else { 10_000 };
+        let keys = [(Keyspace::with_shards(1), "k"), (Keyspace::with_shards(1024), "k")];
+        // A cluster node's cursors have 14 more bits, for the slot.
+        let of_cluster = [(Keyspace::of_cluster(128), "k"), (Keyspace::of_cluster(128), "{tag}")];
+        for (mut s, prefix) in keys.into_iter().chain(of_cluster) {
+            fill(&mut s, prefix, count);
+            let (largest, found) = largest_cursor(&mut s, "SCAN # COUNT 50");
+            let limit = if s.map.is_by_slot() { (count as u64) << 14 } else { count as u64 };
+            assert!(largest < limit && found == count, "cursor {largest}, {found} keys");
+        }
+        let mut s = Keyspace::new();
+        for first in (0..count).step_by(100) {
+            s.run(&(first..first + 100).fold("HSET h".to_owned(), |command, n| command + &format!(" f{n} v")));
+        }
+        let (largest, found) = largest_cursor(&mut s, "HSCAN h # COUNT 50 NOVALUES");
+        assert!(largest < count as u64 && found == count, "cursor {largest}, {found} fields");
     }
 
     #[test]
@@ -386,19 +410,19 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(24))]
 
-        /// The guarantee: whatever grows or shrinks the tables meanwhile, keys that are there all the time are answered.
+        /// The guarantee: keys that exist throughout are returned, while tables grow, split, shrink and merge.
         #[test]
-        fn keys_that_stay_are_found(stay in 0..400usize, churn in 0..3000usize, count in 1..50usize, grow: bool) {
-            let mut s = Keyspace::with_shards(2);
-            let names = fill(&mut s, "stay:", stay);
-            let churned = fill(&mut s, "churn:", if grow { 0 } else { churn });
+        fn keys_that_stay_are_found(stay in 0..400usize, churn in 0..3000usize, count in 1..50usize, period in 1..8usize, layout in 0..3) {
+            let mut s = if layout == 0 { Keyspace::of_cluster(2) } else { Keyspace::with_shards(layout as usize) };
+            // One tag puts the keys of a cluster node into one table.
+            let names = fill(&mut s, "{t}stay:", stay);
+            let mut churned = fill(&mut s, "{t}churn:", if period % 2 == 0 { churn } else { 0 });
             let mut step = 0;
             let found = scan_all(&mut s, &format!("COUNT {count}"), |s| {
-                // Whoever adds keys faster than a scan visits them keeps it going for ever, so this stops at some time.
-                if grow && step < 20 {
-                    fill(s, &format!("new:{step}:"), churn / 10);
-                } else if !grow {
-                    for name in churned.iter().skip(step * 100).take(100) {
+                // A scan would not end while keys are added faster than it visits them.
+                if step < 6 * period && step % period == 0 {
+                    let added = fill(s, &format!("{{t}}new:{step}:"), if churned.is_empty() { churn } else { 0 });
+                    for name in std::mem::replace(&mut churned, added) {
                         s.run(&format!("DEL {name}"));
                     }
                 }

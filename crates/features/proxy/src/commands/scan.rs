@@ -1,10 +1,11 @@
 //! `SCAN` over a cluster.
 //!
-//! Clients expect a decimal cursor below 2^63, and may present it to another proxy, so it holds all the state.
+//! A client may present its cursor to another proxy, so the cursor holds all the state. It may also keep it in a double, or
+//! print it with 14 digits as Lua does, so the part that grows with the data is at the top.
 //!
 //! ```text
-//!   slot by slot, with CLUSTERSCAN    1 | slot: 14 | checksum of the node's layout: 15 | packing: 2 | position: 31
-//!   node by node, with SCAN           0 | shard: 10 | checksum of the topology: 12     | the node's cursor: 40
+//!   slot by slot, with CLUSTERSCAN    position | slot: 14 | checksum of the node's layout: 12 | packing: 2
+//!   node by node, with SCAN           the node's cursor × shards + shard | checksum of the topology: 12 | 0: 2
 //! ```
 //!
 //! A position means something only in the layout that it came from. If the checksum differs, the slot or the whole scan
@@ -13,6 +14,7 @@
 use resp::error::{common, keys, proxy as errors};
 use resp::{Args, Reply, integer};
 use structures::crc16;
+use structures::table::reverse_cursor;
 
 use super::task::{Flow, Task, call, fail, finish, reject, start, words};
 use crate::client::Client;
@@ -20,11 +22,22 @@ use crate::frame;
 use crate::part::{Form, Part, Target};
 use crate::router::Router;
 
-const BY_SLOT: u64 = 1 << 62;
-const POSITION_BITS: u32 = 31;
-const NODE_CURSOR_BITS: u32 = 40;
-/// The cache of layouts is emptied when it has this many.
-const MOST_LAYOUTS: usize = 4096;
+/// Checksums are below this.
+const CHECKSUMS: u16 = 1 << 12;
+/// Cursors from this on are those of a proxy of 0.7.0 or earlier, and start the scan again.
+const OLD_CURSORS: u64 = 1 << 62;
+const SLOTS: u64 = crc16::SLOTS as u64;
+
+/// A cursor of the proxy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cursor {
+    /// `place` holds a shard and its node's cursor.
+    Node {
+        topology: u16,
+        place: u64,
+    },
+    Slot(SlotCursor),
+}
 
 /// A place in a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,38 +47,44 @@ struct SlotCursor {
     position: u64,
 }
 
-impl SlotCursor {
-    fn start_of(slot: u16) -> SlotCursor {
-        SlotCursor { slot, layout: 0, position: 0 }
-    }
-
-    /// Valkey's positions end in the slot. Rubellite's are 48-bit hashes, which may be rounded down.
-    fn pack(self) -> u64 {
-        let (packing, position) = match self.position {
-            position if position >> POSITION_BITS == 0 => (0, position),
-            position if position % 16384 == u64::from(self.slot) && position >> (POSITION_BITS + 14) == 0 => {
-                (1, position >> 14)
+impl Cursor {
+    /// The smallest number that stands for it, if there is one.
+    fn pack(self) -> Option<u64> {
+        let join = |packing: u64, checksum: u16, place: u64| {
+            (place < OLD_CURSORS >> 14).then(|| place << 14 | u64::from(checksum) << 2 | packing)
+        };
+        match self {
+            Cursor::Node { topology, place } => join(0, topology, place),
+            Cursor::Slot(SlotCursor { slot, layout, position }) => {
+                // Valkey's positions end in the slot, and those of Rubellite 0.7.0 end in many zeros.
+                let packings = [(1, position), (2, position / SLOTS), (3, reverse_cursor(position))];
+                let pack =
+                    |(packing, bits): (u64, u64)| join(packing, layout, bits.checked_mul(SLOTS)? | u64::from(slot));
+                packings.into_iter().filter_map(pack).filter(|packed| Cursor::unpack(*packed) == self).min()
             }
-            position => (2, (position >> 17) % (1 << POSITION_BITS)),
-        };
-        BY_SLOT | u64::from(self.slot) << 48 | u64::from(self.layout) << 33 | packing << POSITION_BITS | position
+        }
     }
 
-    fn unpack(cursor: u64) -> SlotCursor {
-        let (slot, position) = ((cursor >> 48) as u16 % 16384, cursor % (1 << POSITION_BITS));
-        let position = match (cursor >> POSITION_BITS) % 4 {
-            0 => position,
-            1 => position << 14 | u64::from(slot),
-            _ => position << 17,
+    fn unpack(cursor: u64) -> Cursor {
+        let (checksum, place) = ((cursor >> 2) as u16 % CHECKSUMS, cursor >> 14);
+        let position = match cursor % 4 {
+            0 => return Cursor::Node { topology: checksum, place },
+            1 => place / SLOTS,
+            2 => place,
+            _ => reverse_cursor(place / SLOTS),
         };
-        SlotCursor { slot, layout: (cursor >> 33) as u16 % (1 << 15), position }
+        Cursor::Slot(SlotCursor { slot: (place % SLOTS) as u16, layout: checksum, position })
     }
+}
+
+impl SlotCursor {
+    const FIRST: SlotCursor = SlotCursor { slot: 0, layout: 0, position: 0 };
 
     /// Reads `layout-{tag}-position`, and returns the layout too.
     fn parse(text: &[u8]) -> Option<(SlotCursor, &[u8])> {
         let mut fields = text.rsplitn(3, |&byte| byte == b'-');
         let (position, tag, layout) = (integer::parse_unsigned(fields.next()?)?, fields.next()?, fields.next()?);
-        Some((SlotCursor { slot: crc16::slot(tag), layout: crc16::crc16(layout) % (1 << 15), position }, layout))
+        Some((SlotCursor { slot: crc16::slot(tag), layout: crc16::crc16(layout) % CHECKSUMS, position }, layout))
     }
 }
 
@@ -87,13 +106,14 @@ pub fn scan(client: &mut Client, args: Args<'_>) -> Flow {
     }
     let count = option(b"count").and_then(|pair| integer::parse_unsigned(&pair[1])).map_or(10, |count| count as usize);
     let scan = Scan { options, count, keys: Vec::new(), found: 0 };
-    start(move |router, client| match cursor {
-        0 => scan.by_slot(router, client, SlotCursor::start_of(0), true),
-        _ if cursor & BY_SLOT != 0 => scan.by_slot(router, client, SlotCursor::unpack(cursor), false),
-        _ if (cursor >> NODE_CURSOR_BITS) % 4096 != u64::from(router.topology.fingerprint()) % 4096 => {
-            scan.by_node(router, client, 0, 0)
+    start(move |router, client| match Cursor::unpack(cursor) {
+        _ if !(1..OLD_CURSORS).contains(&cursor) => scan.by_slot(router, client, SlotCursor::FIRST, true),
+        Cursor::Slot(from) => scan.by_slot(router, client, from, false),
+        Cursor::Node { topology, place } if topology == router.topology.fingerprint() % CHECKSUMS => {
+            let shards = router.topology.shards.len().max(1) as u64;
+            scan.by_node(router, client, (place % shards) as usize, place / shards)
         }
-        _ => scan.by_node(router, client, (cursor >> 52) as usize, cursor % (1 << NODE_CURSOR_BITS)),
+        Cursor::Node { .. } => scan.by_slot(router, client, SlotCursor::FIRST, true),
     })
 }
 
@@ -126,9 +146,6 @@ impl Scan {
                 self.take(keys);
                 return if text == b"0" { self.answer(client, 0) } else { fail(client, &errors::UNEXPECTED_REPLY) };
             };
-            if router.layouts.len() >= MOST_LAYOUTS {
-                router.layouts.clear();
-            }
             router.layouts.insert(next.layout, layout.to_vec());
             if is_learning && (next.slot, next.layout) == (from.slot, from.layout) {
                 return self.by_slot(router, client, from, false);
@@ -140,7 +157,7 @@ impl Scan {
             if is_next_node && self.found < self.count {
                 return self.by_slot(router, client, next, false);
             }
-            self.answer(client, next.pack())
+            self.answer_at(client, Cursor::Slot(next))
         })
     }
 
@@ -161,14 +178,19 @@ impl Scan {
                     return self.by_node(router, client, shard + 1, 0);
                 }
                 Some(0) => (shard + 1, 0),
-                Some(cursor) if cursor >> NODE_CURSOR_BITS == 0 => (shard, cursor),
-                _ => return fail(client, &errors::SCAN_CURSOR_TOO_LARGE),
+                Some(cursor) => (shard, cursor),
+                None => return fail(client, &errors::UNEXPECTED_REPLY),
             };
-            self.answer(
-                client,
-                (shard as u64) << 52 | (u64::from(topology.fingerprint()) % 4096) << NODE_CURSOR_BITS | cursor,
-            )
+            let place = cursor.saturating_mul(topology.shards.len() as u64).saturating_add(shard as u64);
+            self.answer_at(client, Cursor::Node { topology: topology.fingerprint() % CHECKSUMS, place })
         })
+    }
+
+    fn answer_at(self, client: &mut Client, next: Cursor) -> Option<Task> {
+        match next.pack() {
+            Some(cursor) => self.answer(client, cursor),
+            None => fail(client, &errors::SCAN_CURSOR_TOO_LARGE),
+        }
     }
 
     fn take(&mut self, keys: frame::Elements<'_>) {
@@ -199,13 +221,26 @@ fn page(reply: &[u8]) -> Option<(&[u8], frame::Elements<'_>)> {
 mod tests {
     use super::*;
 
+    /// The cursor for a position in the last slot, after a check that it leads back there.
+    fn packed(position: u64) -> u64 {
+        let cursor = Cursor::Slot(SlotCursor { slot: 16383, layout: CHECKSUMS - 1, position });
+        let packed = cursor.pack().expect("it fits");
+        assert_eq!(Cursor::unpack(packed), cursor);
+        packed
+    }
+
     #[test]
-    fn positions_of_both_servers_survive_packing() {
-        let valkey = |bucket: u64| bucket << 14 | 16383;
-        for position in [0, 1, valkey(16), valkey((1 << 31) - 1), 1 << 47, ((1 << 31) - 1) << 17] {
-            let cursor = SlotCursor { slot: 16383, layout: 0x7fff, position };
-            assert!(cursor.pack() < 1 << 63);
-            assert_eq!(SlotCursor::unpack(cursor.pack()), cursor);
+    fn a_million_keys_in_one_slot_need_at_most_14_digits() {
+        let last_bucket = (1 << 18) - 1;
+        for position in [0, 1, last_bucket, last_bucket << 14 | 16383] {
+            assert!(packed(position) < 10u64.pow(14), "{position}");
         }
+    }
+
+    #[test]
+    fn the_large_positions_of_older_nodes_are_kept_exactly() {
+        assert!(packed(0x7ff << 37) < 10u64.pow(14), "a slot with 60 keys");
+        assert!(packed(((1 << 34) - 1) << 14) < OLD_CURSORS, "a slot with 500 million");
+        assert_eq!(Cursor::Node { topology: 0, place: 1 << 61 }.pack(), None);
     }
 }
