@@ -179,6 +179,8 @@ pub(crate) trait Setting: Sync {
     fn takes_words(&self) -> bool;
     /// `again` says that a line of the same load has set this directive already, which `save` adds to.
     fn set(&self, config: &mut Config, words: &[Vec<u8>], again: bool) -> Result<bool, Reason>;
+    /// Restores the default.
+    fn reset(&self, config: &mut Config);
     fn show(&self, config: &Config) -> Vec<u8>;
     fn lines(&self, name: &str, config: &Config) -> Vec<RewriteLine>;
     /// The lines that set the value whatever has been read before them.
@@ -208,6 +210,10 @@ impl<K: Kind> Setting for Slot<K> {
         let changed = *field != value;
         *field = value;
         Ok(changed)
+    }
+
+    fn reset(&self, config: &mut Config) {
+        *(self.get_mut)(config) = (self.default)();
     }
 
     fn show(&self, config: &Config) -> Vec<u8> {

@@ -46,6 +46,7 @@ pub mod reason;
 pub mod rewrite;
 mod secrets;
 mod sources;
+mod stock;
 mod suggest;
 mod words;
 
@@ -66,3 +67,4 @@ pub use reason::Reason;
 pub use rewrite::{Generated, rewrite};
 pub use secrets::without_superseded;
 pub use sources::{Dialect, Sources};
+pub use stock::STOCK_LINES;

@@ -23,7 +23,8 @@ use crate::directives::{self, Config};
 use crate::line::{self, Line, LineError, Place};
 use crate::reason::{self, Reason};
 use crate::secrets::{self, Secrets};
-use crate::sources::{Dialect, Sources};
+use crate::sources::{Dialect, Named, Sources};
+use crate::stock::Stock;
 use crate::{modules, suggest, words};
 use std::collections::BTreeMap;
 
@@ -104,15 +105,16 @@ pub fn load_all(
         follows_include: false,
         included: Vec::new(),
         secrets: Secrets::default(),
+        stock: Stock::default(),
     };
     for (place, text) in texts {
         // Seeds on the command line replace those in the file, which may belong to another deployment.
         loader.loaded.given.retain(|name| *name != "upstream");
         loader.text(text, place)?;
     }
-    let Loader { mut loaded, included, secrets, .. } = loader;
+    let Loader { mut loaded, included, secrets, stock, .. } = loader;
     loaded.config.sources = Sources::new(included, &[&loaded.users, &loaded.sentinel], secrets);
-    loaded.config.sources.named.0 = loaded.given.clone().into();
+    loaded.config.sources.named = Named { directives: loaded.given.clone().into(), stock: stock.into() };
     if loaded.given.contains(&"cluster") {
         loaded.config.complete_named_cluster().map_err(LineError::whole)?;
     }
@@ -150,6 +152,7 @@ struct Loader<'a> {
     /// What each `include` line has brought.
     included: Vec<(Vec<u8>, Vec<Included>)>,
     secrets: Secrets,
+    stock: Stock,
 }
 
 impl Loader<'_> {
@@ -205,6 +208,7 @@ impl Loader<'_> {
                 _ => values,
             };
             directive.setting.set(&mut self.loaded.config, values, again && !replaces)?;
+            self.stock.note(directive, values);
             if !again {
                 self.loaded.given.push(directive.name);
             }

@@ -138,6 +138,8 @@ impl Elsewhere {
     fn look_up(&self, directive: &Directive, config: &Config) -> Stands {
         match &self.start {
             _ if !self.names.contains(directive.name) => Stands::Nowhere,
+            // Only a second line shows that the stock value is meant.
+            _ if config.sources.named.stock.ignores(directive.name) => Stands::Otherwise,
             Some(start) if directive.same(start, config) => Stands::AsItIs,
             _ => Stands::Otherwise,
         }

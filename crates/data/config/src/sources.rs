@@ -7,6 +7,7 @@ use crate::line::{Line, Place};
 use crate::load::{Included, Surroundings};
 use crate::reason::Reason;
 use crate::secrets::Secrets;
+use crate::stock::Stock;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -25,7 +26,10 @@ pub struct Sources {
 
 /// The directives that a file or flag has set. A line that states a default makes no other configuration.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Named(pub Arc<Vec<&'static str>>);
+pub(crate) struct Named {
+    pub directives: Arc<Vec<&'static str>>,
+    pub stock: Arc<Stock>,
+}
 
 impl PartialEq for Named {
     fn eq(&self, _: &Named) -> bool {
@@ -48,7 +52,7 @@ impl Sources {
 
     /// Whether a file or flag has set this directive.
     pub fn names(&self, directive: &str) -> bool {
-        self.named.0.contains(&directive)
+        self.named.directives.contains(&directive)
     }
 
     /// Whether there is no included file.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use discovery::Kind;
+use discovery::{Fields, Kind};
 
 use crate::folder::Folder;
 use crate::health::{self, Lack};
@@ -24,7 +24,7 @@ pub fn run(path: &Path) -> Result<(), Error> {
         lack => Some(lack.to_string()),
     };
     let problems: Vec<Option<String>> = (0..nodes.len()).map(lacks).collect();
-    screen::print(&table(&nodes, &files, &answers, &problems))?;
+    screen::print(&(table(&nodes, &files, &answers, &problems) + &weakened(&nodes, &answers)))?;
     let stopped = nodes.iter().zip(&answers).filter(|(_, info)| info.is_none());
     let mut wrong: Vec<String> = stopped.map(|(node, _)| format!("{} is not running", node.name)).collect();
     match problems.iter().flatten().count() - wrong.len() {
@@ -33,6 +33,16 @@ pub fn run(path: &Path) -> Result<(), Error> {
         count => wrong.push(format!("{count} running nodes are not ready")),
     }
     if wrong.is_empty() { Ok(()) } else { Err(Error::Unhealthy(wrong)) }
+}
+
+/// A warning for each member whose settings protect less than the defaults of a group.
+fn weakened(nodes: &[Node], answers: &Answers) -> String {
+    let warning = |(node, info): (&Node, &Option<Fields>)| {
+        let names = info.as_ref()?.get("group_weakened").filter(|names| !names.is_empty())?;
+        let remedy = "These settings protect less than a group's defaults; see `rubellite doctor`";
+        Some(format!("Warning: {} has group_weakened:{names}. {remedy}.\n", node.name))
+    };
+    nodes.iter().zip(answers).filter_map(warning).collect()
 }
 
 /// A line for each node, whether it answers or not. `problems` has what each lacks, or is empty if all are ready.

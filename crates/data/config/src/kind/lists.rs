@@ -150,25 +150,18 @@ impl Kind for BufferLimits {
         })
     }
 
+    /// Replicas have a line only if their limit was given, because a line would give it.
     fn lines(&self, name: &str, value: &OutputBufferLimits, default: &OutputBufferLimits) -> Vec<RewriteLine> {
         let classes = ["normal", "replica", "pubsub"].into_iter();
         classes
             .zip(Self::classes(value).into_iter().zip(Self::classes(default)))
+            .filter(|(class, _)| *class != "replica" || value.replica_given)
             .map(|(class, (limit, default))| {
                 let (hard, soft) = (with_unit(limit.hard_bytes), with_unit(limit.soft_bytes));
-                let forced = limit != default || (class == "replica" && value.replica_given);
+                let forced = limit != default || class == "replica";
                 RewriteLine::new(name, format!("{class} {hard} {soft} {}", limit.soft_seconds).as_bytes(), forced)
             })
             .collect()
-    }
-
-    /// No line has ever named replicas unless their limit was given, and a line would give it.
-    fn overriding(&self, name: &str, value: &OutputBufferLimits, default: &OutputBufferLimits) -> Vec<RewriteLine> {
-        let mut lines = self.lines(name, value, default);
-        if !value.replica_given {
-            lines.remove(1);
-        }
-        lines
     }
 }
 

@@ -38,7 +38,8 @@ fn a_members_given_values_outrank_the_defaults_of_a_group_and_survive_a_rewrite(
     assert_eq!(rewritten.weaker_than_group_defaults(), ["appendonly", "appendfsync"]);
 }
 
-/// The old file, and what valkey-server 9.1 made of it; new lines apart, whose order is ours.
+/// The old file, and what valkey-server 9.1 made of it; new lines apart, whose order is ours. Valkey also replaces the
+/// `pubsub` limit by one for replicas, which here would turn that limit on.
 #[test]
 fn a_file_is_rewritten_as_the_peer_does() {
     let old = r#"# my config
@@ -80,7 +81,7 @@ maxmemory 100mb
 save 900 1 300 10
 
 client-output-buffer-limit normal 1mb 0 0
-client-output-buffer-limit replica 256mb 64mb 60
+client-output-buffer-limit pubsub 32mb 8mb 60
 timeout 6
 
 rename-command DEBUG ""

@@ -169,6 +169,7 @@ pub(super) fn rewrite_file(call: &mut Call<'_, '_>, every: bool) -> Done {
     server.durability.with(|state, _| state.rewrites_config = state.member.is_taking_over());
     call.reply_after(move |server| {
         config_file::rewrite(server, &control, every)?;
+        shared::stock::note_rewritten(server, &control.lasting_config());
         SharedConfig::note_written(server);
         crate::group::config_rewritten(server, &control.config);
         Ok(())

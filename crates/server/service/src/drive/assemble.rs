@@ -56,6 +56,9 @@ pub fn shards_for(threads: usize) -> usize {
 pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> {
     let Parts { mut config, declared, registry, threads, shards } = parts;
     let monitor = DiskMonitor::install(&mut platform);
+    if registry.mode() == Mode::Server {
+        crate::shared::stock::at_start(&mut config, &platform)?;
+    }
     let opening = (registry.mode() == Mode::Server).then(|| Opening::new(&mut config, &platform)).transpose()?;
     let users = users::at_start(&config, &declared, &registry, &platform)?;
     let stored = Stored { config, users: Arc::new(users) };

@@ -46,6 +46,7 @@ pub(crate) fn check_not_embedded(server: &Server) -> Result<(), Error> {
 
 /// Writes the `group.state` of a new member. It waits for the disk.
 pub(crate) fn save_entry(server: &Server) -> Result<(), Error> {
+    crate::shared::stock::save_entry(server).map_err(|why| resp::error::group::not_entered(&why))?;
     let saved = server.features.get::<Group>().map_or(Ok(()), |group| group.save(&*server.disk));
     saved.map_err(|why| resp::error::group::not_entered(&format!("cannot write {}: {why}", statefile::GROUP.name)))
 }

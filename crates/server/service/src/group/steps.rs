@@ -15,7 +15,7 @@ use node::run::Executor;
 use node::server::LogLevel;
 use session::ClientKind;
 
-use crate::shared::SharedConfig;
+use crate::shared::{SharedConfig, stock};
 use crate::{group_port, reconfigure};
 
 /// Whether a decision changes the address that the configuration has. The stored one stands until it is refuted.
@@ -106,6 +106,8 @@ pub(crate) fn enter(executor: &mut Executor<'_>, is_commanded: bool) {
     let password = password.filter(|_| files.config.security.member_password.is_none());
     // A change that is lost returns to these values.
     let own = Arc::make_mut(&mut files.config);
+    let mut stock_lines = stock::at_entry(server, own);
+    stock_lines.retain(|name| !items.contains(name));
     own.apply_group_defaults(&[]);
     own.group.list = Some(list.clone()).filter(|_| is_commanded).or(own.group.list.take());
     drop(files);
@@ -114,6 +116,7 @@ pub(crate) fn enter(executor: &mut Executor<'_>, is_commanded: bool) {
     group.with(|member| member.enter(Stored { upstream, lineage, is_commanded, password, is_standalone, ..stored }));
     SharedConfig::turn_on(server);
     configure(executor, |config| {
+        config.ignore_stock_lines(&stock_lines);
         config.apply_group_defaults(&items);
         config.membership = Some(Membership::default());
     });

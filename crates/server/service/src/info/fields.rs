@@ -28,6 +28,8 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("lru_clock", "LRU clock, in seconds."),
         ("executable config_file", "Paths of the binary and the configuration file."),
         ("config_arguments", "The directives that the command line or standard input has set, comma-separated."),
+        ("config_ignored",
+            "The directives whose lines from a stock `redis.conf` a member or a node of a named cluster ignores, comma-separated."),
         ("io_threads_active", "1 if more than one thread may serve clients."),
         ("availability_zone", "The `availability-zone` directive."),
         ("shutdown_in_milliseconds", "During shutdown: time left to wait for replicas."),

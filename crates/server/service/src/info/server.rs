@@ -58,6 +58,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("threads_in_use", server.life.threads_in_use.load(std::sync::atomic::Ordering::Relaxed));
     page.field("shards", server.engine.map.shards());
     page.field("config_pending_restart", config::pending_restart(&server.startup_config, &config).join(","));
+    page.field("config_ignored", crate::shared::stock::ignored(server).join(","));
     let stored = server.files.stored.lock().clone();
     if !server.is_sentinel() {
         page.flag("acl_unsaved", stored.users.digest() != page.control.users.digest());

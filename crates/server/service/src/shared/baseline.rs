@@ -5,6 +5,7 @@
 //!   read set "maxmemory" "1073741824"
 //!   read user "default" "on" "#9f86…" "~*" "&*" "+@all"
 //!   written set "maxmemory" "2147483648"
+//!   read set "stock-lines" "appendonly"  no directive, so 0.7.0 skips it
 //! ```
 
 use std::collections::BTreeMap;
@@ -12,13 +13,16 @@ use std::fmt;
 use std::sync::Arc;
 
 use acl::DEFAULT_USER;
-use config::{Config, Directive, directives};
+use config::{Config, Directive, STOCK_LINES, directives};
 use node::server::files::Stored;
 use resp::inline;
 
 use super::group_list;
 use super::retired::Retired;
 use super::value::{self, Value, has_revoked_password, table};
+
+/// The name of the `set` line for [`Baseline::stock_lines`].
+const STOCK: &[u8] = b"stock-lines";
 
 /// The unit of an edit.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -106,6 +110,13 @@ impl Items {
         };
     }
 
+    /// Removes the directives among `names` that the `own` files no longer set.
+    pub fn forget(&mut self, names: &[&'static str], own: &Config) {
+        for name in names.iter().copied().filter(|name| !own.sources.names(name)) {
+            self.0.remove(&Item::Setting(name));
+        }
+    }
+
     pub fn differences(&self, other: &Items) -> Vec<Item> {
         let all = self.0.keys().chain(other.0.keys().filter(|item| !self.0.contains_key(item)));
         all.filter(|item| self.get(item) != other.get(item)).cloned().collect()
@@ -125,9 +136,19 @@ pub struct Baseline {
     pub(super) seen: u64,
     /// `requirepass` gives the default user its password, and any `user default` line is from a rewrite.
     pub(super) uses_requirepass: bool,
+    /// The directives whose stock lines are ignored. `None` unless the node has joined with all four.
+    pub(super) stock_lines: Option<Vec<&'static str>>,
 }
 
 impl Baseline {
+    /// Records that the `own` files are read without these stock lines, which is no edit.
+    pub(super) fn ignore_stock_lines(&mut self, names: Vec<&'static str>, own: &Config) {
+        if self.stock_lines.is_none() {
+            [&mut self.read, &mut self.written].into_iter().for_each(|items| items.forget(&names, own));
+        }
+        self.stock_lines = Some(names);
+    }
+
     /// What the `own` files of a starting node ask for. During a rotation, a Sentinel's `CONFIG REWRITE` leaves a
     /// `user default` line on the nodes that have the former `requirepass`. That line must not hide the next one.
     pub(super) fn interpret(&mut self, own: &Stored) -> Items {
@@ -154,6 +175,9 @@ impl Baseline {
                 }
             }
         }
+        if let Some(names) = &self.stock_lines {
+            value::line(&mut text, "read set", STOCK, &Vec::from_iter(names.iter().map(|it| it.as_bytes().to_vec())));
+        }
         String::from_utf8_lossy(&text).into_owned()
     }
 
@@ -167,6 +191,11 @@ impl Baseline {
         for line in lines {
             let words = inline::split_owned(line.as_bytes()).unwrap_or_default();
             let [state, kind, name, words @ ..] = &words[..] else { return None };
+            if kind == b"set" && name == STOCK {
+                let known = STOCK_LINES.into_iter().map(|(name, _)| name);
+                baseline.stock_lines =
+                    Some(known.filter(|it| words.iter().any(|word| word == it.as_bytes())).collect());
+            }
             let items = match &state[..] {
                 b"read" => &mut baseline.read,
                 b"written" => &mut baseline.written,

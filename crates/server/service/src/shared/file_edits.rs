@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use acl::DEFAULT_USER;
+use config::Config;
 use node::server::files::Stored;
 
 use super::baseline::{self, Baseline, Item, Items, Words};
@@ -57,11 +58,14 @@ pub(super) struct FileEdits {
 }
 
 impl FileEdits {
-    /// Without a `baseline`, nothing counts as edited.
+    /// Without a `baseline`, or with one that has only the record of stock lines, nothing counts as edited.
     pub fn new(baseline: Option<Baseline>, own: &Stored, value: &Value) -> FileEdits {
         let (files, defaults) = (Items::of(own), baseline::defaults(&own.config));
-        let mut baseline =
-            baseline.unwrap_or_else(|| Baseline { read: files.clone(), written: files.clone(), ..Baseline::default() });
+        let mut baseline = baseline.unwrap_or_default();
+        // Any files have the default user.
+        if baseline.read.0.is_empty() {
+            (baseline.read, baseline.written) = (files.clone(), files.clone());
+        }
         let loaded = baseline.interpret(own);
         let changed = [loaded.differences(&baseline.read), loaded.differences(&baseline.written)].concat();
         let mut this = FileEdits { baseline, loaded, current: files, edits: BTreeMap::new(), refused: Vec::new() };
@@ -102,6 +106,12 @@ impl FileEdits {
         let files = Items::of(own);
         files.differences(&self.current).iter().for_each(|item| self.baseline.written.copy(item, &files));
         self.current = files;
+    }
+
+    /// The `own` files of a running node count without these stock lines from now on.
+    pub fn ignore_stock_lines(&mut self, names: Vec<&'static str>, own: &Config) {
+        [&mut self.loaded, &mut self.current].into_iter().for_each(|items| items.forget(&names, own));
+        self.baseline.ignore_stock_lines(names, own);
     }
 
     /// An `ACL LOAD` has been committed.

@@ -97,6 +97,11 @@ pub(super) fn read_baseline(platform: &Platform) -> Option<Baseline> {
     state_file::read(&*platform.disk, &*platform.host, &SHARED_BASELINE, Path::new(SHARED_BASELINE.name), decode)
 }
 
+/// The same without a warning.
+pub(super) fn peek_baseline(disk: &dyn Disk) -> Option<Baseline> {
+    Baseline::decode(&body(disk, &SHARED_BASELINE).ok()??)
+}
+
 pub(super) fn write_baseline(disk: &dyn Disk, baseline: &Baseline) -> Result<(), String> {
     replace(disk, &SHARED_BASELINE, &baseline.encode())
 }

@@ -28,6 +28,7 @@ mod protocol;
 mod retired;
 mod startup;
 mod state;
+pub(crate) mod stock;
 mod value;
 
 pub(crate) use self::accept::{serve_offer, serve_question};

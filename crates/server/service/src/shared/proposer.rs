@@ -167,7 +167,7 @@ fn add_own_items(server: &Server, control: &Control, value: &mut Value) {
     let (config, defaults) = (control.lasting_config(), baseline::defaults(&control.config));
     let (own, users) = (server.files.stored.lock().clone(), table(&control.users));
     for it in baseline::editable() {
-        // A stock redis.conf has `appendfsync everysec`, which must not weaken the other members.
+        // A line such as `appendfsync everysec` in this server's files must not weaken the other members.
         let protects_group = GROUP_DEFAULTS.iter().any(|(name, _)| *name == it.name);
         if !it.same(&config, &own.config) || !protects_group && !it.same(&config, &defaults) {
             value.settings.entry(it.name).or_insert_with(|| it.show(&config));

@@ -98,7 +98,10 @@ impl SharedConfig {
         if !value.is_empty() {
             platform.notice(summary(&value, own));
         }
-        let edits = FileEdits::new(is_on.then(|| files::read_baseline(platform)).flatten(), own, &value);
+        let mut edits = FileEdits::new(is_on.then(|| files::read_baseline(platform)).flatten(), own, &value);
+        if !is_on && config.cluster.name.is_some() {
+            edits.baseline.stock_lines = files::peek_baseline(&*platform.disk).and_then(|it| it.stock_lines);
+        }
         let (saved, value) = (value.version, Arc::new(value));
         let state = State {
             primary: receipt.primary.clone().filter(|_| receipt.is_for(&value)),
@@ -304,7 +307,7 @@ impl SharedConfig {
         why.or(pending).unwrap_or("ok").replace(['\r', '\n'], " ")
     }
 
-    fn save_baseline(&self, disk: &dyn Disk) -> Result<(), String> {
+    pub(super) fn save_baseline(&self, disk: &dyn Disk) -> Result<(), String> {
         let mut saved = self.saved_baseline.lock();
         if self.is_new_directory.swap(false, Relaxed) {
             *saved = None;

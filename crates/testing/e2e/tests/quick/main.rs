@@ -68,6 +68,7 @@ mod slot_migration;
 mod smoke;
 mod start;
 mod state_files;
+mod stock_file;
 mod threads;
 mod timeseries;
 mod tls;

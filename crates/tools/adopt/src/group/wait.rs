@@ -2,6 +2,7 @@
 
 use inspect::access::Failure;
 use inspect::survey::Gap;
+use inspect::text::shown;
 
 use super::layout::{Layout, check_writes, leads, survey};
 use super::options::Request;
@@ -43,6 +44,13 @@ pub fn run(request: &Request) -> Result<()> {
     check_writes(&primary)?;
     let layout = Layout::of(survey(request)?)?;
     layout.warn_of_stale()?;
+    for member in layout.picture.data().filter(|it| it.is_member()) {
+        let names = shown(member.info.text("group_weakened"));
+        if !names.is_empty() {
+            let remedy = "These settings protect less than a group's defaults; see `rubellite doctor`";
+            say(&format!("Warning: {} has group_weakened:{names}. {remedy}.", member.address))?;
+        }
+    }
     say(&format!("{} is whole: {}. The primary is {}.", layout.name, joined(&layout.members, ", "), primary.address))
 }
 

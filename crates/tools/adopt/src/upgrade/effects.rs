@@ -59,7 +59,8 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
             }
             _ => servers[at].shares(item) || !can_read && !may_have_changed(&servers[at], item),
         };
-        let unsaved = unsaved(&told, is_kept).join(", ");
+        let ignored = Vec::from_iter(servers[at].info.text("config_ignored").split(','));
+        let unsaved = unsaved(&told, &ignored, is_kept).join(", ");
         let now = Memory::of(&servers[at].info);
         let compresses = now.compresses && !(can_read && unsaved.contains("value-compression"));
         if let Some(needed) = now.outgrows(Memory { compresses, ..now }, now.limit) {
@@ -162,13 +163,15 @@ impl Surroundings for Expanded {
 }
 
 /// The settings and users of a server that differ from what its files give. A shared item survives the restart.
-fn unsaved(told: &Told, is_shared: impl Fn(&str) -> bool) -> Vec<String> {
+/// The server has `ignored` the stock lines of these directives.
+fn unsaved(told: &Told, ignored: &[&str], is_shared: impl Fn(&str) -> bool) -> Vec<String> {
     let line = |words: &Vec<Vec<u8>>| words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ") + "\n";
     let text: String = told.file.lines.iter().map(line).collect();
     let mut stored = match config::load(text.as_bytes(), Mode::Server, &mut Expanded) {
         Ok(loaded) => loaded.config,
         Err(_) => return vec!["all of them (this version refuses the file)".to_owned()],
     };
+    stored.ignore_stock_lines(ignored);
     if stored.group.list.is_some() {
         stored.apply_group_defaults(&[]);
         stored.replication.durability = directives::replication::Durability::Replicated;
@@ -218,8 +221,12 @@ mod tests {
             file: ConfigFile { lines: split(b"maxmemory 1mb\n"), ..ConfigFile::default() },
             ..Told::default()
         };
-        assert_eq!(unsaved(&told, |_| false), ["appendonly", "user app"]);
-        assert_eq!(unsaved(&told, |item| item == "users"), ["appendonly"]);
+        assert_eq!(unsaved(&told, &[], |_| false), ["appendonly", "user app"]);
+        assert_eq!(unsaved(&told, &[], |item| item == "users"), ["appendonly"]);
+        let lines = split(b"maxmemory 1mb\nappendonly no\ngroup shop a:1 b:1 c:1\n");
+        let member = Told { file: ConfigFile { lines, ..ConfigFile::default() }, ..told };
+        assert_eq!(unsaved(&member, &[], |_| false), ["appendonly", "user app"]);
+        assert_eq!(unsaved(&member, &["appendonly"], |_| false), ["user app"]);
     }
 
     #[test]
