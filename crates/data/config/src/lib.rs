@@ -37,6 +37,7 @@ pub mod directives;
 pub mod effect;
 mod line;
 pub mod load;
+pub mod member_password;
 pub mod modules;
 mod named_cluster;
 pub mod notify;

@@ -25,7 +25,7 @@ use crate::reason::{self, Reason};
 use crate::secrets::{self, Secrets};
 use crate::sources::{Dialect, Named, Sources};
 use crate::stock::Stock;
-use crate::{modules, suggest, words};
+use crate::{member_password, modules, suggest, words};
 use std::collections::BTreeMap;
 
 /// As which program the text is read.
@@ -67,6 +67,8 @@ pub struct Loaded {
     pub sentinel: Vec<Line>,
     /// The numbers of the lines of the main file that were skipped, because an included password has changed.
     pub superseded: Vec<usize>,
+    /// What the log is to say about words that were ignored.
+    pub warnings: Vec<String>,
     /// The directives that a line has set.
     given: Vec<&'static str>,
 }
@@ -165,7 +167,8 @@ impl Loader<'_> {
         let text = plaintext::decode(text).map_err(foreign)?;
         let markers = secrets::markers(&text);
         for line in line::lines(&text, place) {
-            let line = line?;
+            let mut line = line?;
+            self.loaded.warnings.extend(member_password::drop_stray_word(&mut line));
             if line.is_named("include") && line.words.len() == 2 {
                 self.include(&line)?;
             } else if !markers.get(&line.number).is_some_and(|marker| self.secrets.supersede(&line, marker)) {

@@ -58,9 +58,12 @@ fn take(executor: &mut Executor<'_>, effect: Effect, config: &Config) {
             let password = config.security.requirepass.as_deref();
             control.users = Arc::new(control.users.with_default_password(password));
         }),
-        Effect::MemberPassword => executor.publish_control(|control| {
-            control.users = Arc::new(node::users::with_member(&control.users, config));
-        }),
+        Effect::MemberPassword => {
+            executor.publish_control(|control| {
+                control.users = Arc::new(node::users::with_member(&control.users, config));
+            });
+            config.member_password_warning().into_iter().for_each(|text| server.host.log(LogLevel::Warning, text));
+        }
         // What a smaller backlog does not hold is gone for replicas that come from now on.
         Effect::Backlog => server.journal.set_backlog_size(config.replication.repl_backlog_size),
         Effect::Guard => {

@@ -145,7 +145,8 @@ impl Files {
 
     /// The user and the password for administration. A group's shared users may differ from those in its files.
     pub fn login(&self) -> (Option<Vec<u8>>, Option<Vec<u8>>) {
-        match self.directive("member-password").filter(|it| !it.is_empty() && self.directive("group").is_some()) {
+        let member_password = fs::read(&self.config).ok().and_then(|text| config::member_password::in_file(&text));
+        match member_password.filter(|_| self.directive("group").is_some()) {
             Some(password) => (Some(b"_member".to_vec()), Some(password)),
             None => (None, self.password()),
         }

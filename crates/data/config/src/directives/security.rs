@@ -76,6 +76,14 @@ section! {
 pub const MEMBER_USER: &[u8] = b"_member";
 
 impl Config {
+    /// What the log is to say while `member-password` has two words.
+    pub fn member_password_warning(&self) -> Option<&'static str> {
+        self.security.member_password.as_ref().filter(|passwords| passwords.contains(&b' ')).map(|_| {
+            "member-password has two words, and both are valid passwords of _member. Remove the second when all nodes \
+             have the first"
+        })
+    }
+
     /// The arguments of `AUTH` with which this server may log in to another node, the preferred ones first: those of
     /// `member-password`, then those of `primaryuser` and `primaryauth`.
     pub fn peer_logins(&self) -> impl Iterator<Item = Vec<Vec<u8>>> {

@@ -78,14 +78,14 @@ pub fn main(args: &[OsString]) -> ExitCode {
     // Before `dir` changes the working directory.
     let file = line.file.as_deref().and_then(|file| std::path::absolute(OsStr::from_bytes(file)).ok());
     let file = file.map_or("-".to_owned(), |file| file.display().to_string());
-    let (config, registry) = match load(&line) {
+    let (config, registry, warnings) = match load(&line) {
         Ok(loaded) => loaded,
         Err(message) => {
             eprintln!("{message}");
             return ExitCode::FAILURE;
         }
     };
-    match run(Title { name, mode: "[proxy]", file }, config, registry) {
+    match run(Title { name, mode: "[proxy]", file }, config, registry, warnings) {
         Ok(code) => code,
         Err(message) => {
             log::warning(message);
@@ -94,7 +94,8 @@ pub fn main(args: &[OsString]) -> ExitCode {
     }
 }
 
-fn load(line: &CommandLine) -> Result<(Config, Registry), String> {
+/// The configuration, the commands, and warnings for the log.
+fn load(line: &CommandLine) -> Result<(Config, Registry, Vec<String>), String> {
     let read = |path: &[u8]| {
         let path = Path::new(OsStr::from_bytes(path));
         source::read(path)
@@ -120,7 +121,7 @@ fn load(line: &CommandLine) -> Result<(Config, Registry), String> {
     let registry = settings::registry(&loaded.renames, command::Mode::Server).map_err(|e| e.message(VERSION))?;
     Settings::new(&config)?.with_renames(registry.clone())?;
     config.tls.replication = config.proxy.upstream_tls && config.tls.cert_file.is_some();
-    Ok((config, registry))
+    Ok((config, registry, loaded.warnings))
 }
 
 /// How the core reaches the other threads and the log.
@@ -153,7 +154,7 @@ impl Process for Threads {
     }
 }
 
-fn run(title: Title, mut config: Config, registry: Registry) -> Result<ExitCode, String> {
+fn run(title: Title, mut config: Config, registry: Registry, warnings: Vec<String>) -> Result<ExitCode, String> {
     log::set(settings::log_settings(&config));
     if config.process.disable_thp {
         alloc::disable_huge_pages();
@@ -163,6 +164,7 @@ fn run(title: Title, mut config: Config, registry: Registry) -> Result<ExitCode,
         daemon::daemonize().map_err(during("cannot daemonize"))?;
     }
     log::notice(log_text::start::version("Rubellite", VERSION, 64, std::process::id()));
+    warnings.into_iter().for_each(log::warning);
     crash::install(VERSION, Box::new(|_| {})).map_err(during("cannot install the crash handler"))?;
     let outside = Outside { title, supervisor, ..Outside::default() };
     outside.begin(&mut config).map_err(|(directive, why)| format!("{}: {why}", directive.name))?;

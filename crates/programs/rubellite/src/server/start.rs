@@ -200,9 +200,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         Some(_) => log::notice(log_text::start::CONFIGURATION_LOADED),
         None => log::warning(log_text::start::default_config(&arguments::invocation(&[name.into()], "server"))),
     }
-    if let Some(warning) = warning {
-        log::warning(warning);
-    }
+    warning.into_iter().chain(loaded.warnings).for_each(log::warning);
     let in_vain = config::in_vain(&config);
     if !in_vain.is_empty() {
         log::notice(log_text::config::in_vain(&in_vain));
@@ -266,6 +264,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     };
     // The shared configuration outranks the files.
     let config = server.startup_config.clone();
+    config.member_password_warning().into_iter().for_each(log::warning);
     let watcher = Reactor::new().map_err(during(EVENT_LOOP))?;
     if let Some(machine) = machine {
         let watch = SentinelHost::new(

@@ -400,3 +400,30 @@ fn value_compression_is_stored_without_a_line_and_outlasts_retired_passwords() {
         );
     }
 }
+
+#[test]
+fn a_stray_word_is_no_member_password_and_two_valid_ones_are_reported() {
+    if !is_rubellite("member-password") {
+        return;
+    }
+    let server = Builder::ours().config_file().config("member-password = s3cret").server();
+    let admits = |password: &str| !server.run(&format!("AUTH _member {password}")).is_error();
+    let doctor = || {
+        let mut command = e2e::Program::ours().by_own_name();
+        command.args(["doctor", &server.address().to_string()]);
+        e2e::Output::of(command).stdout
+    };
+    assert_eq!(["=", "s3cret"].map(admits), [false, true]);
+    server.wait_for_log("The first word of member-password is ignored");
+    assert!(!doctor().contains("[two-member-passwords]"));
+
+    server.connect().expect("CONFIG SET member-password 's3cret #s3cond'", "OK");
+    server.wait_for_log("member-password has two words");
+    let report = doctor();
+    assert!(report.contains("[two-member-passwords]") && !(report + &server.log()).contains("s3c"));
+    server.connect().expect("CONFIG REWRITE", "OK");
+    let mut server = server;
+    server.kill_and_restart();
+    server.wait_for_log("member-password has two words");
+    server.connect().expect("AUTH _member #s3cond", "OK");
+}

@@ -2,8 +2,10 @@
 
 use super::Gravity::{Advice, Danger, Warning};
 use super::{Case, Check, Look};
-use crate::picture::Server;
-use crate::text::{shown, span};
+use crate::doctor::survival::logins::MEMBER;
+use crate::login::Login;
+use crate::picture::{Picture, Server};
+use crate::text::{listed, shown, span};
 
 const SOON: i64 = 30 * 86_400;
 
@@ -55,6 +57,13 @@ pub const CHECKS: &[Check] = &[
         }),
     },
     Check {
+        name: "two-member-passwords",
+        gravity: Advice,
+        title: "Two member passwords are valid",
+        why: "Each word of member-password is a password of _member, who has all rights. Only a rotation needs two.",
+        look: Look::All(two_member_passwords),
+    },
+    Check {
         name: "debug-allowed",
         gravity: Advice,
         title: "DEBUG is enabled for all connections",
@@ -66,6 +75,17 @@ pub const CHECKS: &[Check] = &[
         }),
     },
 ];
+
+/// A node accepts the passwords that it offers as `_member`.
+fn two_member_passwords(picture: &Picture) -> Option<Case> {
+    let has_two = |login: &Login| login.user == MEMBER && login.passwords.as_ref().is_some_and(|all| all.len() > 1);
+    let servers = picture.servers.iter().filter(|server| server.logins.iter().any(has_two));
+    let names = Vec::from_iter(servers.map(|server| server.address.to_string()));
+    (!names.is_empty()).then(|| {
+        Case::new(format!("member-password has two words on {}", listed(&names)))
+            .say("When all nodes have the first, remove the second from their files and with CONFIG SET.")
+    })
+}
 
 /// Whether it listens for clients on other hosts, and protected mode refuses them.
 pub fn is_protected(server: &Server) -> bool {
@@ -98,5 +118,6 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("certificate-expires", "tls_server_cert_serial:1f; tls_server_cert_expires_in_seconds:90000"),
     ("certificate-expires", "tls_ca_cert_serial:1f; tls_ca_cert_expires_in_seconds:0"),
     ("wrong-passwords", "acl_access_denied_auth:5000"),
+    ("two-member-passwords", "login _member #1 #2"),
     ("debug-allowed", "enable-debug-command=yes"),
 ];

@@ -9,6 +9,7 @@
 //! | `client id=7 omem=5`, `user default on nopass`, `node <line of CLUSTER NODES>` | lines of lists |
 //! | `slow 90000 HGETALL users`, `event fork 900` | slow log, latency events |
 //! | `watched quorum=2 …`, `process swapped=5`, `machine overcommit=0`, `clock 9000`, `certified db1` | the same names as in the picture |
+//! | `login _member #1 #2` | `ACL LOGINS` |
 //! | `another`, `another 10.0.0.1` | the facts behind it are of another server |
 //! | `sentinel`, `away refused` | what the server is |
 
@@ -20,6 +21,7 @@ use cluster_admin::Node;
 use super::*;
 use crate::access::Failure;
 use crate::facts::Slow;
+use crate::login::{Link, Login};
 
 const EXAMPLES: &[&[(&str, &str)]] = &[
     persistence::EXAMPLES,
@@ -94,6 +96,11 @@ fn picture(example: &str) -> Picture {
             ("watched", rest) => server.watched.push(Fields::of_words(rest, ' ')),
             ("process", rest) => merge(&mut server.process, rest),
             ("machine", rest) => merge(picture.machine.as_mut().expect("it is there"), rest),
+            ("login", rest) => {
+                let (user, passwords) = rest.split_once(' ').expect("a user and passwords");
+                let passwords = Some(passwords.split(' ').map(str::to_owned).collect());
+                server.logins.push(Login { passwords, ..Login::new(Link::Primary, user) });
+            }
             ("certified", name) => server.certified = Some(vec![name.to_owned()]),
             ("clock", ms) => server.clock = ms.parse().ok(),
             ("sentinel", _) => server.info = Fields::of_lines("redis_mode:sentinel\nrun_id:s"),

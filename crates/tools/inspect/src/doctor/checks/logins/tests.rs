@@ -137,7 +137,8 @@ fn members_accept_the_passwords_that_they_use() {
             it[1].config.set("member-password", second.join(" "));
         })
     };
-    check(&with(&["new", "old"], &["old"]), &[]);
+    let rotating = examine(&with(&["new", "old"], &["old"]));
+    assert_eq!(Vec::from_iter(rotating.iter().map(|it| it.check.name)), ["two-member-passwords"]);
     check(&with(&["new"], &["old"]), &["member-password is not a password of the user _member"]);
     let partly = secured(CLUSTER, |it| it[0].logins.insert(0, login(Link::Primary, "_member", &["new"])));
     check(&partly, &[]);
