@@ -5,6 +5,8 @@ use crate::words;
 use std::fmt;
 use std::sync::Arc;
 
+const NO_REMARKS: &str = "a comment needs a line of its own";
+
 /// What a line is a part of.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Place {
@@ -63,6 +65,11 @@ impl Line {
         LineError::of(&self.place, self.number, &self.text, reason)
     }
 
+    /// A warning if this line was accepted with a remark among its values.
+    pub(crate) fn remark_warning(&self, name: &str) -> Option<String> {
+        has_remark(&self.text).then(|| format!("The words from '#' on are read as values of {name}: {NO_REMARKS}"))
+    }
+
     pub(crate) fn is_named(&self, name: &str) -> bool {
         self.words.first().is_some_and(|word| word.eq_ignore_ascii_case(name.as_bytes()))
     }
@@ -84,7 +91,7 @@ impl LineError {
     }
 
     fn of(place: &Place, number: usize, text: &[u8], reason: Reason) -> LineError {
-        let reason = match plaintext::lookalike(text) {
+        let reason = match plaintext::lookalike(text).or(has_remark(text).then_some(NO_REMARKS)) {
             Some(why) => Reason::new(format!("{reason} ({why})")),
             None => reason,
         };
@@ -118,6 +125,13 @@ impl fmt::Display for LineError {
             None => self.reason.fmt(f),
         }
     }
+}
+
+/// Whether the first word that begins with `#`, and is no password hash of a user, is outside quotes.
+fn has_remark(text: &[u8]) -> bool {
+    let is_hash = |at: usize| text[at + 1..].iter().take_while(|byte| byte.is_ascii_hexdigit()).nth(63).is_some();
+    let start = (1..text.len()).find(|at| text[*at] == b'#' && text[at - 1].is_ascii_whitespace() && !is_hash(*at));
+    start.is_some_and(|at| words::split(&text[..at]).is_ok())
 }
 
 /// The lines of a decoded text that say something, in order. O(length).

@@ -67,7 +67,7 @@ pub struct Loaded {
     pub sentinel: Vec<Line>,
     /// The numbers of the lines of the main file that were skipped, because an included password has changed.
     pub superseded: Vec<usize>,
-    /// What the log is to say about words that were ignored.
+    /// What the log is to say about words that are probably not meant.
     pub warnings: Vec<String>,
     /// The directives that a line has set.
     given: Vec<&'static str>,
@@ -212,6 +212,9 @@ impl Loader<'_> {
             };
             directive.setting.set(&mut self.loaded.config, values, again && !replaces)?;
             self.stock.note(directive, values);
+            if directive.takes_words() && !directive.flags.sensitive {
+                self.loaded.warnings.extend(line.remark_warning(directive.name));
+            }
             if !again {
                 self.loaded.given.push(directive.name);
             }

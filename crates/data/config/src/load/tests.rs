@@ -106,6 +106,19 @@ fn a_wrong_line_is_refused_in_the_peers_words() {
 }
 
 #[test]
+fn a_remark_after_a_directive_is_named_as_the_cause() {
+    let names_it = |line: &str| read(line).map(drop).expect_err(line).reason.as_str().contains("a comment needs");
+    for line in ["maxmemory 1mb # shop", "save 1 1\t#shop", "hz 5 # Ann's", "member-password a # for the shop"] {
+        assert!(names_it(line), "{line}");
+    }
+    for line in ["hz 5#", "hz \"5 # 6\"", &format!("user a #{} \"", "0f".repeat(32))] {
+        assert!(!names_it(line), "{line}");
+    }
+    let warnings = read("bind 127.0.0.1 # shop\nrequirepass #1\nbind ::1").unwrap().warnings;
+    assert_eq!(warnings, ["The words from '#' on are read as values of bind: a comment needs a line of its own"]);
+}
+
+#[test]
 fn a_zone_that_would_break_the_nodes_file_is_refused() {
     assert!(read("availability-zone us-east-1a").is_ok() && read("availability-zone \"\"").is_ok());
     for zone in ["\"east us 1\"", "a=b", "a,b", "\"a\\nb\""] {
