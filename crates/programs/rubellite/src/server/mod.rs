@@ -17,6 +17,7 @@ mod console;
 mod control;
 mod descriptors;
 pub mod disk;
+mod first_load;
 mod group_port;
 mod group_probe;
 mod host;

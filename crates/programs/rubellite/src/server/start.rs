@@ -28,6 +28,7 @@ use service::drive::{disk, flush, snapshot};
 use service::info::report;
 
 use super::disk::SystemDisk;
+use super::first_load::FirstLoad;
 use super::host::{ProcessHost, STACK, SystemClock};
 use super::settings::{self, Outside, Title};
 use super::{console, control, group_port, member_sentinel, page, replica, sentinel, site, thread, traces};
@@ -410,12 +411,14 @@ fn serve(
     // Who cannot listen here leaves the file of the server that does.
     let pid_file = pid_path(config).and_then(|path| write_pid_file(&path));
     log::write_in_background();
+    let first_load = &FirstLoad::default();
     std::thread::scope(|scope| -> io::Result<()> {
         let (pool, duty) = (&pool, member_sentinel::supervise(server));
         for index in 0..pool.threads() {
             let name = format!("io-{index}");
             std::thread::Builder::new().name(name).stack_size(STACK).spawn_scoped(scope, move || {
                 arm();
+                first_load.wait(server);
                 if let Err(e) = thread::run(server, pool, index) {
                     log::warning(format!("I/O thread {index} has failed: {e}"));
                     server.stop(1);
@@ -424,6 +427,7 @@ fn serve(
         }
         std::thread::Builder::new().name("io-balance".to_owned()).spawn_scoped(scope, move || {
             arm();
+            first_load.wait(server);
             thread::balance(server, pool);
         })?;
         std::thread::Builder::new().name("state-files".to_owned()).stack_size(STACK).spawn_scoped(
@@ -434,6 +438,7 @@ fn serve(
             },
         )?;
         if let Some(watch) = server.features.get::<SentinelHost>() {
+            first_load.end();
             outside.tell_supervisor("READY=1\n");
             daemon::report_started();
             std::thread::Builder::new().name("sentinel".to_owned()).stack_size(STACK).spawn_scoped(
@@ -460,7 +465,9 @@ fn serve(
         std::thread::Builder::new().name("snapshot".to_owned()).stack_size(STACK).spawn_scoped(scope, move || {
             arm();
             let executor = threads + assemble::SNAPSHOTS;
-            if recover_data(server, config, executor, outside) {
+            let has_data = recover_data(server, config, executor, outside);
+            first_load.end();
+            if has_data {
                 snapshot::run(server, executor);
             }
         })?;

@@ -1,4 +1,4 @@
-//! Loading at startup. Clients connect meanwhile, and get `LOADING` until `Control::loading` is cleared.
+//! Loading at startup. Clients that are served meanwhile get `LOADING` until `Control::loading` is cleared.
 
 use authority::{Evidence, Verdict};
 use engine::background::Sleeper;

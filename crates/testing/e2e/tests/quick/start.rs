@@ -326,3 +326,26 @@ fn all_ports_are_free_when_shutdown_returns() {
     let further = [members::front(&member).port(), members::sentinel(&member).port()];
     check(&mut member, &further);
 }
+
+#[test]
+fn an_empty_server_runs_the_first_command_after_its_port_opens() {
+    for round in 0..10 {
+        let mut server = Server::prepare(&Program::ours(), &["--appendonly", ["no", "yes"][round % 2]]);
+        server.spawn();
+        // Without a pause between the attempts, the command arrives before the server has looked for its files.
+        let mut client = wait::until_some("the port", || (0..1000).find_map(|_| Connection::open(server.port()).ok()));
+        client.expect("SET first 1", "OK");
+    }
+}
+
+#[test]
+fn a_long_load_answers_loading() {
+    let mut server = Server::start(&["--loading-process-events-interval-bytes", "1024", "--rdbcompression", "no"]);
+    let sets: Vec<String> = (0..10_000).map(|n| format!("SET key:{n} {n:0100}")).collect();
+    server.connect().run_all(&sets).unwrap();
+    server.shut_down("SAVE");
+    server.add_arguments(&["--key-load-delay", "50000"]);
+    server.spawn();
+    let reply = server.run("GET key:0").to_string();
+    assert!(reply.contains("LOADING"), "{reply}");
+}
