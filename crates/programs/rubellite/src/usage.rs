@@ -2,6 +2,8 @@
 
 use std::ffi::OsString;
 
+use arguments::version::{BUILD, Product};
+
 pub const USAGE: &str = "\
 Usage: rubellite <program> [arguments]
 
@@ -39,9 +41,11 @@ valkey-server and so on, which run the matching program.
 pub fn of_server(args: &[OsString], is_sentinel: bool, version: &str) -> Option<String> {
     let command = arguments::invocation(args, if is_sentinel { "sentinel" } else { "server" });
     match args.get(1)?.to_str()? {
-        "-v" | "--version" => {
-            Some(format!("Rubellite server v={version} sha=00000000:0 malloc=jemalloc bits=64 build=0\n"))
-        }
+        "-v" | "--version" => Some(match Product::of(&args[0]) {
+            Some(product @ Product::Redis) => product.server_line("Redis server") + "\n",
+            Some(product @ Product::Valkey) => product.server_line("Valkey server") + "\n",
+            None => format!("Rubellite server v={version} {BUILD}\n"),
+        }),
         "-h" | "--help" if is_sentinel => Some(format!(
             "\
 Usage: {command} /path/to/sentinel.conf [options]
@@ -94,7 +98,8 @@ mod tests {
             answer("redis-server --help")
                 .is_some_and(|text| text.contains("redis-server /etc/sentinel.conf --sentinel"))
         );
-        assert!(answer("redis-server -v").is_some_and(|text| text.starts_with("Rubellite server v=1.2.3 ")));
+        assert!(answer("redis-server -v").is_some_and(|text| text.starts_with("Redis server v=")));
+        assert!(answer("rubellite -v").is_some_and(|text| text.starts_with("Rubellite server v=1.2.3 ")));
         assert_eq!(answer("redis-server --port 1 --help"), None);
         assert_eq!(answer("redis-server"), None);
     }

@@ -25,6 +25,7 @@ mod invocation;
 pub mod number;
 mod server;
 pub mod uri;
+pub mod version;
 
 use std::ffi::OsString;
 

@@ -7,6 +7,7 @@ mod table;
 
 use std::ffi::OsString;
 
+use arguments::version::Product;
 use arguments::{Ended, Flag, Server, Table, bytes, wrap};
 
 use crate::options::{End, Fuzz, Options};
@@ -88,9 +89,10 @@ fn unknown(word: &[u8]) -> String {
 }
 
 fn version(tool: &str) -> String {
-    // Scripts read the second word.
-    let name = if tool.starts_with("redis") { "redis-benchmark" } else { "valkey-benchmark" };
-    format!("{name} 9.1.0 (rubellite {})\n", env!("CARGO_PKG_VERSION"))
+    match Product::of(tool.as_ref()) {
+        Some(Product::Redis) => Product::Redis.client_line("redis-benchmark") + "\n",
+        _ => Product::Valkey.client_line("valkey-benchmark") + "\n",
+    }
 }
 
 fn help(tool: &str) -> String {

@@ -58,7 +58,10 @@ fn version(console: &mut Console<'_>, args: &[OsString], name: &str) -> bool {
     if asked {
         let called = args.first().and_then(|arg| Path::new(arg).file_stem()).and_then(|stem| stem.to_str());
         let called = called.filter(|called| called.ends_with(name)).unwrap_or(name);
-        console.line(format_args!("{called} {0} (rubellite {0})", env!("CARGO_PKG_VERSION")));
+        match arguments::version::Product::of(called.as_ref()) {
+            Some(product) => console.line(format_args!("{}", product.server_line(called))),
+            None => console.line(format_args!("{called} {0} (rubellite {0})", env!("CARGO_PKG_VERSION"))),
+        }
     }
     asked
 }

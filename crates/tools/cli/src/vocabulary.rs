@@ -4,6 +4,8 @@
 //! under any other name Valkey's; both spellings of every option and environment variable are
 //! understood everywhere, the one of the name first.
 
+use arguments::version::Product;
+
 /// The words that differ between the two families.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Vocabulary {
@@ -15,8 +17,8 @@ pub struct Vocabulary {
     pub server: &'static str,
     /// How messages name the server that a replica follows.
     pub primary: &'static str,
-    /// The release whose behaviour this name promises.
-    pub version: &'static str,
+    /// The product whose behaviour this name promises.
+    pub product: Product,
     /// The scheme of connection strings in examples.
     pub scheme: &'static str,
     /// What stands around a key that a report names, besides its own quotes.
@@ -40,7 +42,7 @@ pub const REDIS: Vocabulary = Vocabulary {
     command: "redis-cli",
     server: "Redis",
     primary: "master",
-    version: "8.0.6",
+    product: Product::Redis,
     scheme: "redis",
     key_quote: "",
     summary: "-------- summary -------",
@@ -56,7 +58,7 @@ pub const VALKEY: Vocabulary = Vocabulary {
     command: "valkey-cli",
     server: "Valkey",
     primary: "primary",
-    version: "9.1.0",
+    product: Product::Valkey,
     scheme: "valkey",
     key_quote: "'",
     summary: "-------- Summary --------",
@@ -87,7 +89,7 @@ impl Vocabulary {
 
     /// What `--version` prints.
     pub fn version_line(&self) -> String {
-        format!("{} {} (rubellite {})", self.tool, self.version, env!("CARGO_PKG_VERSION"))
+        self.product.client_line(self.tool)
     }
 }
 

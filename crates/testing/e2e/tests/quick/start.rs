@@ -247,14 +247,30 @@ fn a_crash_leaves_a_report_and_the_signal() {
 }
 
 #[test]
-fn server_and_cli_say_their_version() {
-    for tool in ["server", "cli"] {
-        let mut command: Command = Program::ours().tool(tool);
-        command.arg("--version");
-        let output = Output::of(command);
-        assert!(output.status.success(), "{tool}: {}{}", output.stdout, output.stderr);
-        assert!(output.stdout.bytes().any(|byte| byte.is_ascii_digit()), "{tool}: {}", output.stdout);
+fn each_program_reports_the_version_of_the_product_whose_name_it_has() {
+    if !Program::ours().is_rubellite() {
+        return e2e::absent("the names of both products are ours");
     }
+    let server = Server::start(&[]);
+    let valkey = server.run("EVAL \"return redis.VALKEY_VERSION\" 0").text().to_owned();
+    let own = server.info("rubellite_version");
+    let printed = |program: &str| {
+        let mut command = Command::new(Program::ours().folder().join(program));
+        command.arg("--version");
+        Output::of(command).success()
+    };
+    for (family, title, version) in [("redis", "Redis", server.info("redis_version")), ("valkey", "Valkey", valkey)] {
+        for tool in ["server", "sentinel", "cli", "benchmark", "check-rdb", "check-aof"] {
+            let start = match tool {
+                "server" | "sentinel" => format!("{title} server v={version} sha="),
+                "cli" | "benchmark" => format!("{family}-{tool} {version} "),
+                _ => format!("{family}-{tool} v={version} sha="),
+            };
+            let line = printed(&format!("{family}-{tool}"));
+            assert!(line.starts_with(&start) && line.trim_end().ends_with(&format!(" (rubellite {own})")), "{line}");
+        }
+    }
+    assert_eq!(printed("rubellite").trim_end(), format!("rubellite {own}"));
 }
 
 #[test]
