@@ -276,13 +276,13 @@ impl Client {
     }
 
     /// Whether the client is blocked or paused, as it would be in Redis. Its input is then read but not executed, so
-    /// that a disconnect is noticed and cancels its commands. During any other wait the input stays in the socket, and
-    /// runs even after a disconnect.
+    /// that a disconnect is noticed and cancels its commands. Any other wait is only a slow command, such as `SAVE`: the
+    /// input stays in the socket and runs even after a disconnect, and a half-closed client gets its replies.
     pub fn waits_long(&self) -> bool {
         self.wait().is_some_and(|wait| match wait {
             Wait::Parked(Obstacle::Pause, _) => true,
             Wait::Parked(..) => wait.is_pause() && self.info.is(Flag::SlotImport),
-            Wait::Action => self.input.is_empty(),
+            Wait::Action => false,
             _ => wait.is_blocking(),
         })
     }

@@ -1,5 +1,8 @@
 //! Clients that wait: for a long script while their connection ends or the server is stopped, and for stream entries.
 
+use std::io::Read;
+use std::net::Shutdown;
+
 use e2e::{Program, Server, wait};
 
 /// Holds its key until a client subscribes to `done`.
@@ -107,4 +110,26 @@ fn a_new_entry_costs_the_same_lookups_with_few_claiming_consumers_and_with_many(
         server.info("keyspace_hits")
     };
     assert_eq!(lookups(3), lookups(20));
+}
+
+#[test]
+fn a_half_closed_client_gets_the_reply_to_a_slow_command() {
+    let (mut server, target) =
+        (Server::start(&["--save", "3600 1", "--rdb-key-save-delay", "1000"]), Server::start(&[]));
+    let sets: Vec<String> = (0..50).map(|n| format!("SET key:{n} {n}")).collect();
+    server.connect().run_all(&sets).unwrap();
+    // What `echo SAVE | nc -N host port` prints.
+    let piped = |line: &str| {
+        let (mut client, mut printed) = (server.connect(), String::new());
+        client.send_bytes(format!("{line}\r\n").as_bytes()).unwrap();
+        client.reader().get_ref().shutdown(Shutdown::Write).unwrap();
+        client.reader().read_to_string(&mut printed).unwrap();
+        printed
+    };
+    assert_eq!(piped("SAVE"), "+OK\r\n");
+    std::fs::remove_file(server.file("dump.rdb")).expect("the file is there");
+    assert_eq!(piped(&format!("MIGRATE 127.0.0.1 {} key:0 0 60000", target.port())), "+OK\r\n");
+    assert_eq!(piped("SHUTDOWN"), "");
+    assert!(server.file("dump.rdb").exists(), "the connection has ended before the last save");
+    assert!(server.wait_for_end().success());
 }
