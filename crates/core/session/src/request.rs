@@ -60,7 +60,8 @@ pub enum Obstacle {
     Pause,
     /// `MIGRATE` is sending one of its keys. Retried at `Message::Recheck`.
     Migration,
-    /// Another thread reads a file or decodes a payload for it, and then posts `Message::Wake`.
+    /// Another thread reads a file or decodes a payload for it, and then posts `Message::Wake`. Or it conflicts with
+    /// a running `SAVE`, and is retried at `Message::Recheck`.
     Preparation,
     /// Eviction has not freed enough memory. Retried at this time, or when the wait queue wakes it.
     Memory(UnixMillis),

@@ -115,7 +115,7 @@ impl Persistence {
         state.history.last_start_nanos = self.platform.clock.nanos() - began;
         state.history.started += 1;
         match &target {
-            Target::Dump(_) => state.last_try = data.seconds(),
+            Target::Dump(_) => (state.last_try, state.scheduled) = (data.seconds(), false),
             Target::AofBase { .. } => state.rewrites.begun += 1,
             Target::SyncFile { transfer, .. } | Target::SyncStream(transfer) => transfer.set_keys(export.keys()),
         }

@@ -85,8 +85,8 @@ impl Persistence {
         }
         // A shutdown waits for its own save, not for the one that it has cancelled.
         let exit = if is_cancelled { None } else { state.then_exit.take() };
-        // `SAVE` waits on for a save that a full sync has postponed.
-        let is_postponed = is_cancelled && state.was_interrupted && state.scheduled;
+        // `SAVE` waits on for the save that replaces a cancelled one.
+        let is_postponed = is_cancelled && state.scheduled;
         let waiters = if is_postponed { Vec::new() } else { std::mem::take(&mut state.waiters) };
         Saved { succeeded: result.is_ok(), waiters, exit }
     }

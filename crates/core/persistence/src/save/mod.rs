@@ -284,11 +284,22 @@ impl Persistence {
         (std::mem::take(&mut state.scheduled), std::mem::take(&mut state.waiters))
     }
 
-    /// The client gets its reply when the next snapshot file is complete. `schedule`: none has been started for it.
-    pub fn wait_for_save(&self, waiter: Waiter, schedule: bool) {
+    /// Schedules a snapshot file, at whose end the client gets its reply. Fails while one is being written, because that
+    /// lacks the latest writes.
+    pub fn wait_for_save(&self, waiter: Waiter) -> Result<(), BeginError> {
         let mut state = self.saves.lock();
-        state.scheduled |= schedule;
+        if state.current.as_ref().is_some_and(|it| it.target.kind() == Kind::Dump && !it.cancelled.get()) {
+            return Err(BeginError::Busy);
+        }
+        state.scheduled = true;
         state.waiters.push(waiter);
+        Ok(())
+    }
+
+    /// Whether the snapshot file is being written, and a client of `SAVE` waits.
+    pub fn is_saving_for_client(&self) -> bool {
+        let state = self.saves.lock();
+        !state.waiters.is_empty() && self.running_in(&state) == Some(Kind::Dump)
     }
 
     /// Rewrites the AOF as soon as nothing else runs. True if only a cancelled rewrite is in the way, so that clients may be told
@@ -330,12 +341,13 @@ impl Persistence {
         }
     }
 
-    /// `FLUSHALL` has run: cancels a snapshot file or a streamed full sync of the former data.
+    /// `FLUSHALL` has run: cancels a snapshot file or a streamed full sync of the former data. A `SAVE` starts
+    /// again.
     pub fn cancel_flushed(&self) {
-        if let Some(Current { target: Target::Dump(_) | Target::SyncStream(_), cancelled, .. }) =
-            &self.saves.lock().current
-        {
+        let mut state = self.saves.lock();
+        if let Some(Current { target: Target::Dump(_) | Target::SyncStream(_), cancelled, .. }) = &state.current {
             cancelled.set();
+            state.scheduled |= !state.waiters.is_empty();
         }
     }
 

@@ -24,11 +24,10 @@ fn save(call: &mut Call<'_, '_>) -> Done {
     // The file gets the oldest version that holds the current keys. `BGSAVE` must not pause clients to find that out.
     call.executor.dataset().shards.iter_mut().for_each(|shard| shard.recount_features());
     let persistence = &call.executor.server.persistence;
-    let beside = persistence.running().is_some_and(|kind| kind != Kind::Dump);
-    if !beside {
-        saving::begin(call.executor)?;
-    }
-    persistence.wait_for_save(Waiter { client: call.client.id(), thread: call.executor.me }, beside);
+    let waiter = Waiter { client: call.client.id(), thread: call.executor.me };
+    persistence.wait_for_save(waiter).map_err(|_| error::persistence::SAVE_IN_PROGRESS)?;
+    // If another snapshot is running, it stays scheduled.
+    _ = saving::begin(call.executor);
     call.client.suspend(Wait::Action);
     Ok(())
 }

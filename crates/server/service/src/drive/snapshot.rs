@@ -79,6 +79,8 @@ impl Owner for ServerOwner<'_> {
 
     fn saved(&self, Saved { succeeded, waiters, exit }: Saved) {
         if !exit.is_some_and(|exit| shutdown::saved(self.0, succeeded, exit)) {
+            // First, so that a client that saves again and again does not overtake those that wait.
+            self.0.recheck();
             saving::answer(self.0, waiters, succeeded);
         }
     }

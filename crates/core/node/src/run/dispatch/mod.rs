@@ -29,6 +29,7 @@ use crate::run::eviction;
 use crate::run::execution::busy::OtherClients;
 use crate::run::execution::task;
 use crate::run::locking::plan::{Cursor, Plan, Planned};
+use crate::run::waiting::behind_save;
 use crate::run::{Executor, Outcome, Purpose, Ready, transaction};
 use crate::server::{LogLevel, Server};
 use stats::add;
@@ -170,6 +171,7 @@ impl Executor<'_> {
             return Ok(());
         }
         if !self.is_unpacked(client, row, &args, &control.env)
+            || (class == Class::Global || row.has(Flags::ADMIN)) && behind_save::must_wait(self.server, row, &args)
             || class == Class::Global && !self.has_file_input(client, row, &args)
         {
             client.request.attempt.reset();
