@@ -2,7 +2,7 @@
 //!
 //! | Owner | Declared |
 //! |---|---|
-//! | The empty server and a fixed reserve | At startup |
+//! | The empty server and a fixed reserve, up to a size that does not depend on the threads | At startup |
 //! | The keyspace | In the ledger, by each operation; a client's transaction or script declares growth at its end |
 //! | Normal and Pub/Sub clients | In the ledger, after each of their turns |
 //! | The texts of cached scripts | When the cache changes |
@@ -21,12 +21,25 @@ const RESERVE: usize = 384 << 10;
 const RESERVE_PER_THREAD: usize = 96 << 10;
 const MOST_RESERVE: usize = 1 << 20;
 
+/// An empty server counts with no more than this, about what an empty Redis uses. Its threads and shards take more on a host with
+/// more CPUs, and the same `maxmemory` must hold the same data there.
+const MOST_BASE: u64 = 768 << 10;
+
 /// On a server that does not replicate, this much of the journal is the buffer of the AOF, the archive and slot exports. It is the
 /// default `repl-backlog-size`: a larger setting counts, so that it cannot take the process far beyond `maxmemory`.
 const LOCAL_JOURNAL: u64 = 10 << 20;
 
 /// What counts without any data or clients.
 pub(crate) fn base(server: &Server) -> u64 {
+    empty_server(server).min(MOST_BASE)
+}
+
+/// The rest of an empty server. `used_memory` leaves it out too, because users and monitors compare that with `maxmemory`.
+pub(super) fn beyond_base(server: &Server) -> u64 {
+    empty_server(server).saturating_sub(MOST_BASE)
+}
+
+fn empty_server(server: &Server) -> u64 {
     let reserve = RESERVE + RESERVE_PER_THREAD * server.clients.mailboxes.len();
     (server.stats.startup_memory + reserve.min(MOST_RESERVE)) as u64
 }
@@ -45,7 +58,7 @@ pub(crate) fn counted(server: &Server) -> u64 {
     let stored = stored(server);
     let clients = server.engine.ledger.bytes(Account::Clients).saturating_sub(server.clients.transient_bytes());
     // Client buffers can refer to long values and to shared messages, which exist only once.
-    let allocated = (server.host.used_memory() as u64).saturating_sub(stored);
+    let allocated = (server.host.used_memory() as u64).saturating_sub(stored + beyond_base(server));
     server.host.counted_memory(stored + clients.min(allocated))
 }
 

@@ -5,7 +5,8 @@
 //!         └─ dataset:  keys and values
 //! ```
 //!
-//! `used` is what the allocator has given out. The parts of the overhead are estimates, from what clients' info and the
+//! `used` is what the allocator has given out, without the fixed memory of the threads and shards.
+//! The parts of the overhead are estimates, from what clients' info and the
 //! journal tell; what tables take only their shards know, so it is asked by an operation that has all of them.
 
 use keyspace::Account;
@@ -63,8 +64,9 @@ impl Figures {
         counted_memory::sample(server);
         let (counted, mut facts) = (counted_memory::counted(server), server.host.memory());
         // The reserve counts before it is used, and memory that two keys share counts twice.
-        facts.used = facts.used.max(counted);
-        facts.peak = server.pressure.note_peak(counted).max(facts.peak);
+        let left_out = counted_memory::beyond_base(server);
+        facts.used = facts.used.saturating_sub(left_out).max(counted);
+        facts.peak = server.pressure.note_peak(counted).max(facts.peak.saturating_sub(left_out));
         Figures {
             facts,
             counted,

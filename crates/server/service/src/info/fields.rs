@@ -67,11 +67,11 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
             "Why clients are paused, what is paused (`none`, `write`, `all`), and for how much longer."),
     ]),
     ("memory", &[
-        ("used_memory", "Bytes allocated, and at least `mem_counted_for_evict`."),
+        ("used_memory", "Bytes allocated, without what the empty server needs beyond `used_memory_startup`. At least `mem_counted_for_evict`."),
         ("used_memory_rss", "Resident set size."),
         ("used_memory_peak used_memory_peak_perc", "Peak of `used_memory`, and current usage as a percentage of it."),
         ("used_memory_overhead", "Bytes not used by the dataset."),
-        ("used_memory_startup", "Bytes allocated at startup, and a reserve of up to 1 MB."),
+        ("used_memory_startup", "Bytes that count for the empty server: at most 768 KB, whatever the number of threads."),
         ("used_memory_dataset used_memory_dataset_perc", "Memory used by the dataset."),
         ("allocator_allocated allocator_active allocator_resident",
             "Bytes allocated, in active pages, and resident, according to the allocator."),

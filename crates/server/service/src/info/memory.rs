@@ -1,6 +1,6 @@
 //! `# Memory`: what the process uses, in the peers' accounting.
 //!
-//! `used_memory` is what the allocator has given out; what its parts are, [`Figures`] says.
+//! [`Figures`] says what `used_memory` consists of.
 
 use node::server::memory::{Figures, percent};
 

@@ -209,3 +209,18 @@ fn hashes_with_the_same_fields_take_less_memory_and_look_the_same() {
         assert_eq!(own, shared, "{line}");
     }
 }
+
+#[test]
+fn a_small_cache_works_with_any_number_of_threads() {
+    if !e2e::Program::ours().is_rubellite() {
+        return e2e::absent("the directive `threads` is ours");
+    }
+    for threads in ["1", "2", "8", "16"] {
+        let server = Server::start(&["--threads", threads, "--maxmemory", "2mb", "--maxmemory-policy", "allkeys-lru"]);
+        assert!(number(&server, "used_memory") < 2 << 20, "{threads} threads");
+        let sets: Vec<String> = (0..1000).map(|n| format!("SET page:{n} {}", "x".repeat(100))).collect();
+        let replies = server.connect().run_all(&sets).expect("replies");
+        assert!(!replies.iter().any(|reply| reply.is_error()), "{threads} threads");
+        assert_eq!(server.run("DBSIZE").integer(), 1000, "{threads} threads");
+    }
+}
