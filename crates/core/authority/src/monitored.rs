@@ -103,7 +103,9 @@ impl Monitored {
             put("sentinel_guard", if self.memory.waits() { "waits" } else { "ready" }.to_owned());
         }
         for (index, (id, watcher)) in self.memory.watchers.iter().enumerate() {
-            let route = watcher.route.map(|(ip, laddr)| format!(",ip={ip},laddr={laddr}")).unwrap_or_default();
+            // Not `host:port`: monitoring plugins split a line at each colon.
+            let route = watcher.route.map(|(ip, own)| format!(",ip={ip},lip={},lport={}", own.ip(), own.port()));
+            let route = route.unwrap_or_default();
             put(&format!("sentinel_watcher{index}"), format!("id={}{route}", String::from_utf8_lossy(id)));
         }
         put("master_repl_origin", self.origin.name().to_owned());

@@ -386,7 +386,7 @@ fn info(servers: &BTreeMap<Place, Server>, place: Place) -> String {
     }
     for (number, (id, node)) in server.watchers.iter().enumerate() {
         let from = if server.proxied { place.0 } else { sentinel_at(*node).0 };
-        text += &format!("sentinel_watcher{number}:id={id},ip={from},laddr={}:{}\r\n", place.0, place.1);
+        text += &format!("sentinel_watcher{number}:id={id},ip={from},lip={},lport={}\r\n", place.0, place.1);
     }
     text += &format!("db0:keys={}\r\n{}", server.keys, server.extra_info);
     if server.knows_failover {

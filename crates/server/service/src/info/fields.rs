@@ -239,7 +239,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("sentinel_guard",
             "`ready` if this primary has recorded its Sentinels on disk; `waits` while it holds writes until they confirm its role; `stale` while it holds them because a replica has newer data."),
         ("sentinel_watcher<n>",
-            "ID of a Sentinel that monitors this server, its IP address, and the local address of its connection."),
+            "ID of a Sentinel that monitors this server, its IP address, and the local IP address and port of its connection (`lip`, `lport`)."),
         ("master_repl_origin",
             "What the process started with: `empty` (no keys, or an AOF that began empty and was never replicated), `loaded`, `leftover` (the file of an earlier full sync, on a replica without persistence), `untracked` (an AOF without a replication ID) or `unverified` (a replica's AOF after a power failure)."),
         ("master_replid master_repl_offset", "Current replication ID and offset."),

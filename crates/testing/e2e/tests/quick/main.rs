@@ -34,6 +34,7 @@ mod harness;
 mod help;
 mod housekeeping;
 mod indexes;
+mod info_format;
 mod long_values;
 mod memory;
 mod memory_owners;

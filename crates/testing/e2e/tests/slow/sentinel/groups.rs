@@ -43,7 +43,7 @@ fn a_primary_that_is_restarted_stays_the_primary() {
             .sentinels
             .iter()
             .map(|sentinel| sentinel.run("SENTINEL INFO-CACHE myprimary").to_string())
-            .all(|info| info.contains("sentinel_guard:ready") && info.contains("laddr="))
+            .all(|info| info.contains("sentinel_guard:ready") && info.contains("lport="))
     });
     group.servers[0].kill();
     assert_eq!(group.wait_for_successor(0), 1);
