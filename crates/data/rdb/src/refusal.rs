@@ -38,7 +38,7 @@ impl Refusal {
     pub fn remedy(&self) -> Remedy {
         match self.error.damage {
             Damage::Signature => Remedy::OtherFile,
-            Damage::Version(version) if Version(version).is_future() => Remedy::Relax,
+            Damage::Version(version) if Version(version).is_distant() => Remedy::Relax,
             Damage::Unsupported(_) | Damage::Module(_) | Damage::ModuleVersion(..) | Damage::ModuleNotes(_) => {
                 Remedy::LeaveOut
             }

@@ -9,8 +9,8 @@
 //! The magic decides before the version does: from 12 on both products gave the same numbers to different things.
 //!
 //! A foreign file is read like any other: every record in it says what it is, and one that we do not know is refused with its
-//! key. Valkey refuses the whole file. What is later than all that we know may also have changed what we know, so such a file
-//! is read only where that was asked for.
+//! key. Valkey refuses the whole file. The next versions of Valkey, up to 99, are treated alike. One beyond that may also have
+//! changed what we know, so such a file is read only where that was asked for.
 
 /// A version of the format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -46,9 +46,14 @@ impl Version {
     pub fn is_future(self) -> bool {
         self > Self::NEWEST
     }
+
+    /// Whether it is so much later that only [`Acceptance::Relaxed`] reads it.
+    pub fn is_distant(self) -> bool {
+        self.0 > 99
+    }
 }
 
-/// `rdb-version-check`: what to do with versions that are later than all we know.
+/// `rdb-version-check`: what to do with versions that are much later than all we know.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Acceptance {
     /// Refuse them.
@@ -61,7 +66,7 @@ pub enum Acceptance {
 impl Acceptance {
     /// Whether a payload without a magic may be read.
     pub fn accepts(self, version: Version) -> bool {
-        version.0 >= 1 && (self == Self::Relaxed || !version.is_future())
+        version.0 >= 1 && (self == Self::Relaxed || !version.is_distant())
     }
 }
 
@@ -151,13 +156,14 @@ mod tests {
     }
 
     #[test]
-    fn only_future_versions_need_to_be_allowed() {
+    fn only_distant_versions_need_to_be_allowed() {
         for (bytes, strict, relaxed) in [
             (b"REDIS0012", true, true),
             (b"REDIS0079", true, true),
             (b"REDIS0080", false, false),
             (b"VALKEY011", false, false),
-            (b"VALKEY081", false, true),
+            (b"VALKEY081", true, true),
+            (b"VALKEY100", false, true),
             (b"REDIS0000", false, false),
         ] {
             let header = Header::parse(bytes).unwrap();

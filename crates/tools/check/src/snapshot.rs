@@ -150,7 +150,7 @@ impl<'c, 't> Check<'c, 't> {
             self.summary();
             return None;
         }
-        if decoder.header().is_some_and(|header| header.version.is_future()) {
+        if decoder.header().is_some_and(|header| header.version.is_distant()) {
             let text = "\\o/ RDB looks OK, but loading requires config 'rdb-version-check relaxed'";
             self.info(offset, format_args!("{text}"));
         } else {
@@ -394,6 +394,7 @@ mod tests {
     fn versions_of_others_are_noted() {
         for (header, noted, verdict) in [
             (b"REDIS0012", "Foreign RDB version 12", "! \\o/"),
+            (b"VALKEY081", "Future RDB version 81", "! \\o/"),
             (b"VALKEY987", "Future RDB version 987", ", but loading requires config 'rdb-version-check relaxed'"),
         ] {
             let (code, text) = check(&file(header, &keys()), &[]);

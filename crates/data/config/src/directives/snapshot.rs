@@ -120,7 +120,7 @@ section! {
     rdbcompression: bool = true => "rdbcompression", YES_NO, [shared];
     /// Write and verify the checksum of RDB files.
     rdbchecksum: bool = true => "rdbchecksum", YES_NO, [immutable];
-    /// Whether to reject (`strict`) or try to load (`relaxed`) an RDB file of an unknown version.
+    /// Whether to reject (`strict`) or try to load (`relaxed`) an RDB file of version 100 or later.
     rdb_version_check: RdbVersionCheck = RdbVersionCheck::Strict => "rdb-version-check", choice();
     /// Whether to reject an RDB file that contains data of an unsupported module, or load it without those keys.
     rdb_unsupported_data: UnsupportedData = UnsupportedData::Refuse => "rdb-unsupported-data", choice();

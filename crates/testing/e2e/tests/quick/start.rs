@@ -365,3 +365,26 @@ fn a_long_load_answers_loading() {
     let reply = server.run("GET key:0").to_string();
     assert!(reply.contains("LOADING"), "{reply}");
 }
+
+#[test]
+fn a_snapshot_of_the_next_redis_or_valkey_loads_if_its_types_are_known() {
+    if !Program::ours().is_rubellite() {
+        return e2e::absent("the peers refuse later versions");
+    }
+    for header in ["REDIS0015", "VALKEY081"] {
+        let mut server = Server::prepare(&Program::ours(), &[]);
+        let path = server.file("dump.rdb");
+        // One key of this type, and no checksum.
+        let file = |kind: u8| [header.as_bytes(), b"\xfe\x00", &[kind], b"\x03key\x05value\xff", &[0; 8]].concat();
+        std::fs::write(&path, file(0)).unwrap();
+        server.boot();
+        server.connect().expect("GET key", "\"value\"");
+        server.kill();
+        std::fs::write(&path, file(99)).unwrap();
+        server.spawn();
+        assert_eq!(server.wait_for_end().code(), Some(1));
+        for text in [" 99", "key 'key'", "A newer server wrote this file"] {
+            server.wait_for_log(text);
+        }
+    }
+}
