@@ -62,6 +62,7 @@ errors! {
     BOTH_LABEL_OPTIONS = "ERR TSDB: cannot accept WITHLABELS and SELECT_LABELS together";
     NO_SELECTED_LABELS = "ERR TSDB: SELECT_LABELS should have at least 1 parameter";
     REDUCER = "ERR TSDB: Invalid reducer type";
+    GROUPED_EXCLUDEEMPTY = "ERR TSDB: EXCLUDEEMPTY is not allowed with GROUPBY";
     GROUPED_AGGREGATORS = "ERR TSDB: GROUPBY is not allowed when multiple aggregators are specified";
 
     ALIGN_TIMESTAMP = "ERR TSDB: Couldn't parse alignTimestamp";

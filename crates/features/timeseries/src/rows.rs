@@ -70,7 +70,9 @@ const SHOWN_LABELS: Arg =
 const FILTER: Arg = string("filter").token("FILTER").multiple();
 const GROUP: Arg = block("group", &[string("label").token("GROUPBY"), string("reducer").token("REDUCE")]).optional();
 const RANGE: &[Arg] = &[KEY, FROM, TO, LATEST, BY_TIME, BY_VALUE, COUNT, AGGREGATION];
-const MRANGE: &[Arg] = &[FROM, TO, LATEST, BY_TIME, BY_VALUE, SHOWN_LABELS, COUNT, AGGREGATION, FILTER, GROUP];
+const EXCLUDEEMPTY: Arg = word("excludeempty", "EXCLUDEEMPTY").optional();
+const MRANGE: &[Arg] =
+    &[FROM, TO, LATEST, BY_TIME, BY_VALUE, SHOWN_LABELS, COUNT, AGGREGATION, EXCLUDEEMPTY, FILTER, GROUP];
 
 const ADDS: Traits = Traits::FOLLOWS_LINKS.union(Traits::COMPARES_TIME);
 const ADD_COST: &str =

@@ -29,22 +29,39 @@ pub fn mrevrange(ctx: &mut Context<'_, '_>) -> Done {
 
 fn run(ctx: &mut Context<'_, '_>, direction: Direction) -> Done {
     let (mut selection, mut grouping, name) = (Selection::new(ctx)?, None, ctx.row.fullname);
+    let mut excludes_empty = false;
     let (query, with_latest) = range_options::parse(ctx, 1, direction, |word, words| {
-        if !words::is(word, "GROUPBY") {
-            return selection.take(word, words);
+        match words::keyword(word, &["GROUPBY", "EXCLUDEEMPTY"]) {
+            Some("GROUPBY") => grouping = Some(Grouping::parse(words, name)?),
+            Some(_) => excludes_empty = true,
+            None => selection.take(word, words)?,
         }
-        grouping = Some(Grouping::parse(words, name)?);
         Ok(())
     })?;
+    if grouping.is_some() && excludes_empty {
+        return Err(error::GROUPED_EXCLUDEEMPTY.into());
+    }
     if grouping.is_some() && query.width() > 1 {
         return Err(error::GROUPED_AGGREGATORS.into());
     }
-    let Some((selected, shown)) = selection.run(ctx, Wanted::Range(&query), with_latest)? else { return Ok(()) };
+    let Some((mut selected, shown)) = selection.run(ctx, Wanted::Range(&query), with_latest)? else { return Ok(()) };
+    if excludes_empty {
+        selected.retain(|one| has_results(one, &query));
+    }
     match grouping {
         Some(grouping) => grouping.answer(ctx.reply, &query, &selected, &shown),
         None => answer_each(ctx.reply, &query, &selected, &shown),
     }
     Ok(())
+}
+
+fn has_results(series: &Found, query: &Query) -> bool {
+    let mut has_any = false;
+    series.run(query, &mut |_, _| {
+        has_any = true;
+        ControlFlow::Break(())
+    });
+    has_any
 }
 
 fn answer_each(out: &mut Reply, query: &Query, selected: &[Found], shown: &Shown<'_>) {

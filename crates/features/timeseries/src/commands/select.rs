@@ -28,6 +28,7 @@ const KEYWORDS: &[&str] = &[
     "ALIGN",
     "AGGREGATION",
     "BUCKETTIMESTAMP",
+    "EXCLUDEEMPTY",
     "FILTER",
     "GROUPBY",
 ];
