@@ -3,7 +3,8 @@
 //! `$` is what is last at this moment, `+` the last entry itself. Whoever waits is served by the same command, run again with the
 //! ID that `$` was.
 //!
-//! COUNT bounds the entries of each stream, MAXCOUNT and MAXSIZE those of the whole answer; one entry is always answered.
+//! COUNT bounds the entries of each stream, MAXCOUNT and MAXSIZE those of the whole answer. MAXSIZE is a soft limit: the entry that
+//! reaches it is the last one.
 
 use command::context::{Block, Context, Done, Instead, Stop};
 use keyspace::UnixMillis;
@@ -154,31 +155,38 @@ pub(super) struct Budget {
     bytes: Option<usize>,
     answered: usize,
     written: usize,
-    /// An entry did not fit.
-    is_full: bool,
+    /// The bytes before the first entry of the current stream, until that entry is due.
+    header: usize,
+    /// The entries of the current stream.
+    in_stream: usize,
 }
 
 impl Budget {
-    /// Whether no further entry may be answered, whatever its size.
+    /// Whether no further entry may be answered. The first one always may.
     pub(super) fn is_spent(&self) -> bool {
-        self.is_full || self.entries.is_some_and(|most| self.answered >= most)
+        self.entries.is_some_and(|most| self.answered >= most)
+            || self.answered > 0 && self.bytes.is_some_and(|most| self.written >= most)
     }
 
-    /// Writes an entry, if there is room for it. The first one always has it.
+    /// Writes an entry, unless a limit has been reached.
     pub(super) fn answer(&mut self, reply: &mut Reply, write: impl FnOnce(&mut Reply)) -> bool {
+        self.written += std::mem::take(&mut self.header);
         if self.is_spent() {
             return false;
         }
-        let (start, mark) = (reply.len(), reply.mark());
+        let start = reply.len();
         write(reply);
-        let size = reply.len() - start;
-        if self.answered > 0 && self.bytes.is_some_and(|most| self.written + size > most) {
-            reply.truncate(mark);
-            self.is_full = true;
-            return false;
-        }
-        (self.answered, self.written) = (self.answered + 1, self.written + size);
+        self.written += reply.len() - start;
+        (self.answered, self.in_stream) = (self.answered + 1, self.in_stream + 1);
         true
+    }
+
+    /// Another stream begins with so many bytes. The length of the previous one's array is known now.
+    fn begin_stream(&mut self, header: usize) {
+        if let Some(log) = std::mem::take(&mut self.in_stream).checked_ilog10() {
+            self.written += b"*0\r\n".len() + log as usize;
+        }
+        self.header = header;
     }
 }
 
@@ -204,14 +212,15 @@ pub(super) struct Answer {
 
 impl Answer {
     /// Begins a stream; with what is answered here it can be taken back.
-    pub(super) fn begin(&mut self, reply: &mut Reply, key: &[u8]) -> Mark {
+    pub(super) fn begin(&mut self, reply: &mut Reply, key: &[u8], budget: &mut Budget) -> Mark {
         self.header.get_or_insert_with(|| (reply.mark(), reply.deferred()));
-        let mark = reply.mark();
+        let (mark, start) = (reply.mark(), reply.len());
         self.streams += 1;
         if !reply.is_resp3() {
             reply.array(2);
         }
         reply.bulk(key);
+        budget.begin_stream(reply.len() - start);
         mark
     }
 
@@ -284,7 +293,7 @@ pub(super) fn xread(ctx: &mut Context<'_, '_>) -> Done {
         if budget.is_spent() {
             break;
         }
-        let mark = answer.begin(ctx.reply, key.bytes);
+        let mark = answer.begin(ctx.reply, key.bytes, &mut budget);
         let from = after.next().unwrap_or(StreamId::MAX);
         let entries = stream.log.range(from, StreamId::MAX);
         let entries = entries.take(if reading.count == 0 { usize::MAX } else { reading.count as usize });

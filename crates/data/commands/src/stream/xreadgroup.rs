@@ -64,7 +64,7 @@ pub(super) fn xreadgroup(ctx: &mut Context<'_, '_>) -> Done {
             journal_consumer(ctx, &key, group, consumer)?;
         }
         if !budget.is_spent() {
-            let mark = answer.begin(ctx.reply, key.bytes);
+            let mark = answer.begin(ctx.reply, key.bytes, &mut budget);
             let mut reader = Reader { key, group, consumer, reading: &reading, budget: &mut budget };
             let is_served = match wanted {
                 Wanted::New => reader.deliver(ctx, &mut due)?,
