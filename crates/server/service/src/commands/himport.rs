@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A data command knows no client, so the names are put between the values before the command runs, or is queued
-//! (`run/dispatch/fieldsets.rs`).
+//! (`run/executor/fieldsets.rs`). A script has fieldsets of its own, which end with it.
 
 use resp::error;
 

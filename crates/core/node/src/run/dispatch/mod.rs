@@ -5,7 +5,6 @@
 //! buffer, and it starts again from here when it is resumed.
 
 pub(crate) mod busy;
-mod fieldsets;
 mod scan;
 
 use std::sync::atomic::Ordering;
@@ -28,6 +27,7 @@ use crate::run::effects::denials;
 use crate::run::eviction;
 use crate::run::execution::busy::OtherClients;
 use crate::run::execution::task;
+use crate::run::executor::fieldsets;
 use crate::run::locking::plan::{Cursor, Plan, Planned};
 use crate::run::waiting::behind_save;
 use crate::run::{Executor, Outcome, Purpose, Ready, transaction};
@@ -49,7 +49,7 @@ impl Executor<'_> {
     fn rewrite_and_execute(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn OtherClients) {
         let args = cursor.requests[0].args;
         let debugged = if client.debugs { self.give_to_debugger(client, &args) } else { None };
-        match debugged.or_else(|| self::fieldsets::with_names(client.fieldsets.as_deref()?, &args)) {
+        match debugged.or_else(|| fieldsets::with_names(client.fieldsets.as_deref()?, &args)) {
             None => self.execute_planned(client, cursor, meanwhile),
             Some(rewritten) => {
                 let mut plan = Plan::default();

@@ -10,6 +10,7 @@
 //!
 //! A background task that needs locks keeps its own [`Attempt`] ([`Executor::new_attempt`]), and tries again when it is woken.
 
+pub(super) mod fieldsets;
 mod lookup;
 mod pending;
 

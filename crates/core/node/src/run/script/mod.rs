@@ -47,6 +47,7 @@ use crate::run::admission::asked;
 use crate::run::effects::publication::forward_unsent;
 use crate::run::effects::withheld::Withheld;
 use crate::run::execution::busy::{OtherClients, Stopwatch};
+use crate::run::executor::fieldsets;
 use crate::run::locking::plan::add_keys;
 use crate::run::{Executor, Purpose};
 use crate::server::LogLevel;
@@ -369,7 +370,8 @@ impl Host for Calls<'_, '_> {
             self.look()?;
         }
         std::mem::swap(&mut self.client.out, reply);
-        let result = self.run(arguments);
+        let rewritten = self.client.fieldsets.as_deref().and_then(|known| fieldsets::with_names(known, &arguments));
+        let result = self.run(rewritten.as_ref().map_or(arguments, |it| it.as_args()));
         std::mem::swap(&mut self.client.out, reply);
         result
     }
