@@ -1,6 +1,7 @@
 //! VINFO: what a vector set is like.
 
 use command::context::{Context, Done};
+use structures::crc64::crc64;
 use value::VectorSet;
 use value::vectors::Projection;
 
@@ -21,8 +22,7 @@ pub(super) fn vinfo(ctx: &mut Context<'_, '_>) -> Done {
         ("size", set.len()),
         ("max-level", set.top_level()),
         ("attributes-count", set.described()),
-        // Redis counts the sets of its process. There is no such number here.
-        ("vset-uid", 0),
+        ("vset-uid", uid(key.bytes)),
         ("hnsw-max-node-uid", set.places().last().map_or(0, |at| at as usize + 1)),
     ];
     let reply = &mut *ctx.reply;
@@ -34,4 +34,26 @@ pub(super) fn vinfo(ctx: &mut Context<'_, '_>) -> Done {
         reply.length(value);
     }
     Ok(())
+}
+
+/// Redis counts the sets of its process, which would differ here between replicas and after a restart. Clients take 0
+/// for a missing field, and Lua prints 14 digits.
+fn uid(name: &[u8]) -> usize {
+    (crc64(0, name) >> 18) as usize + 1
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::Keyspace;
+
+    #[test]
+    fn sets_have_distinct_uids_that_are_not_zero() {
+        let mut keyspace = Keyspace::new();
+        let [a, b] = ["a", "b"].map(|key| {
+            keyspace.run(&format!("VADD {key} VALUES 2 1 2 element"));
+            keyspace.run(&format!("VINFO {key}"))
+        });
+        assert_ne!(a, b);
+        assert_ne!(super::uid(b""), 0);
+    }
 }
