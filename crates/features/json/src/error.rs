@@ -17,6 +17,7 @@ pub const NOT_FINITE: Error = Error::fixed("ERR result is not a number");
 pub const OVERFLOW: Error = Error::fixed("ERR numeric overflow");
 pub const TOO_DEEP: Error = Error::fixed("ERR recursion limit exceeded: a document can nest at most 128 levels");
 pub const TOO_COSTLY: Error = Error::fixed("ERR the path visits the same values too many times");
+pub const FORMAT: Error = Error::fixed("ERR the FORMAT option of JSON.GET is not supported");
 pub const FPHA: Error = Error::fixed("ERR the FPHA option of JSON.SET is not supported");
 
 pub fn malformed_json(reason: serde_json::Error) -> Error {

@@ -24,6 +24,9 @@ pub fn get(ctx: &mut Context) -> Done {
             _ if word.eq_ignore_ascii_case(b"NEWLINE") => &mut layout.newline,
             _ if word.eq_ignore_ascii_case(b"SPACE") => &mut layout.space,
             _ if word.eq_ignore_ascii_case(b"NOESCAPE") => continue,
+            _ if word.eq_ignore_ascii_case(b"FORMAT") && words.clone().next().is_some_and(is_format) => {
+                return Err(error::FORMAT.into());
+            }
             path => {
                 paths.push(path);
                 continue;
@@ -43,6 +46,11 @@ pub fn get(ctx: &mut Context) -> Done {
     };
     ctx.reply.bulk(&text);
     Ok(())
+}
+
+/// Whether a word can be the argument of `FORMAT`. Otherwise that is a legacy path.
+fn is_format(word: &[u8]) -> bool {
+    ["STRING", "JSON", "EXPAND", "EXPAND1"].iter().any(|format| word.eq_ignore_ascii_case(format.as_bytes()))
 }
 
 /// The array of a JSONPath's matches, or the match of a legacy path if it has one.
