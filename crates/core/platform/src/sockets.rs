@@ -14,6 +14,10 @@ pub trait Sockets: Send + Sync {
     }
     /// Ends the connection of a client that another thread has: the peer sees it at once, the thread soon.
     fn hang_up(&self, _socket: i32) {}
+    /// Whether the peer of any thread's socket has closed its sending side, or reset the connection.
+    fn has_hung_up(&self, _socket: i32) -> bool {
+        false
+    }
     /// How many bytes wait to be read from a socket of this thread.
     fn unread(&self, _socket: i32) -> usize {
         0

@@ -186,6 +186,10 @@ pub trait Hooks {
     fn dirty(&mut self, changes: u64);
     /// Whether the command of a blocked client may run now, and how. `None`: it goes on waiting.
     fn admit(&mut self, waiter: &WaitEntry) -> Option<Admitted>;
+    /// Whether a blocked client has closed its connection, although its thread has not noticed yet.
+    fn has_hung_up(&self, _waiter: &WaitEntry) -> bool {
+        false
+    }
     /// The environment in which the commands of blocked clients run.
     fn env(&self) -> &Env;
     /// A blocked client could be served, but not now: its command is to be run again from the start.

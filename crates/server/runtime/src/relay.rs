@@ -13,7 +13,8 @@
 //!
 //! Invariants
 //! 1. A connection holds at most `CHUNK` bytes per direction, and no buffer while both sides keep up.
-//! 2. In one turn a connection moves at most one chunk per direction, so a large transfer delays no other.
+//! 2. In one turn a connection moves at most one chunk per direction, or two if its client has closed, so a large transfer
+//!    delays no other.
 //! 3. A client is not read before its connection to the server is established, which includes the reply to its
 //!    [`Greeting`]. Until then it can be given back.
 //! 4. The end of a client's input is passed on, and its replies still arrive. The end of the server's closes both.
@@ -332,6 +333,10 @@ impl Relay {
         let Pipe { client, server, .. } = pipe;
         if !client.has_ended {
             client.forward(&mut server.stream, &mut self.buffer);
+            if client.is_closing {
+                // The end of a blocked client must reach the server before other clients' later requests.
+                client.forward(&mut server.stream, &mut self.buffer);
+            }
             if client.has_ended {
                 // If the server is gone, its socket shows that next.
                 let _ = SockRef::from(&server.stream).shutdown(Shutdown::Write);

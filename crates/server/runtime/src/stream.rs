@@ -314,6 +314,21 @@ pub fn hang_up(fd: RawFd) {
     unsafe { libc::shutdown(fd, libc::SHUT_RDWR) };
 }
 
+/// Whether the peer of an open socket has closed its sending side or reset the connection, even after unread bytes.
+pub fn has_hung_up(fd: RawFd) -> bool {
+    #[cfg(target_os = "linux")]
+    let events = libc::POLLRDHUP;
+    #[cfg(not(target_os = "linux"))]
+    let events = libc::POLLHUP;
+    poll(&mut [libc::pollfd { fd, events, revents: 0 }], 0) > 0
+}
+
+/// Returns how many of the descriptors are ready, or 0 after an error. A negative timeout has no end.
+pub(crate) fn poll(fds: &mut [libc::pollfd], timeout_ms: i32) -> usize {
+    // SAFETY: the pointer and the length describe `fds`.
+    usize::try_from(unsafe { libc::poll(fds.as_mut_ptr(), fds.len() as libc::nfds_t, timeout_ms) }).unwrap_or(0)
+}
+
 /// How many bytes have arrived at the open socket with this number and have not been read; 0 if the system cannot tell.
 pub fn unread(fd: RawFd) -> usize {
     let mut bytes: libc::c_int = 0;

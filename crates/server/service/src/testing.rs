@@ -181,6 +181,10 @@ impl Sockets for TestHost {
         self.notes.hung_up.lock().push(socket);
     }
 
+    fn has_hung_up(&self, socket: i32) -> bool {
+        self.notes.hung_up.lock().contains(&socket)
+    }
+
     fn migrate(&self, order: Order) -> Sent {
         Sent::new(vec![true; order.keys], Ok(()))
     }

@@ -267,9 +267,10 @@ impl<'s> Worker<'s> {
     pub fn peer_closed(&mut self, token: usize) {
         let Some(client) = self.clients.get_mut(token).and_then(Option::as_deref_mut) else { return };
         let is_finished = client.is_ready() || client.waits_long() || client.close_after_reply;
+        // Other clients' commands run before this one is closed.
+        waiting::cancel(&mut self.executor, client);
         // Without held replies a finished client is closed in this iteration.
         if !is_finished || !client.replies.is_empty() {
-            waiting::cancel(&mut self.executor, client);
             let control = self.executor.control();
             reserve::vacate(self.executor.server, &control, client, is_finished);
             self.touched.push(token);

@@ -53,7 +53,7 @@ impl<'s> Worker<'s> {
 
     /// Runs a suspended request again from the start, and then the input after it.
     pub(super) fn run_again(&mut self, client: &mut Client, turn: &mut dyn Turn<'s>) {
-        if client.info.is(Flag::CloseAsap) {
+        if client.close_after_reply || client.info.is(Flag::CloseAsap) {
             return;
         }
         let args = match resume(&mut self.executor, client) {
@@ -168,12 +168,14 @@ fn resume(executor: &mut Executor<'_>, client: &mut Client) -> Option<Wait> {
     Some(wait)
 }
 
-/// Ends the wait for keys of a client whose peer has closed, so that no element is popped for it. Earlier replies are
-/// still sent.
+/// Cancels the blocked or paused command of a client whose peer has closed, so that no element is popped for it. Earlier
+/// replies are still sent.
 pub(super) fn cancel(executor: &mut Executor<'_>, client: &mut Client) {
-    if matches!(client.wait(), Some(Wait::Keys(entry)) if entry.end(WaitState::Killed)) {
+    client.close_after_reply |= client.waits_long();
+    if let Some(Wait::Keys(entry)) = client.wait()
+        && (entry.end(WaitState::Killed) || entry.ended_by(WaitState::Killed))
+    {
         resume(executor, client);
-        client.close_after_reply = true;
     }
 }
 

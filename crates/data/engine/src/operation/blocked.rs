@@ -77,6 +77,9 @@ impl Operation<'_> {
             hooks.put_off(waiter);
             return ControlFlow::Continue(());
         }
+        if admitted.row.has(Flags::WRITE) && hooks.has_hung_up(waiter) {
+            waiter.end(WaitState::Killed);
+        }
         if !waiter.end(WaitState::Claimed) {
             return ControlFlow::Continue(());
         }

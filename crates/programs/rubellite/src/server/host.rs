@@ -281,6 +281,10 @@ impl Sockets for ProcessHost {
         reactor::hang_up(socket);
     }
 
+    fn has_hung_up(&self, socket: i32) -> bool {
+        runtime::stream::has_hung_up(socket)
+    }
+
     fn unread(&self, socket: i32) -> usize {
         runtime::stream::unread(socket)
     }

@@ -288,3 +288,33 @@ fn a_consumer_of_several_streams_learns_that_one_has_expired() {
     assert_eq!(node.say(other, "EXISTS d"), ":0\r\n");
     assert!(node.heard(reader).starts_with("-NOGROUP No such key 'd'"));
 }
+
+#[test]
+fn a_blocked_client_that_has_closed_takes_nothing() {
+    for paused in [false, true] {
+        let (mut node, [worker, producer]) = start("", [0, 0]);
+        if paused {
+            node.say(producer, "CLIENT PAUSE 100000 WRITE");
+        }
+        node.say(worker, "BLPOP jobs 0");
+        node.hang_up(worker);
+        node.say(producer, "CLIENT UNPAUSE");
+        node.say(producer, "RPUSH jobs job");
+        assert_eq!(node.say(producer, "LLEN jobs"), ":1\r\n", "paused: {paused}");
+        assert!(node.is_closing(worker));
+    }
+}
+
+#[test]
+fn a_job_passes_over_a_closed_client_whose_thread_has_not_noticed_yet() {
+    let (mut node, [gone, next, producer]) = start("", [1, 1, 0]);
+    node.server.life.threads_in_use.store(2, std::sync::atomic::Ordering::Relaxed);
+    node.say(gone, "BLPOP jobs 0");
+    node.say(next, "BLPOP jobs 0");
+    let socket = node.client(gone).unwrap().info.fd;
+    node.notes.hung_up.lock().push(socket);
+    node.say(producer, "RPUSH jobs job");
+    assert_eq!(node.heard(next), "*2\r\n$4\r\njobs\r\n$3\r\njob\r\n");
+    node.hang_up(gone);
+    assert!(node.client(gone).unwrap().wait().is_none() && node.is_closing(gone));
+}
