@@ -169,6 +169,8 @@ pub struct Client {
     pub next_caching: Option<bool>,
     /// A subscription is waiting for its confirmations.
     pub is_subscribing: bool,
+    /// The input that it has sent so far has waited for other clients' subscriptions.
+    pub has_awaited_subscriptions: bool,
     /// Its subscriptions or tracking links may be missing on some node.
     pub needs_restore: bool,
 
@@ -223,6 +225,7 @@ impl Client {
             caching: None,
             next_caching: None,
             is_subscribing: false,
+            has_awaited_subscriptions: false,
             needs_restore: false,
             is_silent: false,
             replies_off: false,

@@ -51,6 +51,11 @@ pub fn dispatch(router: &mut Router, client: &mut Client, args: Args<'_>) -> Flo
     if !row.accepts(args.len()) {
         return reject(client, &common::wrong_arity(row.fullname));
     }
+    if (handling.writes || handling.class == Class::Exec)
+        && let Some(task) = subscribe::before_write(router, client, row, handling.class)
+    {
+        return Flow::After(task);
+    }
     let is_ordinary =
         client.access == Access::Granted && client.transaction.is_none() && client.subscriptions.is_empty();
     if is_ordinary && handling.class == Class::Forward {
@@ -138,7 +143,7 @@ fn dispatch_slowly(
             transaction::unwatch(router, client);
             answer(client, |reply| reply.ok())
         }
-        Class::Subscribe(topic) => subscribe::subscribe(topic, args),
+        Class::Subscribe(topic) => subscribe::subscribe(router, topic, args),
         Class::Unsubscribe(topic) => subscribe::unsubscribe(topic, args),
         Class::Auth => session::auth(client, args),
         Class::Hello => session::hello(client, args),

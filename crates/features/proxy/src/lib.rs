@@ -17,6 +17,7 @@
 //! 4. A shared link is read whatever its clients do, and carries nothing that blocks or changes its state.
 //! 5. Requests run with their client's credentials only.
 //! 6. Nothing more is sent for a client that has left while its requests were held for a failover.
+//! 7. A write does not overtake another client's earlier subscription, or the end of an earlier blocked client.
 //!
 //! The crate does no I/O and reads no clock. Times are milliseconds of a monotonic clock. Each module uses only those
 //! listed before it below.
@@ -34,6 +35,7 @@ pub mod script_text;
 mod scripts;
 mod shared;
 mod stats;
+mod subscribing;
 
 mod part;
 mod pool;

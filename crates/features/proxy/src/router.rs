@@ -59,6 +59,8 @@ pub struct Router {
     pub foreign: BTreeMap<Vec<u8>, (Option<Foreign>, u64)>,
     /// The layouts in `CLUSTERSCAN` cursors, by their checksum.
     pub layouts: BTreeMap<u16, Vec<u8>>,
+    /// Lets the other threads serve the requests that have arrived earlier.
+    pub await_other_threads: Option<Box<dyn Fn()>>,
     spares: Vec<Vec<u8>>,
 }
 
@@ -80,6 +82,7 @@ impl Router {
             needs_password: None,
             foreign: BTreeMap::new(),
             layouts: BTreeMap::new(),
+            await_other_threads: None,
             spares: Vec::new(),
         }
     }

@@ -14,6 +14,7 @@ use crate::cursors::Cursors;
 use crate::scripts::Scripts;
 use crate::settings::Settings;
 use crate::stats::{self, Stat, Totals};
+use crate::subscribing::Subscribing;
 use crate::topology::Topology;
 
 /// What the core needs from the program that runs it.
@@ -84,6 +85,7 @@ pub struct Shared {
     pub(crate) script_flushes: AtomicU64,
     /// A connection pool may continue a scan on any of its connections.
     pub(crate) cursors: Mutex<Cursors<16_384>>,
+    pub(crate) subscribing: Arc<Subscribing>,
     pub(crate) totals: Totals,
     /// By client ID.
     pub(crate) infos: Mutex<BTreeMap<u64, ClientInfo>>,
@@ -109,6 +111,7 @@ impl Shared {
             script_flushes: AtomicU64::new(0),
             cursors: Mutex::default(),
             has_logged_cross_slot: AtomicBool::new(false),
+            subscribing: Arc::default(),
             totals: Totals::default(),
             infos: Mutex::default(),
             last_id: AtomicU64::new(0),

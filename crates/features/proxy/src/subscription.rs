@@ -30,17 +30,25 @@ impl Topic {
         [&b"message"[..], b"pmessage", b"smessage"][self as usize]
     }
 
-    /// The shards on which a subscription to `name` must exist.
-    pub fn targets(self, name: &[u8], topology: &Topology) -> Vec<Target> {
-        let is_everywhere = match self {
-            Topic::ShardChannel => return vec![Target::Slot(crc16::slot(name))],
+    /// Whether a subscription to `name` can receive keyspace notifications.
+    pub fn may_match_notifications(self, name: &[u8]) -> bool {
+        match self {
+            Topic::ShardChannel => false,
             Topic::Channel => is_notification(name),
             Topic::Pattern => {
                 let prefix = glob::prefix(name);
                 is_notification(prefix) || NOTIFICATIONS.iter().any(|channel| channel.starts_with(prefix))
             }
-        };
-        let others = topology.shards.iter().filter(|_| is_everywhere && topology.is_cluster());
+        }
+    }
+
+    /// The shards on which a subscription to `name` must exist.
+    pub fn targets(self, name: &[u8], topology: &Topology) -> Vec<Target> {
+        if self == Topic::ShardChannel {
+            return vec![Target::Slot(crc16::slot(name))];
+        }
+        let is_everywhere = topology.is_cluster() && self.may_match_notifications(name);
+        let others = topology.shards.iter().filter(|_| is_everywhere);
         std::iter::once(Target::Home).chain(others.map(|shard| Target::Slot(shard.first_slot))).collect()
     }
 }

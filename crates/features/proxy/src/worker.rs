@@ -61,6 +61,8 @@ pub struct Worker {
     uncork_at: u64,
     timers: BinaryHeap<Reverse<(u64, Key)>>,
     touched: Vec<usize>,
+    /// The tokens of links that have been removed.
+    ended: Vec<usize>,
     upkeep_at: u64,
     check_logins_at: u64,
     /// The memory of this worker's clients.
@@ -81,12 +83,18 @@ impl Worker {
             uncork_at: 0,
             timers: BinaryHeap::new(),
             touched: Vec::new(),
+            ended: Vec::new(),
             upkeep_at: now,
             check_logins_at: now,
             memory: 0,
             is_stopping: false,
             discarded: Vec::new(),
         }
+    }
+
+    /// Sets what to call before a write is forwarded. It should let the other threads serve what has arrived earlier.
+    pub fn before_writes(&mut self, await_other_threads: impl Fn() + 'static) {
+        self.router.await_other_threads = Some(Box::new(await_other_threads));
     }
 
     /// Sets the time for the calls that follow.
@@ -159,7 +167,12 @@ impl Worker {
     /// Bytes were appended to the socket's input.
     pub fn received(&mut self, token: usize) {
         match self.socket(token) {
-            Socket::Client(key) => self.advance(key),
+            Socket::Client(key) => {
+                if let Some(connection) = self.connections.get_mut(key) {
+                    connection.client.has_awaited_subscriptions = false;
+                }
+                self.advance(key);
+            }
             Socket::Link(key) => self.read_replies(key),
             Socket::Ended(_) => self.discarded.clear(),
         }
@@ -213,6 +226,8 @@ impl Worker {
 
     /// Adds the tokens that have output, another verdict, or want input again.
     pub fn take_touched(&mut self, into: &mut Vec<usize>) {
+        // A server must see that a blocked client has left before it gets a job for that client.
+        into.append(&mut self.ended);
         // Servers come first, so that they work while the clients are written to.
         for key in self.router.to_write.drain(..) {
             if let Some(link) = self.router.links.get_mut(key) {

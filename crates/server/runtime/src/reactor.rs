@@ -37,6 +37,7 @@ mod linger;
 mod low_water;
 mod poller;
 mod pool;
+mod siblings;
 mod transfer;
 mod waker;
 mod zero_copy;
@@ -53,6 +54,7 @@ use tls::Caller;
 pub use balance::Placement;
 pub use inbox::{ConnInfo, Inbox, Incoming};
 pub use pool::{DiskWork, Pool, Workload};
+pub use siblings::Sibling;
 pub use waker::Waker;
 pub use zero_copy::set_zero_copy;
 
@@ -60,7 +62,7 @@ use self::bell::{Bell, Sleep};
 use self::crowd::Crowd;
 use self::linger::Lingering;
 use self::low_water::Mark;
-use self::poller::{Poller, SocketId};
+use self::poller::{Poller, Readiness, SocketId};
 use self::transfer::{fill, send};
 use self::zero_copy::ZeroCopySender;
 pub use crate::stream::{MAX_SLICES, Stream, hang_up, send_to};
@@ -137,6 +139,8 @@ pub trait Handler: Connections {
     fn received(&mut self, token: usize, io: &mut dyn Reenter);
     /// Somebody has called the waker.
     fn woken(&mut self, io: &mut dyn Reenter);
+    /// Other loops of a [`Pool`] run on this thread before the turn continues, so no lock may stay held.
+    fn pause(&mut self) {}
     /// Everything that was ready has been served; nothing is written yet.
     fn end_of_turn(&mut self, _io: &mut dyn Reenter) {}
     /// Whether the last turn has left output that waits for the [`DiskWork`] of a [`Pool`].
@@ -229,6 +233,7 @@ impl Conn {
 #[derive(Debug)]
 pub struct Reactor {
     core: Core,
+    sibling: Option<Sibling>,
 }
 
 #[derive(Debug)]
@@ -266,7 +271,25 @@ impl Reactor {
     pub fn new() -> io::Result<Self> {
         let poller = Poller::new()?;
         let core = Core::new(0, Waker::new(Arc::new([poller.alarm.clone()])));
-        Ok(Reactor { core: Core { poller: Some(poller), crowd: Some(Crowd::new(Instant::now())), ..core } })
+        Ok(Reactor {
+            core: Core { poller: Some(poller), crowd: Some(Crowd::new(Instant::now())), ..core },
+            sibling: None,
+        })
+    }
+
+    /// Loops for several threads, whose handlers can keep the order of arrival with [`Reactor::sibling`].
+    pub fn siblings(count: usize) -> io::Result<Vec<Self>> {
+        let mut all = (0..count).map(|_| Reactor::new()).collect::<io::Result<Vec<_>>>()?;
+        if count > 1 {
+            let selectors = Vec::from_iter(all.iter_mut().map(|it| lent(&mut it.core.poller).alarm.selector));
+            all.iter_mut().zip(Sibling::of(selectors.into_iter())).for_each(|(it, sibling)| it.sibling = Some(sibling));
+        }
+        Ok(all)
+    }
+
+    /// `None` for a loop without siblings.
+    pub fn sibling(&self) -> Option<&Sibling> {
+        self.sibling.as_ref()
     }
 
     /// Where connections for this loop go, and its waker.
@@ -281,6 +304,7 @@ impl Reactor {
             self.turn(handler)?;
         }
         self.core.finish(handler);
+        self.sibling.iter().for_each(Sibling::leave);
         Ok(())
     }
 
@@ -289,10 +313,15 @@ impl Reactor {
         let (core, gathering) = (&mut self.core, handler.gathering());
         let timeout = core.timeout(handler);
         let is_urgent = std::mem::take(&mut core.streams) || timeout == Some(Duration::ZERO);
-        if !gathering.is_zero() && core.crowd.as_mut().is_some_and(|it| it.end_turn(Instant::now())) && !is_urgent {
+        let is_measured = !gathering.is_zero() || self.sibling.is_some();
+        if is_measured && core.crowd.as_mut().is_some_and(|it| it.end_turn(Instant::now())) && !is_urgent {
             std::thread::sleep(gathering);
         }
-        lent(&mut core.poller).wait(timeout)?;
+        let poller = lent(&mut core.poller);
+        match &self.sibling {
+            Some(sibling) => sibling.begin_turn(poller, timeout, core.crowd.as_ref().is_some_and(Crowd::is_loaded))?,
+            None => poller.wait(timeout)?,
+        }
         core.crowd.iter_mut().for_each(|crowd| crowd.begin_turn(Instant::now()));
         core.turn(handler);
         Ok(())
@@ -301,6 +330,32 @@ impl Reactor {
 
 fn lent(poller: &mut Option<Box<Poller>>) -> &mut Poller {
     poller.as_mut().expect("a loop has a poll during its turn")
+}
+
+/// Notes an event in its connection, and queues that for reading or writing.
+#[inline]
+fn mark(
+    conns: &mut [Option<Conn>],
+    ready: &mut VecDeque<usize>,
+    flush: &mut Vec<usize>,
+    running: usize,
+    event: Readiness,
+) {
+    let token = event.socket.token;
+    let Some(Some(conn)) = conns.get_mut(token) else { return };
+    // A TLS handshake also continues on input.
+    if conn.connecting || (event.may_write && conn.full) {
+        conn.full = false;
+        flush.push(token);
+    }
+    if event.may_read {
+        conn.readable = true;
+        conn.hung_up |= event.hung_up;
+        if !conn.queued && !conn.connecting && token != running {
+            conn.queued = true;
+            ready.push_back(token);
+        }
+    }
 }
 
 impl Core {
@@ -371,29 +426,30 @@ impl Core {
         if has_work { Some(Duration::ZERO) } else { timeout }
     }
 
+    /// Serves the first `count` events of the poll, which are this loop's. The turn that follows does the rest.
+    fn serve_first<H: Handler + ?Sized>(&mut self, handler: &mut H, count: usize) {
+        let unfinished = self.ready.len();
+        for event in lent(&mut self.poller).ready.drain(..count) {
+            mark(&mut self.conns, &mut self.ready, &mut self.flush, self.running, event);
+        }
+        // Connections that have had their share wait for that turn.
+        self.ready.rotate_left(unfinished);
+        for _ in unfinished..self.ready.len() {
+            let Some(token) = self.ready.pop_front() else { break };
+            self.serve(handler, token, |handler, token, core| handler.received(token, core));
+        }
+        handler.pause();
+    }
+
     /// Marks the connections for which the poll has events.
     #[inline]
     fn take_events(&mut self) {
         lent(&mut self.poller).ready.retain(|event| {
-            let SocketId { event_loop, token } = event.socket;
-            if event_loop != self.index {
-                return true;
+            let is_ours = event.socket.event_loop == self.index;
+            if is_ours {
+                mark(&mut self.conns, &mut self.ready, &mut self.flush, self.running, *event);
             }
-            let Some(Some(conn)) = self.conns.get_mut(token) else { return false };
-            // A TLS handshake also continues on input.
-            if conn.connecting || (event.may_write && conn.full) {
-                conn.full = false;
-                self.flush.push(token);
-            }
-            if event.may_read {
-                conn.readable = true;
-                conn.hung_up |= event.hung_up;
-                if !conn.queued && !conn.connecting && token != self.running {
-                    conn.queued = true;
-                    self.ready.push_back(token);
-                }
-            }
-            false
+            !is_ours
         });
     }
 

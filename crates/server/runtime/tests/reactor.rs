@@ -6,10 +6,10 @@ use std::collections::HashMap;
 use std::io::{self, IoSlice, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::net::UnixStream;
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 use std::time::Duration;
 
-use runtime::reactor::{Incoming, READ_SIZE, Stream};
+use runtime::reactor::{DiskWork, Inbox, Incoming, Pool, READ_SIZE, Stream};
 use runtime::{ConnInfo, Connections, Handler, LimitedHandler, Reactor, Reenter, Verdict};
 
 #[derive(Default)]
@@ -32,6 +32,8 @@ struct Lines {
     over: bool,
     want: usize,
     unblock: Option<Receiver<()>>,
+    /// Gets each line. The loop stands still until it is taken.
+    executed: Option<SyncSender<Vec<u8>>>,
 }
 
 /// Everything but the client whose line is being executed.
@@ -52,6 +54,7 @@ impl Lines {
     }
 
     fn execute(&mut self, token: usize, line: &[u8], io: &mut dyn Reenter) {
+        self.executed.iter().for_each(|executed| executed.send(line.to_vec()).unwrap());
         let client = self.clients.get_mut(&token).unwrap();
         match line {
             b"block\n" => client.blocked = true,
@@ -214,7 +217,7 @@ impl Bench {
     /// A client, known to the handler.
     fn client(&mut self) -> UnixStream {
         let (ours, theirs) = pair();
-        deal(&self.reactor, theirs, "socket");
+        deal(self.reactor.inbox(), theirs, "socket");
         self.turn();
         ours
     }
@@ -236,10 +239,10 @@ fn pair() -> (UnixStream, UnixStream) {
     (ours, theirs)
 }
 
-fn deal(reactor: &Reactor, stream: UnixStream, path: &str) {
+fn deal(inbox: &Inbox, stream: UnixStream, path: &str) {
     let stream = mio::net::UnixStream::from_std(stream);
     let info = ConnInfo::unix(&stream, path.as_ref());
-    reactor.inbox().deal(Incoming { stream: Stream::Unix(stream), info });
+    inbox.deal(Incoming { stream: Stream::Unix(stream), info });
 }
 
 /// What has arrived, without waiting; `closed` is appended when the other side has closed.
@@ -426,7 +429,7 @@ fn who_is_aborted_is_told_by_a_reset() {
 fn refused_connections_are_closed_and_their_tokens_free() {
     let mut bench = Bench::new();
     let (mut refused, theirs) = pair();
-    deal(&bench.reactor, theirs, "refuse");
+    deal(bench.reactor.inbox(), theirs, "refuse");
     bench.turn();
     assert_eq!(arrived(&mut refused), "closed");
     assert_eq!(bench.reactor.inbox().connections(), 0);
@@ -477,7 +480,7 @@ fn others_are_served_while_a_unit_runs() {
     leaving.write_all(b"quit\n").unwrap();
     let (mut late, theirs) = pair();
     late.write_all(b"me too\n").unwrap();
-    deal(&bench.reactor, theirs, "socket");
+    deal(bench.reactor.inbox(), theirs, "socket");
     let stop = std::thread::spawn(move || {
         // Answered from within the running unit: only then it is told to stop, and given more to do.
         asking.set_nonblocking(false).unwrap();
@@ -526,7 +529,7 @@ fn calls_count_as_one_and_none_is_lost() {
     let (unblock, receiver) = channel();
     bench.lines.unblock = Some(receiver);
     let (mut client, theirs) = pair();
-    deal(&bench.reactor, theirs, "socket");
+    deal(bench.reactor.inbox(), theirs, "socket");
     let thread = std::thread::spawn(move || bench.reactor.run(&mut bench.lines).unwrap());
     client.set_nonblocking(false).unwrap();
     for _ in 0..1000 {
@@ -782,4 +785,53 @@ fn many_clients_of_several_threads_get_their_own_bytes() {
             });
         }
     });
+}
+
+struct NoDisk;
+
+impl DiskWork for NoDisk {
+    fn is_due(&self) -> bool {
+        false
+    }
+    fn postpone(&self) -> bool {
+        false
+    }
+    fn prepare(&self) -> bool {
+        false
+    }
+    fn run(&self) {}
+    fn hand_over(&self) {}
+}
+
+#[test]
+fn a_thread_serves_the_connections_of_all_its_loops_in_the_order_of_arrival() {
+    let (executed, lines) = sync_channel(0);
+    let pool =
+        Pool::new(Vec::from_iter((0..3).map(|_| Lines { executed: Some(executed.clone()), ..Lines::default() })));
+    let pool = pool.unwrap();
+    let inboxes = pool.inboxes();
+    let mut clients = Vec::from_iter((0..9).map(|number| {
+        let (ours, theirs) = pair();
+        deal(&inboxes[number % 3], theirs, "socket");
+        ours
+    }));
+    let order = [5, 2, 1, 3, 8, 7, 6, 4];
+    let served = std::thread::scope(|scope| {
+        scope.spawn(|| pool.run(0, &NoDisk).unwrap());
+        for client in &mut clients {
+            client.write_all(b"ready\n").unwrap();
+            lines.recv().unwrap();
+        }
+        // The second line holds the thread while the others arrive.
+        clients[0].write_all(b"one\ntwo\n").unwrap();
+        lines.recv().unwrap();
+        order.iter().for_each(|number| clients[*number].write_all(format!("{number}\n").as_bytes()).unwrap());
+        let served = Vec::from_iter(lines.iter().skip(1).take(order.len()).map(|line| usize::from(line[0] - b'0')));
+        for client in &mut clients[..3] {
+            client.write_all(b"over\n").unwrap();
+            lines.recv().unwrap();
+        }
+        served
+    });
+    assert_eq!(served, order);
 }

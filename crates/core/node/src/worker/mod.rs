@@ -397,6 +397,12 @@ impl<'s> Worker<'s> {
         self.end_of_turn();
     }
 
+    /// The thread serves other workers' clients before this turn continues.
+    pub fn pause(&mut self) {
+        self.executor.turn.pause();
+        self.executor.lease.release();
+    }
+
     /// The turn is over: nothing is held until the next.
     pub fn end_of_turn(&mut self) {
         self.end_turn(false);

@@ -3,20 +3,50 @@
 //! The proxy keeps each client's subscriptions and writes the confirmations itself, because their counts span several
 //! links. Each name is subscribed to with a command of its own, so that every command has exactly one reply.
 
+use command::{Group, Row};
 use resp::Args;
 
 use super::fan_out;
 use super::session::update_info;
 use super::task::{Flow, Task, finish, start, words};
-use crate::class::Topic;
+use crate::class::{Class, Topic};
 use crate::client::Client;
 use crate::frame;
 use crate::link::Purpose;
 use crate::part::{Part, Target, Via};
 use crate::router::Router;
+use crate::subscribing::Senders;
 
-pub fn subscribe(topic: Topic, args: Args<'_>) -> Flow {
+/// The task that keeps a write from overtaking other clients' earlier requests, if one is needed.
+#[inline]
+pub fn before_write(router: &Router, client: &Client, row: &Row, class: Class) -> Option<Task> {
+    if let Some(await_other_threads) = &router.await_other_threads {
+        await_other_threads();
+    }
+    if router.shared.subscribing.is_empty() || client.has_awaited_subscriptions {
+        return None;
+    }
+    let publishes =
+        row.group == Group::Pubsub || matches!(class, Class::Eval | Class::EvalSha | Class::Fcall | Class::Exec);
+    await_subscriptions(router, if publishes { Senders::Publishers } else { Senders::Writers }, u64::MAX)
+}
+
+/// Another thread may receive the confirmations, so the task checks every millisecond.
+fn await_subscriptions(router: &Router, sender: Senders, up_to: u64) -> Option<Task> {
+    let latest = router.shared.subscribing.awaited(sender, up_to, router.now)?;
+    let check = Task::new(move |router, client, _| {
+        let again = await_subscriptions(router, sender, latest);
+        client.has_awaited_subscriptions = again.is_none();
+        again
+    });
+    Some(Task { not_before: router.now + 1, ..check })
+}
+
+pub fn subscribe(router: &Router, topic: Topic, args: Args<'_>) -> Flow {
     let names = words(args, 1);
+    let is_notified = names.iter().any(|name| topic.may_match_notifications(name));
+    let senders = if is_notified { Senders::Writers } else { Senders::Publishers };
+    let pending = router.shared.subscribing.begin(senders, router.now);
     start(move |router, client| {
         let epoch = router.epoch;
         client.is_subscribing = true;
@@ -34,6 +64,7 @@ pub fn subscribe(topic: Topic, args: Args<'_>) -> Flow {
             }
         }
         Some(Task::new(move |router, client, parts| {
+            drop(pending);
             client.is_subscribing = false;
             client.needs_restore |= router.epoch != epoch;
             if let Some(refused) = parts.iter().find(|part| frame::error(part.reply()).is_some()) {

@@ -136,3 +136,51 @@ fn an_invalidation_does_not_overtake_the_reply_that_it_invalidates() {
     rig.serve(3, &["GET a"], "$1|A");
     assert_eq!(rig.replies(client), "%0|+OK|$1|A|$1|B|>2|$10|invalidate|*1|$1|b");
 }
+
+#[test]
+fn a_message_waits_for_an_earlier_subscription_but_not_for_a_later_one() {
+    let mut rig = Rig::cluster(&[]);
+    let [early, late, publisher, writer] = [(); 4].map(|()| rig.client());
+    rig.send(early, &["SUBSCRIBE n"]);
+    let link = rig.expect(1, &["subscribe n"]);
+    rig.send(publisher, &["PUBLISH n x", "PUBLISH n y"]);
+    rig.send(writer, &["SET a 1"]);
+    rig.expect(3, &["SET a 1"]);
+    rig.pass(10);
+    rig.send(late, &["SUBSCRIBE n"]);
+    rig.expect(1, &["subscribe n"]);
+    rig.answer(link, "*3|$9|subscribe|$1|n|:1");
+    rig.pass(1);
+    rig.expect(1, &["PUBLISH n x", "PUBLISH n y"]);
+}
+
+#[test]
+fn a_write_waits_briefly_for_a_subscription_to_notifications() {
+    let mut rig = Rig::cluster(&[]);
+    let [listener, writer, reader] = [(); 3].map(|()| rig.client());
+    rig.send(listener, &["PSUBSCRIBE __keyspace@0__:*"]);
+    rig.requests(3);
+    rig.send(writer, &["SET a 1"]);
+    rig.send(reader, &["GET a"]);
+    rig.pass(249);
+    rig.expect(3, &["GET a"]);
+    rig.pass(1);
+    rig.expect(3, &["SET a 1"]);
+}
+
+#[test]
+fn the_link_of_a_blocked_client_that_has_left_is_closed_before_a_later_job_is_sent() {
+    let mut rig = Rig::cluster(&[]);
+    let [worker, producer] = [(); 2].map(|()| rig.client());
+    rig.send(worker, &["BLPOP b 0"]);
+    let link = rig.expect(1, &["BLPOP b 0"]);
+    rig.send(producer, &["LLEN b"]);
+    let shared = rig.expect(1, &["LLEN b"]);
+    rig.worker.input_ended(worker);
+    rig.feed(producer, b"RPUSH b job\r\n");
+    rig.worker.end_of_turn(&mut |_, _| unreachable!("both links exist"));
+    let mut written = Vec::new();
+    rig.worker.take_touched(&mut written);
+    assert_eq!(written[..2], [link, shared]);
+    assert_eq!(rig.worker.verdict(link), crate::Verdict::Close);
+}

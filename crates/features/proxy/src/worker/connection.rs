@@ -8,6 +8,7 @@ use crate::client::{Access, Client, Outage, WINDOW_BYTES};
 use crate::commands::merge::merge;
 use crate::commands::task::{Flow, Task};
 use crate::commands::{self, session};
+use crate::link::End;
 use crate::part::{Delivery, Part};
 use crate::router::Router;
 use crate::settings::Settings;
@@ -132,6 +133,10 @@ impl Connection {
                 break;
             }
         }
+        if self.has_left && self.is_blocked() {
+            self.cancel(router);
+            return true;
+        }
         let client = &mut self.client;
         if client.needs_restore && !client.is_subscribing && router.now >= self.restore_at {
             self.restore_at = router.now + RESTORE_MS;
@@ -142,6 +147,18 @@ impl Connection {
             client.push(INVALIDATE_ALL);
         }
         ends_batch
+    }
+
+    /// Ends the blocked command of a client that has left, by closing its links. Earlier replies are still sent.
+    #[cold]
+    fn cancel(&mut self, router: &mut Router) {
+        (self.client.outage, self.client.is_closing) = (Outage::Fatal, true);
+        for &key in &self.client.links {
+            if let Some(link) = router.links.get_mut(key) {
+                link.pending.clear();
+            }
+            router.close(key, End::Unused);
+        }
     }
 
     /// Returns `false` if nothing more is to be sent for this client, and takes back what has not left yet.

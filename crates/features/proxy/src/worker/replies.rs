@@ -219,7 +219,7 @@ impl Worker {
             // A request that is stuck in the system's buffer must not arrive after the client's later ones.
             let verdict = if matches!(link.end, Some(End::Failed(_))) { Verdict::Abort } else { Verdict::Close };
             self.set_socket(token, Socket::Ended(verdict));
-            self.touched.push(token);
+            self.ended.push(token);
         }
         self.note_failure(&link);
         for pending in &link.pending {

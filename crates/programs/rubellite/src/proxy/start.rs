@@ -177,9 +177,8 @@ fn run(title: Title, mut config: Config, registry: Registry, warnings: Vec<Strin
     settings.config_file = Some(outside.title.file.clone()).filter(|file| file != "-").unwrap_or_default();
     let dialer = Dialer::new(&config, &settings.seeds)?;
     let threads = config.threads.count(cores::available().min(MOST_DEFAULT_THREADS) as u32) as usize;
-    let reactors: io::Result<Vec<Reactor>> = (0..=threads).map(|_| Reactor::new()).collect();
-    let mut reactors = reactors.map_err(during("cannot create an event loop"))?;
-    let mut own = reactors.remove(0);
+    let reactors = Reactor::siblings(threads).map_err(during("cannot create an event loop"))?;
+    let mut own = Reactor::new().map_err(during("cannot create an event loop"))?;
     let waker = own.inbox().waker().clone();
     let workers = reactors.iter().map(|reactor| reactor.inbox().waker().clone()).collect();
     let shared = Arc::new(Shared::new(settings, threads, Box::new(Threads { workers, monitor: waker.clone() }), now()));
@@ -209,7 +208,8 @@ fn run(title: Title, mut config: Config, registry: Registry, warnings: Vec<Strin
             (shared.clone(), dialer.clone(), running.clone(), has_failed.clone(), waker.clone());
         let work = move || {
             let _ = crash::arm_thread();
-            if let Err(error) = reactor.run(&mut IoThread::new(shared, dialer, gathering)) {
+            let mut handler = IoThread::new(shared, dialer, gathering, reactor.sibling().cloned());
+            if let Err(error) = reactor.run(&mut handler) {
                 log::warning(format!("I/O thread {index} has failed: {error}"));
                 has_failed.store(true, Ordering::Release);
             }

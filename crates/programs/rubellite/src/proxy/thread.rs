@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proxy::{Peer, Shared, Worker};
+use runtime::reactor::Sibling;
 use runtime::{ConnInfo, Connections, Handler, Reenter, Verdict, errno};
 use smallvec::SmallVec;
 
@@ -25,8 +26,12 @@ pub struct IoThread {
 }
 
 impl IoThread {
-    pub fn new(shared: Arc<Shared>, dialer: Arc<Dialer>, gathering: Duration) -> IoThread {
-        IoThread { worker: Worker::new(shared, now()), dialer, gathering, time: None, last_time: now() }
+    pub fn new(shared: Arc<Shared>, dialer: Arc<Dialer>, gathering: Duration, sibling: Option<Sibling>) -> IoThread {
+        let mut worker = Worker::new(shared, now());
+        if let Some(sibling) = sibling {
+            worker.before_writes(move || sibling.await_others());
+        }
+        IoThread { worker, dialer, gathering, time: None, last_time: now() }
     }
 
     /// The worker, with the time of this turn.

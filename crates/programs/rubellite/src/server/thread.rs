@@ -234,6 +234,10 @@ impl<'s> Handler for EventLoop<'s, Worker<'s>> {
         self.worker.read_mailbox(&mut InTurn { io, server: self.server, index: self.index });
     }
 
+    fn pause(&mut self) {
+        self.worker.pause();
+    }
+
     #[inline]
     fn end_of_turn(&mut self, io: &mut dyn Reenter) {
         // What this iteration causes for clients of the same loop leaves with it: by its commands, and by its pushes.

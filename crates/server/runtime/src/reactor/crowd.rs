@@ -77,7 +77,12 @@ impl Crowd {
     pub(super) fn end_turn(&mut self, now: Instant) -> bool {
         let work = now - self.turn;
         self.work += work;
-        self.load >= 1.0 && self.was_crowd && !self.is_hurried && work < LONG_TURN
+        self.is_loaded() && self.was_crowd && !self.is_hurried && work < LONG_TURN
+    }
+
+    /// Whether the load is sustained.
+    pub(super) fn is_loaded(&self) -> bool {
+        self.load >= 1.0
     }
 }
 

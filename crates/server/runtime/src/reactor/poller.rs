@@ -56,10 +56,20 @@ impl Poller {
 
     /// Waits for an event, the alarm or the timeout.
     pub(super) fn wait(&mut self, timeout: Option<Duration>) -> io::Result<()> {
+        self.wait_with(timeout, Self::poll)
+    }
+
+    /// The same with another way to poll.
+    #[inline]
+    pub(super) fn wait_with(
+        &mut self,
+        timeout: Option<Duration>,
+        poll: impl Fn(&mut Self, Option<Duration>) -> io::Result<()>,
+    ) -> io::Result<()> {
         let polled = if timeout == Some(Duration::ZERO) {
-            self.poll(timeout)
+            poll(self, timeout)
         } else {
-            let polled = self.poll(if self.alarm.fall_asleep() { timeout } else { Some(Duration::ZERO) });
+            let polled = poll(self, if self.alarm.fall_asleep() { timeout } else { Some(Duration::ZERO) });
             self.alarm.rise();
             polled
         };
@@ -83,6 +93,13 @@ impl Poller {
             }
         }));
         Ok(())
+    }
+
+    /// The loop of the first event, and how many of its events precede one of another loop. `None` if there is no other.
+    #[inline]
+    pub(super) fn first_run(&self) -> Option<(usize, usize)> {
+        let first = self.ready.first()?.socket.event_loop;
+        Some((first, self.ready.iter().position(|event| event.socket.event_loop != first)?))
     }
 
     /// Starts to watch a socket for input, and perhaps for room. What it is ready for already is reported too.

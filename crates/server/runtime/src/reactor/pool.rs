@@ -12,7 +12,7 @@
 //! sockets into its own poll, which takes two system calls for each.
 //!
 //! ```text
-//!   poll ─► iterations ─► loops that those have woken ─► disk work ─► output that waited for it ─► poll
+//!   poll ─► input, in its order ─► iterations ─► loops that those have woken ─► disk work ─► output that waited for it ─► poll
 //! ```
 //!
 //! If its [`DiskWork`] stalls, a thread loses all its loops; the pool has one more thread than loops for this.
@@ -23,6 +23,7 @@
 //! 3. A poll reports the current readiness of a socket that is added, so no event is lost in a move.
 //! 4. A handler that awaits disk work is called after it, or has another iteration. A thread starts with one for each
 //!    new loop.
+//! 5. A thread serves the events of a poll in their order, whichever of its loops they are for, unless a loop is moving.
 
 mod monitor;
 
@@ -106,6 +107,8 @@ struct Assigned {
 /// What a thread does for a loop.
 #[derive(Clone, Copy)]
 enum Step {
+    /// Serves so many events at the front of the poll's list. An iteration follows.
+    Input(usize),
     Iteration,
     /// See [`Handler::after_disk_work`].
     AfterDiskWork {
@@ -181,6 +184,9 @@ impl<H: Handler + Send> Pool<H> {
                 mine = self.assigned_to(me);
             }
             thread.now = clock::monotonic_ns();
+            if thread.poller.as_ref().is_some_and(|poller| poller.first_run().is_some()) {
+                self.serve_in_order(&mut thread, &mut mine);
+            }
             for assigned in &mut mine {
                 let events = thread.poller.iter().flat_map(|poller| &poller.ready);
                 let has_events = || events.map(|event| event.socket.event_loop).any(|it| it == assigned.index);
@@ -232,6 +238,18 @@ impl<H: Handler + Send> Pool<H> {
     /// Whether a loop has a notification for which this thread's alarm rings.
     fn is_woken(&self, me: usize, assigned: &Assigned) -> bool {
         assigned.waker.is_pending() && assigned.waker.thread() == me
+    }
+
+    /// Serves the poll's events until only those of one loop are left, which its iteration takes.
+    #[inline(never)]
+    fn serve_in_order(&self, thread: &mut Running<'_>, mine: &mut [Assigned]) {
+        // A turn within a turn adds events, and a loop that is moving takes none.
+        for _ in 0..thread.poller.as_ref().map_or(0, |poller| poller.ready.len()) {
+            let Some((index, count)) = thread.poller.as_ref().and_then(|poller| poller.first_run()) else { return };
+            let is_here = |it: &&mut Assigned| it.index == index && it.waker.thread() == thread.me;
+            let Some(assigned) = mine.iter_mut().find(is_here) else { return };
+            self.step(thread, assigned, Step::Input(count));
+        }
     }
 
     /// Serves the loops that others have woken since the poll, such as one with a replica after a write.
@@ -289,6 +307,7 @@ impl<H: Handler + Send> Pool<H> {
             }
             self.begin(thread, index);
             match step {
+                Step::Input(count) => core.serve_first(handler, count),
                 Step::Iteration => core.turn(handler),
                 Step::AfterDiskWork { is_done } => {
                     handler.after_disk_work(is_done);
@@ -299,6 +318,8 @@ impl<H: Handler + Send> Pool<H> {
             let is_over = handler.is_over();
             if is_over {
                 core.finish(handler);
+            } else if matches!(step, Step::Input(_)) {
+                assigned.due = 0;
             } else if handler.awaits_disk_work() {
                 (assigned.due, assigned.awaits_disk_work) = (0, true);
             } else if let Some(timeout) = core.timeout(handler) {

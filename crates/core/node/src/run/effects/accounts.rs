@@ -34,12 +34,23 @@ pub(crate) struct TurnAccount {
     /// When the latest command of the pipeline in progress ended.
     pub(crate) last_end: Option<u64>,
     begin: Option<u64>,
+    /// The time of the turn's parts before `begin`.
+    nanos: u64,
     /// When the latest command began.
     pub(crate) started: u64,
     pub(crate) end: u64,
     pub(crate) commands: u64,
     input: u64,
     output: u64,
+}
+
+impl TurnAccount {
+    /// Leaves the time until the next command out of the turn's. Returns that so far.
+    #[inline]
+    pub(crate) fn pause(&mut self) -> u64 {
+        self.nanos += self.begin.take().map_or(0, |begin| self.end.saturating_sub(begin));
+        self.nanos
+    }
 }
 
 /// What the request in progress has cost, for `CLUSTER SLOT-STATS`.
@@ -198,8 +209,8 @@ impl Executor<'_> {
     /// A turn of the loop is over.
     pub(crate) fn account_turn(&mut self) {
         let next = TurnAccount { last_end: self.turn.last_end, ..TurnAccount::default() };
-        let turn = std::mem::replace(&mut self.turn, next);
-        let nanos = turn.begin.map_or(0, |begin| turn.end.saturating_sub(begin));
+        let mut turn = std::mem::replace(&mut self.turn, next);
+        let nanos = turn.pause();
         add(&self.counters.turns, 1);
         add(&self.counters.loop_nanos, nanos);
         let peaks = &self.counters.peaks;
