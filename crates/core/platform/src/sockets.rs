@@ -14,7 +14,7 @@ pub trait Sockets: Send + Sync {
     }
     /// Ends the connection of a client that another thread has: the peer sees it at once, the thread soon.
     fn hang_up(&self, _socket: i32) {}
-    /// Whether the peer of any thread's socket has closed its sending side, or reset the connection.
+    /// Whether the peer of any thread's socket has closed it before the running request arrived, and that is not reported yet.
     fn has_hung_up(&self, _socket: i32) -> bool {
         false
     }

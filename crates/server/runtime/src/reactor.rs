@@ -35,6 +35,7 @@ mod crowd;
 mod inbox;
 mod linger;
 mod low_water;
+mod order;
 mod poller;
 mod pool;
 mod siblings;
@@ -53,6 +54,7 @@ use tls::Caller;
 
 pub use balance::Placement;
 pub use inbox::{ConnInfo, Inbox, Incoming};
+pub use order::serves_all_in_order;
 pub use pool::{DiskWork, Pool, Workload};
 pub use siblings::Sibling;
 pub use waker::Waker;
@@ -735,6 +737,7 @@ impl Reenter for Core {
     fn serve_limited(&mut self, handler: &mut dyn LimitedHandler) -> io::Result<()> {
         // The thread's other loops wait for the long command too.
         self.monitor.iter().for_each(|monitor| monitor.ring(Sleep::Doze));
+        order::disturb();
         lent(&mut self.poller).poll(Some(Duration::ZERO))?;
         self.take_events();
         self.welcome(handler);

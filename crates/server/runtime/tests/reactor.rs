@@ -9,7 +9,7 @@ use std::os::unix::net::UnixStream;
 use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 use std::time::Duration;
 
-use runtime::reactor::{DiskWork, Inbox, Incoming, Pool, READ_SIZE, Stream};
+use runtime::reactor::{DiskWork, Inbox, Incoming, Pool, READ_SIZE, Stream, serves_all_in_order};
 use runtime::{ConnInfo, Connections, Handler, LimitedHandler, Reactor, Reenter, Verdict};
 
 #[derive(Default)]
@@ -32,8 +32,8 @@ struct Lines {
     over: bool,
     want: usize,
     unblock: Option<Receiver<()>>,
-    /// Gets each line. The loop stands still until it is taken.
-    executed: Option<SyncSender<Vec<u8>>>,
+    /// Gets each line, and whether it is known to be in order. The loop stands still until it is taken.
+    executed: Option<SyncSender<(Vec<u8>, bool)>>,
 }
 
 /// Everything but the client whose line is being executed.
@@ -54,7 +54,7 @@ impl Lines {
     }
 
     fn execute(&mut self, token: usize, line: &[u8], io: &mut dyn Reenter) {
-        self.executed.iter().for_each(|executed| executed.send(line.to_vec()).unwrap());
+        self.executed.iter().for_each(|executed| executed.send((line.to_vec(), serves_all_in_order())).unwrap());
         let client = self.clients.get_mut(&token).unwrap();
         match line {
             b"block\n" => client.blocked = true,
@@ -826,12 +826,15 @@ fn a_thread_serves_the_connections_of_all_its_loops_in_the_order_of_arrival() {
         clients[0].write_all(b"one\ntwo\n").unwrap();
         lines.recv().unwrap();
         order.iter().for_each(|number| clients[*number].write_all(format!("{number}\n").as_bytes()).unwrap());
-        let served = Vec::from_iter(lines.iter().skip(1).take(order.len()).map(|line| usize::from(line[0] - b'0')));
+        let served = Vec::from_iter(
+            lines.iter().skip(1).take(order.len()).map(|(line, is_ordered)| (usize::from(line[0] - b'0'), is_ordered)),
+        );
         for client in &mut clients[..3] {
             client.write_all(b"over\n").unwrap();
             lines.recv().unwrap();
         }
         served
     });
-    assert_eq!(served, order);
+    assert_eq!(served, order.map(|number| (number, true)));
+    assert!(!serves_all_in_order(), "this thread runs no loop");
 }

@@ -399,7 +399,7 @@ impl<'s> Worker<'s> {
 
     /// The thread serves other workers' clients before this turn continues.
     pub fn pause(&mut self) {
-        self.executor.turn.pause();
+        self.executor.pause_turn();
         self.executor.lease.release();
     }
 

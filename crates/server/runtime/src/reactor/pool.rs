@@ -39,7 +39,7 @@ use super::balance::MOST_SHARED;
 use super::bell::{Bell, Sleep};
 use super::poller::Poller;
 use super::waker::{Alarm, Waker};
-use super::{Core, Handler, Inbox};
+use super::{Core, Handler, Inbox, order};
 use crate::usage::Scheduler;
 use crate::{clock, trace};
 
@@ -180,6 +180,7 @@ impl<H: Handler + Send> Pool<H> {
         while !self.is_over.load(SeqCst) {
             let assignments = self.assignments.load(SeqCst);
             if std::mem::replace(&mut seen, assignments) != assignments {
+                order::disturb();
                 mine.clear();
                 mine = self.assigned_to(me);
             }
@@ -216,6 +217,7 @@ impl<H: Handler + Send> Pool<H> {
                 }
                 event_loop.inbox.waker().thread() == me
             });
+            order::note_poll(|| self.loops.iter().all(|it| it.inbox.waker().thread() == me));
             poller.wait((due != u64::MAX).then(|| Duration::from_nanos(due.saturating_sub(thread.now))))?;
         }
         Ok(())
@@ -296,9 +298,9 @@ impl<H: Handler + Send> Pool<H> {
         let (me, index, event_loop) = (thread.me, assigned.index, &self.loops[assigned.index]);
         (assigned.due, assigned.awaits_disk_work) = (u64::MAX, false);
         if event_loop.assigned.load(SeqCst) != me {
-            return;
+            return order::disturb();
         }
-        let Some(mut state) = event_loop.state.try_lock() else { return };
+        let Some(mut state) = event_loop.state.try_lock() else { return order::disturb() };
         if let (Some(handler), core) = &mut *state {
             std::mem::swap(&mut core.poller, thread.poller);
             if event_loop.inbox.waker().thread() != me {

@@ -308,7 +308,6 @@ fn a_blocked_client_that_has_closed_takes_nothing() {
 #[test]
 fn a_job_passes_over_a_closed_client_whose_thread_has_not_noticed_yet() {
     let (mut node, [gone, next, producer]) = start("", [1, 1, 0]);
-    node.server.life.threads_in_use.store(2, std::sync::atomic::Ordering::Relaxed);
     node.say(gone, "BLPOP jobs 0");
     node.say(next, "BLPOP jobs 0");
     let socket = node.client(gone).unwrap().info.fd;

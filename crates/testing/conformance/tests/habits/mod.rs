@@ -120,3 +120,15 @@ fn a_server_a_group_port_and_a_proxy_have_the_habits_of_valkey() {
         check_proxy(threads);
     }
 }
+
+/// A difference is harmless only until a program relies on the habit, so its entry has to say which programs might.
+#[test]
+fn the_documented_differences_name_who_notices_them() {
+    for section in include_str!("../../../../../docs/reference/compatibility.md").split("\n##").skip(1) {
+        let lines = Vec::from_iter(section.lines());
+        let headers = Vec::from_iter(lines.windows(2).filter(|pair| pair[1].starts_with("|---")).map(|pair| pair[0]));
+        let has_entries = !headers.is_empty() || section.contains("\n- ");
+        let has_columns = !headers.is_empty() && headers.iter().all(|header| header.contains("| Who notices |"));
+        assert!(!has_entries || has_columns || section.contains("Who notices:"), "{:?}", section.lines().next());
+    }
+}

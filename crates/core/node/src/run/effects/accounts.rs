@@ -44,15 +44,6 @@ pub(crate) struct TurnAccount {
     output: u64,
 }
 
-impl TurnAccount {
-    /// Leaves the time until the next command out of the turn's. Returns that so far.
-    #[inline]
-    pub(crate) fn pause(&mut self) -> u64 {
-        self.nanos += self.begin.take().map_or(0, |begin| self.end.saturating_sub(begin));
-        self.nanos
-    }
-}
-
 /// What the request in progress has cost, for `CLUSTER SLOT-STATS`.
 #[derive(Default)]
 pub(crate) struct Cost {
@@ -206,15 +197,21 @@ impl Executor<'_> {
         self.turn.end
     }
 
+    /// Leaves the time until the next command out of the turn's.
+    #[inline]
+    pub(crate) fn pause_turn(&mut self) {
+        self.turn.nanos += self.turn.begin.take().map_or(0, |begin| self.turn.end.saturating_sub(begin));
+    }
+
     /// A turn of the loop is over.
     pub(crate) fn account_turn(&mut self) {
+        self.pause_turn();
         let next = TurnAccount { last_end: self.turn.last_end, ..TurnAccount::default() };
-        let mut turn = std::mem::replace(&mut self.turn, next);
-        let nanos = turn.pause();
+        let turn = std::mem::replace(&mut self.turn, next);
         add(&self.counters.turns, 1);
-        add(&self.counters.loop_nanos, nanos);
+        add(&self.counters.loop_nanos, turn.nanos);
         let peaks = &self.counters.peaks;
-        peaks.turn_nanos.raise(nanos);
+        peaks.turn_nanos.raise(turn.nanos);
         peaks.commands.raise(turn.commands);
         peaks.input.raise(turn.input);
         peaks.output.raise(turn.output);

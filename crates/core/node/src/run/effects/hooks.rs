@@ -89,12 +89,9 @@ impl Hooks for NodeHooks<'_> {
         }
     }
 
-    /// A single thread reads the end of a connection before any later request, and so saves this system call.
     fn has_hung_up(&self, waiter: &WaitEntry) -> bool {
         let mut has_hung_up = false;
-        if self.server.life.threads_in_use.load(Ordering::Relaxed) > 1
-            && let Some(info) = client_of(waiter)
-        {
+        if let Some(info) = client_of(waiter) {
             info.line.with_socket(|socket| has_hung_up = self.server.host.has_hung_up(socket));
         }
         has_hung_up
