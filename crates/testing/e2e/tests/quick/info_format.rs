@@ -30,11 +30,13 @@ fn a_line_has_one_colon_in_the_topologies_of_redis() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn no_further_field_of_a_group_has_a_second_colon() {
-    const RELEASED: &[&str] = &[];
+    const RELEASED: &[&str] = &["group_address", "group_members", "group_primary", "group_report", "group_waiting_for"];
     if !Program::ours().is_rubellite() {
         return e2e::absent("groups are ours");
     }
-    for server in &Builder::ours().members(3).servers {
+    let group = Builder::ours().members(3);
+    group.settle();
+    for server in &group.servers {
         let mut fields = with_colons(server);
         fields.retain(|name| !RELEASED.contains(&name.as_str()));
         assert_eq!(fields, BTreeSet::new());

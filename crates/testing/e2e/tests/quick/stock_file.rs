@@ -111,6 +111,11 @@ fn a_node_that_has_joined_without_all_four_lines_obeys_them() {
         write_file(&server, &STOCK.replace("repl-diskless-sync-delay 5", ""));
         server.boot();
         assert_eq!(weakened(&server), BOTH);
+        if server.info("cluster_enabled") == "1" {
+            // A node has joined once it has a roster.
+            server.connect().expect("CLUSTER ADDSLOTSRANGE 0 16383", "OK");
+            server.connect().expect("DURABILITY FORCE", "OK");
+        }
         let files = ["group.state".to_owned(), format!("durability-{}.state", server.port())];
         wait::until("a state file", || files.iter().any(|name| server.file(name).exists()));
         assert_eq!(restart_with(&mut server, STOCK), BOTH);
