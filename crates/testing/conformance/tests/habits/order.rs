@@ -49,21 +49,25 @@ pub fn messages_lost(subject: &Subject<'_>) -> u64 {
         ["SUBSCRIBE __keyspace@0__:result", "SET result 1"],
     ];
     subject.connect().expect("CONFIG SET notify-keyspace-events K$", "OK");
-    let is_lost = |(round, [subscribe, publish]): &(usize, &[&str; 2])| {
-        let (mut listener, mut sender) = pair(subject, *round);
-        // A server that has been slow, or starved of CPU, keeps its event loops on separate threads for a while.
-        let mut server = subject.server.connect();
-        let is_spread = |line: &str| line.starts_with("threads_in_use:") && line != "threads_in_use:1";
-        wait::until("the server to use one thread", || !server.run("INFO server").text().lines().any(is_spread));
+    // A server that is starved of CPU spreads its event loops over threads, which have no common order.
+    let mut server = subject.server.connect();
+    let is_spread = |line: &str| line.starts_with("threads_in_use:") && line != "threads_in_use:1";
+    let mut has_one_thread = || !server.run("INFO server").text().lines().any(is_spread);
+    let mut is_lost = |round: usize, [subscribe, publish]: [&str; 2]| {
+        let (mut listener, mut sender) = pair(subject, round);
+        has_one_thread().then_some(())?;
         subject.while_stopped(|| {
             send(&mut listener, subscribe);
             send(&mut sender, publish);
         });
         assert!(!listener.receive().unwrap().is_error() && !sender.receive().unwrap().is_error());
         // The message, if there is one, precedes this reply.
-        listener.run("UNSUBSCRIBE").items()[0].text() == "unsubscribe"
+        let is_lost = listener.run("UNSUBSCRIBE").items()[0].text() == "unsubscribe";
+        has_one_thread().then_some(is_lost)
     };
-    MESSAGES.iter().cycle().take(24).enumerate().filter(is_lost).count() as u64
+    let on_one_thread =
+        |round: &usize| wait::until_some("a round on one thread", || is_lost(*round, MESSAGES[round % 4]));
+    (0..24).filter(on_one_thread).count() as u64
 }
 
 pub fn workers_in_turn(subject: &Subject<'_>) -> u64 {
