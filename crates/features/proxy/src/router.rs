@@ -20,7 +20,7 @@ use crate::pool::Pools;
 use crate::shared::Shared;
 use crate::slab::{Key, Slab};
 use crate::stats::Deltas;
-use crate::topology::Topology;
+use crate::topology::{NodeIndex, Topology};
 
 /// Buffers up to this size are used again, up to this many.
 const SPARE_SIZE: usize = 1024;
@@ -57,8 +57,8 @@ pub struct Router {
     pub needs_password: Option<(bool, u64)>,
     /// By lower-case name. `None` is a name that the servers do not know either.
     pub foreign: BTreeMap<Vec<u8>, (Option<Foreign>, u64)>,
-    /// The layouts in `CLUSTERSCAN` cursors, by their checksum.
-    pub layouts: BTreeMap<u16, Vec<u8>>,
+    /// The layouts in `CLUSTERSCAN` cursors, by their node and checksum.
+    pub layouts: BTreeMap<(Option<NodeIndex>, u16), Vec<u8>>,
     /// Lets the other threads serve the requests that have arrived earlier.
     pub await_other_threads: Option<Box<dyn Fn()>>,
     spares: Vec<Vec<u8>>,

@@ -1,7 +1,8 @@
 //! The subscriptions that clients of any thread have requested, and that the servers have not confirmed yet.
 //!
 //! A subscription may need a new link, while a later `PUBLISH` takes a shared one and would overtake it. So a request that
-//! can send a message waits for the subscriptions that were pending when it arrived.
+//! can send a message waits for the subscriptions that were pending when it arrived. Nothing waits while one is overdue:
+//! a server is not answering then, and its subscribers must not delay the clients of the others.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,8 +10,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
-/// How long a subscription delays other requests at most. Its server may be down.
-const HOLD_MS: u64 = 250;
+/// A subscription is overdue after this time.
+const HOLD_MS: u64 = 100;
 
 /// Which requests can send a message to a subscription.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -25,7 +26,7 @@ pub enum Senders {
 pub struct Subscribing {
     /// The length of the map, for the requests that find it empty.
     count: AtomicUsize,
-    /// The latest number, and by number: until when a subscription delays which requests.
+    /// The latest number, and by number: when a subscription is overdue, and which requests it delays.
     pending: Mutex<(u64, BTreeMap<u64, (u64, Senders)>)>,
 }
 
@@ -52,9 +53,9 @@ impl Subscribing {
     /// The number of the latest subscription, no greater than `up_to`, for which a request of `sender` has to wait.
     pub fn awaited(&self, sender: Senders, up_to: u64, now: u64) -> Option<u64> {
         let (_, pending) = &*self.pending.lock();
-        let mut recent = pending.range(..=up_to).rev().take_while(|(_, (until, _))| now < *until);
+        pending.values().next().filter(|(overdue_at, _)| now < *overdue_at)?;
         let can_reach = |senders| sender == Senders::Publishers || senders == Senders::Writers;
-        recent.find(|(_, (_, senders))| can_reach(*senders)).map(|(number, _)| *number)
+        pending.range(..=up_to).rfind(|(_, (_, senders))| can_reach(*senders)).map(|(number, _)| *number)
     }
 }
 

@@ -32,10 +32,10 @@
 mod balance;
 mod bell;
 mod crowd;
+mod hang_ups;
 mod inbox;
 mod linger;
 mod low_water;
-mod order;
 mod poller;
 mod pool;
 mod siblings;
@@ -53,8 +53,8 @@ use std::time::{Duration, Instant};
 use tls::Caller;
 
 pub use balance::Placement;
+pub use hang_ups::has_seen_all_hang_ups;
 pub use inbox::{ConnInfo, Inbox, Incoming};
-pub use order::serves_all_in_order;
 pub use pool::{DiskWork, Pool, Workload};
 pub use siblings::Sibling;
 pub use waker::Waker;
@@ -428,10 +428,11 @@ impl Core {
         if has_work { Some(Duration::ZERO) } else { timeout }
     }
 
-    /// Serves the first `count` events of the poll, which are this loop's. The turn that follows does the rest.
-    fn serve_first<H: Handler + ?Sized>(&mut self, handler: &mut H, count: usize) {
-        let unfinished = self.ready.len();
-        for event in lent(&mut self.poller).ready.drain(..count) {
+    /// Serves the poll's events up to the first of another loop. The turn that follows does the rest.
+    fn serve_first<H: Handler + ?Sized>(&mut self, handler: &mut H) {
+        let (unfinished, events) = (self.ready.len(), &mut lent(&mut self.poller).ready);
+        let count = events.iter().take_while(|event| event.socket.event_loop == self.index).count();
+        for event in events.drain(..count) {
             mark(&mut self.conns, &mut self.ready, &mut self.flush, self.running, event);
         }
         // Connections that have had their share wait for that turn.
@@ -555,6 +556,7 @@ impl Core {
                     *input = self.buffers.pop().unwrap_or_else(|| Vec::with_capacity(READ_SIZE));
                     is_lent = true;
                 }
+                hang_ups::note_read();
                 fill(conn, input, want)
             } else {
                 0
@@ -737,7 +739,6 @@ impl Reenter for Core {
     fn serve_limited(&mut self, handler: &mut dyn LimitedHandler) -> io::Result<()> {
         // The thread's other loops wait for the long command too.
         self.monitor.iter().for_each(|monitor| monitor.ring(Sleep::Doze));
-        order::disturb();
         lent(&mut self.poller).poll(Some(Duration::ZERO))?;
         self.take_events();
         self.welcome(handler);

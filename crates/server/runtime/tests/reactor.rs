@@ -9,7 +9,7 @@ use std::os::unix::net::UnixStream;
 use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 use std::time::Duration;
 
-use runtime::reactor::{DiskWork, Inbox, Incoming, Pool, READ_SIZE, Stream, serves_all_in_order};
+use runtime::reactor::{DiskWork, Inbox, Incoming, Pool, READ_SIZE, Stream, has_seen_all_hang_ups};
 use runtime::{ConnInfo, Connections, Handler, LimitedHandler, Reactor, Reenter, Verdict};
 
 #[derive(Default)]
@@ -32,7 +32,7 @@ struct Lines {
     over: bool,
     want: usize,
     unblock: Option<Receiver<()>>,
-    /// Gets each line, and whether it is known to be in order. The loop stands still until it is taken.
+    /// Gets each line, and whether all hang-ups were known then. The loop stands still until it is taken.
     executed: Option<SyncSender<(Vec<u8>, bool)>>,
 }
 
@@ -54,7 +54,7 @@ impl Lines {
     }
 
     fn execute(&mut self, token: usize, line: &[u8], io: &mut dyn Reenter) {
-        self.executed.iter().for_each(|executed| executed.send((line.to_vec(), serves_all_in_order())).unwrap());
+        self.executed.iter().for_each(|executed| executed.send((line.to_vec(), has_seen_all_hang_ups())).unwrap());
         let client = self.clients.get_mut(&token).unwrap();
         match line {
             b"block\n" => client.blocked = true,
@@ -816,7 +816,7 @@ fn a_thread_serves_the_connections_of_all_its_loops_in_the_order_of_arrival() {
         ours
     }));
     let order = [5, 2, 1, 3, 8, 7, 6, 4];
-    let served = std::thread::scope(|scope| {
+    let (served, knows_when_alone) = std::thread::scope(|scope| {
         scope.spawn(|| pool.run(0, &NoDisk).unwrap());
         for client in &mut clients {
             client.write_all(b"ready\n").unwrap();
@@ -824,17 +824,17 @@ fn a_thread_serves_the_connections_of_all_its_loops_in_the_order_of_arrival() {
         }
         // The second line holds the thread while the others arrive.
         clients[0].write_all(b"one\ntwo\n").unwrap();
-        lines.recv().unwrap();
+        let (_, knows_when_alone) = lines.recv().unwrap();
         order.iter().for_each(|number| clients[*number].write_all(format!("{number}\n").as_bytes()).unwrap());
         let served = Vec::from_iter(
-            lines.iter().skip(1).take(order.len()).map(|(line, is_ordered)| (usize::from(line[0] - b'0'), is_ordered)),
+            lines.iter().skip(1).take(order.len()).map(|(line, knows)| (usize::from(line[0] - b'0'), knows)),
         );
         for client in &mut clients[..3] {
             client.write_all(b"over\n").unwrap();
             lines.recv().unwrap();
         }
-        served
+        (served, knows_when_alone)
     });
-    assert_eq!(served, order.map(|number| (number, true)));
-    assert!(!serves_all_in_order(), "this thread runs no loop");
+    assert_eq!(served, order.map(|number| (number, false)), "any of several sockets may have been closed");
+    assert!(knows_when_alone);
 }

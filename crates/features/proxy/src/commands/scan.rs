@@ -24,7 +24,7 @@ use crate::router::Router;
 
 /// Checksums are below this.
 const CHECKSUMS: u16 = 1 << 12;
-/// Cursors from this on are those of a proxy of 0.7.0 or earlier, and start the scan again.
+/// Cursors from this on are those that a proxy of 0.7.0 or earlier issued for a slot. They start the scan again.
 const OLD_CURSORS: u64 = 1 << 62;
 const SLOTS: u64 = crc16::SLOTS as u64;
 
@@ -125,7 +125,9 @@ impl Scan {
 
     fn by_slot(mut self, router: &mut Router, client: &mut Client, from: SlotCursor, is_first: bool) -> Option<Task> {
         // A layout that this thread has not seen is learnt by starting the slot.
-        let layout = router.layouts.get(&from.layout).filter(|_| from.position != 0);
+        let shard_of = |router: &Router, slot| router.topology.shard_of(slot).map(|shard| shard.primary);
+        let node = shard_of(router, from.slot);
+        let layout = router.layouts.get(&(node, from.layout)).filter(|_| from.position != 0);
         let is_learning = layout.is_none() && from.position != 0;
         let (layout, position) = layout.map_or((&b"0"[..], 0), |layout| (layout, from.position));
         let cursor = [layout, b"-{", crc16::tag_of(from.slot), b"}-", position.to_string().as_bytes()].concat();
@@ -146,14 +148,12 @@ impl Scan {
                 self.take(keys);
                 return if text == b"0" { self.answer(client, 0) } else { fail(client, &errors::UNEXPECTED_REPLY) };
             };
-            router.layouts.insert(next.layout, layout.to_vec());
+            router.layouts.insert((node, next.layout), layout.to_vec());
             if is_learning && (next.slot, next.layout) == (from.slot, from.layout) {
                 return self.by_slot(router, client, from, false);
             }
             self.take(keys);
-            let shard_of = |slot| router.topology.shard_of(slot).map(|shard| shard.primary);
-            let is_next_node =
-                next.position == 0 && next.slot > from.slot && shard_of(next.slot) != shard_of(from.slot);
+            let is_next_node = next.position == 0 && next.slot > from.slot && shard_of(router, next.slot) != node;
             if is_next_node && self.found < self.count {
                 return self.by_slot(router, client, next, false);
             }

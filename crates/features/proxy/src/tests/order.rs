@@ -162,10 +162,15 @@ fn a_write_waits_briefly_for_a_subscription_to_notifications() {
     rig.requests(3);
     rig.send(writer, &["SET a 1"]);
     rig.send(reader, &["GET a"]);
-    rig.pass(249);
+    rig.pass(99);
     rig.expect(3, &["GET a"]);
     rig.pass(1);
     rig.expect(3, &["SET a 1"]);
+    // The first subscription is overdue now.
+    let another = rig.client();
+    rig.send(another, &["SUBSCRIBE n"]);
+    rig.send(reader, &["EVAL return 1 a"]);
+    assert!(rig.requests(3).contains(&"EVAL return 1 a".to_owned()));
 }
 
 #[test]

@@ -283,7 +283,7 @@ impl Sockets for ProcessHost {
 
     fn has_hung_up(&self, socket: i32) -> bool {
         // This saves a system call for each job of a queue under light load.
-        !reactor::serves_all_in_order() && runtime::stream::has_hung_up(socket)
+        !reactor::has_seen_all_hang_ups() && runtime::stream::has_hung_up(socket)
     }
 
     fn unread(&self, socket: i32) -> usize {

@@ -95,11 +95,11 @@ impl Poller {
         Ok(())
     }
 
-    /// The loop of the first event, and how many of its events precede one of another loop. `None` if there is no other.
+    /// The loop of the first event, if there are events of another loop too.
     #[inline]
-    pub(super) fn first_run(&self) -> Option<(usize, usize)> {
+    pub(super) fn first_of_several_loops(&self) -> Option<usize> {
         let first = self.ready.first()?.socket.event_loop;
-        Some((first, self.ready.iter().position(|event| event.socket.event_loop != first)?))
+        self.ready.iter().any(|event| event.socket.event_loop != first).then_some(first)
     }
 
     /// Starts to watch a socket for input, and perhaps for room. What it is ready for already is reported too.

@@ -39,7 +39,7 @@ use super::balance::MOST_SHARED;
 use super::bell::{Bell, Sleep};
 use super::poller::Poller;
 use super::waker::{Alarm, Waker};
-use super::{Core, Handler, Inbox, order};
+use super::{Core, Handler, Inbox, hang_ups};
 use crate::usage::Scheduler;
 use crate::{clock, trace};
 
@@ -107,8 +107,8 @@ struct Assigned {
 /// What a thread does for a loop.
 #[derive(Clone, Copy)]
 enum Step {
-    /// Serves so many events at the front of the poll's list. An iteration follows.
-    Input(usize),
+    /// Serves the loop's events at the front of the poll's list. An iteration follows.
+    Input,
     Iteration,
     /// See [`Handler::after_disk_work`].
     AfterDiskWork {
@@ -180,12 +180,11 @@ impl<H: Handler + Send> Pool<H> {
         while !self.is_over.load(SeqCst) {
             let assignments = self.assignments.load(SeqCst);
             if std::mem::replace(&mut seen, assignments) != assignments {
-                order::disturb();
                 mine.clear();
                 mine = self.assigned_to(me);
             }
             thread.now = clock::monotonic_ns();
-            if thread.poller.as_ref().is_some_and(|poller| poller.first_run().is_some()) {
+            if thread.poller.as_ref().is_some_and(|poller| poller.first_of_several_loops().is_some()) {
                 self.serve_in_order(&mut thread, &mut mine);
             }
             for assigned in &mut mine {
@@ -217,8 +216,9 @@ impl<H: Handler + Send> Pool<H> {
                 }
                 event_loop.inbox.waker().thread() == me
             });
-            order::note_poll(|| self.loops.iter().all(|it| it.inbox.waker().thread() == me));
             poller.wait((due != u64::MAX).then(|| Duration::from_nanos(due.saturating_sub(thread.now))))?;
+            let is_one_request = matches!(poller.ready[..], [event] if !event.hung_up);
+            hang_ups::note_poll(is_one_request && self.loops.iter().all(|it| it.inbox.waker().thread() == me));
         }
         Ok(())
     }
@@ -247,10 +247,9 @@ impl<H: Handler + Send> Pool<H> {
     fn serve_in_order(&self, thread: &mut Running<'_>, mine: &mut [Assigned]) {
         // A turn within a turn adds events, and a loop that is moving takes none.
         for _ in 0..thread.poller.as_ref().map_or(0, |poller| poller.ready.len()) {
-            let Some((index, count)) = thread.poller.as_ref().and_then(|poller| poller.first_run()) else { return };
-            let is_here = |it: &&mut Assigned| it.index == index && it.waker.thread() == thread.me;
-            let Some(assigned) = mine.iter_mut().find(is_here) else { return };
-            self.step(thread, assigned, Step::Input(count));
+            let first = thread.poller.as_ref().and_then(|poller| poller.first_of_several_loops());
+            let Some(assigned) = mine.iter_mut().find(|it| Some(it.index) == first) else { return };
+            self.step(thread, assigned, Step::Input);
         }
     }
 
@@ -298,9 +297,9 @@ impl<H: Handler + Send> Pool<H> {
         let (me, index, event_loop) = (thread.me, assigned.index, &self.loops[assigned.index]);
         (assigned.due, assigned.awaits_disk_work) = (u64::MAX, false);
         if event_loop.assigned.load(SeqCst) != me {
-            return order::disturb();
+            return;
         }
-        let Some(mut state) = event_loop.state.try_lock() else { return order::disturb() };
+        let Some(mut state) = event_loop.state.try_lock() else { return };
         if let (Some(handler), core) = &mut *state {
             std::mem::swap(&mut core.poller, thread.poller);
             if event_loop.inbox.waker().thread() != me {
@@ -309,7 +308,7 @@ impl<H: Handler + Send> Pool<H> {
             }
             self.begin(thread, index);
             match step {
-                Step::Input(count) => core.serve_first(handler, count),
+                Step::Input => core.serve_first(handler),
                 Step::Iteration => core.turn(handler),
                 Step::AfterDiskWork { is_done } => {
                     handler.after_disk_work(is_done);
@@ -320,7 +319,7 @@ impl<H: Handler + Send> Pool<H> {
             let is_over = handler.is_over();
             if is_over {
                 core.finish(handler);
-            } else if matches!(step, Step::Input(_)) {
+            } else if matches!(step, Step::Input) {
                 assigned.due = 0;
             } else if handler.awaits_disk_work() {
                 (assigned.due, assigned.awaits_disk_work) = (0, true);

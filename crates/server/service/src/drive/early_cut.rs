@@ -81,6 +81,8 @@ fn find_leader(
     let files = server.disk.list(disk::path(&config.aof.appenddirname)).ok()?;
     let size: u64 = files.iter().filter_map(|path| server.disk.len(path)).sum();
     let patience_ms = if was_primary { (size / BYTES_PER_MS).min(MAX_WAIT_MS) } else { 0 };
+    // This is part of the load, so that the server answers the other copies, which may be asking it too.
+    server.persistence.loading.begin(server.engine.now().0 / 1000, size);
     let mut waited_ms = 0;
     loop {
         let (replies, began) = (ask(server, config, others), waited_ms);

@@ -54,6 +54,10 @@ impl Subject<'_> {
         Subject { address: server.address(), front: server, server }
     }
 
+    fn is_our_server(&self) -> bool {
+        self.address == self.server.address() && self.server.run("INFO server").text().contains("rubellite_version")
+    }
+
     /// A connection that has been served once.
     fn connect(&self) -> Connection {
         let mut client = wait::until_some("a connection", || Connection::open_at(self.address).ok());

@@ -29,10 +29,18 @@ pub fn jobs_lost(subject: &Subject<'_>) -> u64 {
         let (mut worker, mut producer) = pair(subject, *round);
         send(&mut worker, block);
         subject.server.wait_for_info("blocked_clients", "1");
+        // Valkey loses the job if the producer's socket was readable first. Only a server can see what came between.
+        let pings = subject.is_our_server() && round % 5 == 0;
         subject.while_stopped(|| {
+            if pings {
+                send(&mut producer, "PING");
+            }
             drop(worker);
             send(&mut producer, add);
         });
+        if pings {
+            producer.receive().unwrap();
+        }
         assert!(!producer.receive().unwrap().is_error());
         subject.server.wait_for_info("blocked_clients", "0");
         producer.run(take).to_string() == "(nil)"

@@ -160,6 +160,7 @@ fn scan(cluster: &Cluster, proxy: &Server) {
         let page = proxy.run(&format!("SCAN {cursor} COUNT 20"));
         found.extend(texts(&page.items()[1]));
         cursor = page.items()[0].text();
+        assert!(cursor.len() <= 14, "Lua prints no more digits of {cursor}");
         if cursor.parse::<i64>().expect("a decimal cursor") == 0 {
             break;
         }
