@@ -53,12 +53,21 @@ pub fn request(server: &Server, mut wish: Wish, waiter: Option<Waiter>, describe
     if !is_new {
         return;
     }
+    if !wish.now && !wish.force && server.persistence.is_saving_for_client() {
+        return server.life.shutdown.advance(Stage::Asked, Stage::BehindSave);
+    }
     // What needs no waiting happens at once, whatever the control thread is waiting for.
     let control = server.control.load();
     let waits = fails_over(server, &control, wish) || !needs_no_replicas(server, &control, wish);
     if !rests(server, waiter.is_some()) && !waits {
         last_look(server, &control, wish);
     }
+    server.host.wake_control();
+}
+
+/// A save has ended. A shutdown that has waited for it does not wait for the next one too.
+pub(crate) fn continue_after_save(server: &Server) {
+    server.life.shutdown.advance(Stage::BehindSave, Stage::Asked);
     server.host.wake_control();
 }
 
@@ -122,7 +131,8 @@ pub(crate) fn wants_failover(server: &Server) -> bool {
 pub(crate) fn forbids_rewrite(server: &Server) -> bool {
     let Some(Progress { wish, stage, .. }) = server.life.shutdown.progress() else { return false };
     match stage {
-        Stage::Asked | Stage::Failover(..) | Stage::Replicas(_) | Stage::Failed | Stage::Aborted => false,
+        Stage::BehindSave | Stage::Asked | Stage::Failover(..) | Stage::Replicas(_) => false,
+        Stage::Failed | Stage::Aborted => false,
         Stage::Save | Stage::Saves => wish.force || !server.persistence.aof.is_incomplete(),
     }
 }
@@ -139,6 +149,7 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
     }
     let now = server.engine.now();
     match stage {
+        Stage::BehindSave if !server.persistence.is_saving_for_client() => continue_after_save(server),
         Stage::Asked => {
             let control = executor.control();
             let timeout = if wish.now { 0 } else { i64::from(control.config.process.shutdown_timeout) * 1000 };
@@ -187,7 +198,7 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
             server.host.shutdown_aborted();
             resume_writes(executor);
         }
-        Stage::Replicas(_) | Stage::Saves => {}
+        Stage::BehindSave | Stage::Replicas(_) | Stage::Saves => {}
     }
 }
 

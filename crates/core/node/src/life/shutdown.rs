@@ -26,6 +26,8 @@ pub struct Wish {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Stage {
+    /// A client's `SAVE` is running, which Redis would finish before it handles a signal.
+    BehindSave,
     /// The control thread has not seen it.
     Asked,
     /// A replica is taking over. The time is the end of `shutdown-timeout`.

@@ -79,9 +79,10 @@ impl Owner for ServerOwner<'_> {
 
     fn saved(&self, Saved { succeeded, waiters, exit }: Saved) {
         if !exit.is_some_and(|exit| shutdown::saved(self.0, succeeded, exit)) {
-            // First, so that a client that saves again and again does not overtake those that wait.
+            // First, so that the commands that wait run before this client's next `SAVE`.
             self.0.recheck();
             saving::answer(self.0, waiters, succeeded);
+            shutdown::continue_after_save(self.0);
         }
     }
 }

@@ -133,3 +133,18 @@ fn a_half_closed_client_gets_the_reply_to_a_slow_command() {
     assert!(server.file("dump.rdb").exists(), "the connection has ended before the last save");
     assert!(server.wait_for_end().success());
 }
+
+#[test]
+fn a_signal_lets_a_running_save_finish() {
+    let mut server = Server::start(&["--save", "", "--rdb-key-save-delay", "5000"]);
+    let sets: Vec<String> = (0..200).map(|n| format!("SET key:{n} {n}")).collect();
+    let mut client = server.connect();
+    client.run_all(&sets).unwrap();
+    client.send(&["SAVE"]).unwrap();
+    let is_snapshot = |file: std::fs::DirEntry| file.file_name().to_string_lossy().ends_with(".rdb");
+    e2e::wait::until("a file", || std::fs::read_dir(server.file("")).unwrap().flatten().any(is_snapshot));
+    server.signal("TERM");
+    assert!(server.wait_for_end().success());
+    server.boot();
+    server.connect().expect("DBSIZE", "(integer) 200");
+}
