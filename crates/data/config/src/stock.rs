@@ -78,9 +78,15 @@ impl Config {
         all().filter(|(it, _)| stock.count(it.name) > 0 && stock.holds(it, self)).map(|(it, _)| it.name).collect()
     }
 
-    /// Whether all four directives have the values of those lines.
-    pub fn has_stock_values(&self) -> bool {
-        all().all(|(it, value)| it.set_shown(&mut self.clone(), value.as_bytes()) == Ok(false))
+    /// The directives that have the values of those lines.
+    pub fn with_stock_values(&self) -> Vec<&'static str> {
+        let unchanged = all().filter(|(it, value)| it.set_shown(&mut self.clone(), value.as_bytes()) == Ok(false));
+        unchanged.map(|(it, _)| it.name).collect()
+    }
+
+    /// Whether the stock line of this directive was read, and is ignored.
+    pub fn ignores_stock_line(&self, name: &str) -> bool {
+        self.sources.named.stock.ignores(name)
     }
 
     /// Treats the stock lines of these directives as absent. A directive that has been changed since keeps its value.
@@ -183,9 +189,9 @@ mod tests {
     fn a_value_that_a_command_has_changed_stays() {
         let config = load(STOCK.as_bytes(), Mode::Server, &mut StockFile).unwrap().config;
         let lines = config.stock_lines();
-        assert!(config.has_stock_values());
+        assert_eq!(config.with_stock_values(), lines);
         let mut config = set(&config, &[(b"appendfsync", b"no")], Origin::default()).unwrap().config;
-        assert!(!config.has_stock_values() && !config.stock_lines().contains(&"appendfsync"));
+        assert!(config.with_stock_values().len() == 3 && !config.stock_lines().contains(&"appendfsync"));
         config.ignore_stock_lines(&lines);
         config.apply_group_defaults(&[]);
         assert_eq!(obeyed(&config), ["appendfsync"]);

@@ -3,8 +3,8 @@
 //! Invariants
 //! 1. Only a node that joins with all four lines ignores any. An upgrade therefore changes no node's settings.
 //! 2. The baseline records that before the node's other files show that it has joined.
-//! 3. A line stays ignored until it is edited or rewritten, so that an edit of another line does not turn off the AOF.
-//!    All four are ignored whenever they return, as in a fresh copy of the file.
+//! 3. A line stays ignored until `CONFIG REWRITE` writes its value, even if it leaves the file and returns. So a template
+//!    with one line edited does not turn off the AOF. All four are ignored whenever they return together.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ pub(crate) fn at_start(config: &mut Arc<Config>, platform: &Platform) -> Result<
         Arc::make_mut(config).ignore_stock_lines(&lines);
         log(&*platform.host, config, &lines);
     }
-    if record.as_ref() != Some(&lines) {
+    if has_all && record.as_ref() != Some(&lines) {
         // The second read reports a damaged file.
         let mut baseline = baseline.or_else(|| files::read_baseline(platform)).unwrap_or_default();
         baseline.ignore_stock_lines(lines, config);
@@ -85,10 +85,10 @@ pub(crate) fn save_entry(server: &Server) -> Result<(), String> {
 pub(crate) fn note_rewritten(server: &Server, config: &Config) {
     let Some(shared) = server.features.get::<SharedConfig>() else { return };
     let mut edits = shared.edits.lock();
-    if edits.baseline.stock_lines.take().is_none() {
-        return;
-    }
-    let stock_lines = (!config.has_stock_values()).then(Vec::new);
+    let Some(mut names) = edits.baseline.stock_lines.take() else { return };
+    let meant = config.with_stock_values();
+    names.retain(|name| !meant.contains(name));
+    let stock_lines = (meant.len() < STOCK_LINES.len()).then_some(names);
     edits.baseline.stock_lines.clone_from(&stock_lines);
     drop(edits);
     // A node that shares its configuration saves its whole baseline next.
@@ -102,7 +102,10 @@ pub(crate) fn note_rewritten(server: &Server, config: &Config) {
 /// The directives whose stock lines this server ignores.
 pub(crate) fn ignored(server: &Server) -> Vec<&'static str> {
     let shared = server.features.get::<SharedConfig>();
-    shared.and_then(|it| it.edits.lock().baseline.stock_lines.clone()).unwrap_or_default()
+    let mut names = shared.and_then(|it| it.edits.lock().baseline.stock_lines.clone()).unwrap_or_default();
+    let config = server.control.load().config.clone();
+    names.retain(|name| config.ignores_stock_line(name));
+    names
 }
 
 fn topic(config: &Config) -> &'static str {

@@ -81,7 +81,7 @@ fn a_server_with_a_stock_file_grows_into_a_group_that_survives_a_crash() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn a_stock_line_is_ignored_until_it_is_edited_or_rewritten() {
+fn a_stock_line_is_ignored_until_it_is_repeated_or_rewritten() {
     if !is_rubellite("groups") {
         return;
     }
@@ -90,8 +90,12 @@ fn a_stock_line_is_ignored_until_it_is_edited_or_rewritten() {
         assert_eq!([weakened(&server), server.info("config_ignored")], ["", ALL]);
         assert_eq!(restart_with(&mut server, &STOCK.replace("256mb", "1gb")), "");
         assert_eq!(restart_with(&mut server, &STOCK.replace("appendfsync everysec", "")), "");
-        assert_eq!(restart_with(&mut server, "appendfsync everysec"), "appendfsync");
+        assert_eq!(restart_with(&mut server, &"appendfsync everysec\n".repeat(2)), "appendfsync");
         assert_eq!(restart_with(&mut server, STOCK), "");
+
+        server.connect().expect("CONFIG REWRITE", "OK");
+        server.kill_and_restart();
+        assert_eq!(restart_with(&mut server, &STOCK.replace("delay 5", "delay 0")), "");
 
         server.connect().expect("CONFIG SET appendonly no", "OK");
         server.connect().expect("CONFIG REWRITE", "OK");
