@@ -26,8 +26,13 @@ pub enum Senders {
 pub struct Subscribing {
     /// The length of the map, for the requests that find it empty.
     count: AtomicUsize,
-    /// The latest number, and by number: when a subscription is overdue, and which requests it delays.
-    pending: Mutex<(u64, BTreeMap<u64, (u64, Senders)>)>,
+    /// The latest number, and the subscriptions by number.
+    pending: Mutex<(u64, BTreeMap<u64, Hold>)>,
+}
+
+struct Hold {
+    overdue_at: u64,
+    senders: Senders,
 }
 
 /// A subscription is pending until this is dropped.
@@ -40,7 +45,7 @@ impl Subscribing {
     pub fn begin(self: &Arc<Self>, senders: Senders, now: u64) -> Pending {
         let (latest, pending) = &mut *self.pending.lock();
         *latest += 1;
-        pending.insert(*latest, (now + HOLD_MS, senders));
+        pending.insert(*latest, Hold { overdue_at: now + HOLD_MS, senders });
         self.count.store(pending.len(), Ordering::SeqCst);
         Pending { among: self.clone(), number: *latest }
     }
@@ -53,9 +58,9 @@ impl Subscribing {
     /// The number of the latest subscription, no greater than `up_to`, for which a request of `sender` has to wait.
     pub fn awaited(&self, sender: Senders, up_to: u64, now: u64) -> Option<u64> {
         let (_, pending) = &*self.pending.lock();
-        pending.values().next().filter(|(overdue_at, _)| now < *overdue_at)?;
+        pending.values().next().filter(|oldest| now < oldest.overdue_at)?;
         let can_reach = |senders| sender == Senders::Publishers || senders == Senders::Writers;
-        pending.range(..=up_to).rfind(|(_, (_, senders))| can_reach(*senders)).map(|(number, _)| *number)
+        pending.range(..=up_to).rfind(|(_, hold)| can_reach(hold.senders)).map(|(number, _)| *number)
     }
 }
 
