@@ -408,27 +408,35 @@ impl Cluster {
         if self.nodes.myself().is_replica() {
             return;
         }
-        let me = self.nodes.me;
         let mut foreign: BTreeMap<Key, SlotSet> = BTreeMap::new();
-        let importing = self.migrations.importing_slots();
-        for slot in held.iter().filter(|slot| !importing.contains(*slot)) {
-            match self.slots.owner(slot) {
-                Some(owner) if owner == me => {}
-                _ if self.slots.importing.contains_key(&slot) => {}
-                None => {
-                    t.notice(|| format!("I have keys for unassigned slot {slot}. Taking responsibility for it."));
-                    self.slots.give(&mut self.nodes, slot, me);
-                    self.todo.save_and_judge();
-                    self.todo.fsync = true;
-                }
-                Some(owner) => {
-                    foreign.entry(owner).or_default().insert(slot);
-                }
+        for slot in self.stray_slots(held).iter() {
+            if let Some(owner) = self.slots.owner(slot) {
+                foreign.entry(owner).or_default().insert(slot);
+                continue;
             }
+            t.notice(|| format!("I have keys for unassigned slot {slot}. Taking responsibility for it."));
+            let me = self.nodes.me;
+            self.slots.give(&mut self.nodes, slot, me);
+            self.todo.save_and_judge();
+            self.todo.fsync = true;
         }
         for (owner, slots) in foreign {
             self.set_aside(t, slots, owner);
         }
+    }
+
+    /// The `held` slots that this node neither owns nor imports.
+    fn stray_slots(&self, held: &SlotSet) -> SlotSet {
+        let mut stray = held.clone();
+        stray.subtract(&self.nodes.myself().slots);
+        stray.subtract(&self.migrations.importing_slots());
+        stray.iter().filter(|slot| !self.slots.importing.contains_key(slot)).collect()
+    }
+
+    /// The `held` slots that another shard owns and this node does not import, each with its owner.
+    pub fn foreign_slots(&self, held: &SlotSet) -> Vec<(Slot, NodeId)> {
+        let owner = |slot| self.slots.owner(slot).filter(|owner| !self.nodes.same_shard(*owner, self.nodes.me));
+        self.stray_slots(held).iter().filter_map(|slot| Some((slot, self.nodes[owner(slot)?].id))).collect()
     }
 
     /// Replaces the migrating and importing slots with those of a full sync. Unknown nodes are added by their ID.

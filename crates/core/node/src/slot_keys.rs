@@ -4,6 +4,9 @@
 //! that gossip alone gives to another node may be ours again a moment later, when the node that claims it turns out to
 //! have come back from the dead; Redis deletes the keys at once. Here they are set *aside*: no longer served, not in DBSIZE,
 //! counted in memory, and put back when the slot becomes this node's own again (`aside.rs`).
+//!
+//! Under `durability replicated` only the log changes the data, because the node that receives a claim may have been replaced.
+//! Gossip moves no key ([`lose_slots`]), a leader removes the keys of other shards ([`remove_foreign_keys`]), and nothing is put back.
 
 use std::cell::RefCell;
 
@@ -156,6 +159,56 @@ pub(crate) fn propagate_note(executor: &mut Executor<'_>, note: &Note) {
     }
 }
 
+/// Gossip has given these slots of a primary to `owner`. The lease has the global lock.
+pub(crate) fn lose_slots(executor: &mut Executor<'_>, slots: &SlotSet, owner: Option<NodeId>) {
+    let server = executor.server;
+    // A site deletes the keys, since the other sites have them.
+    if !server.durability.is_on() || server.features.shadows.is_some() {
+        return slots.iter().for_each(|slot| set_aside_and_warn(executor, slot, owner));
+    }
+    let held: SlotSet = held_slots(executor).iter().filter(|slot| slots.contains(*slot)).collect();
+    let foreign = server.cluster.as_ref().map(|node| node.ask(|machine| machine.foreign_slots(&held)));
+    if let Some([(slot, owner), more @ ..]) = foreign.as_deref() {
+        let text = format!(
+            "Node {owner} claims slot {slot} and {} more in which this node has keys. They are not served, and stay in \
+             the dataset until a leader of this shard removes them",
+            more.len()
+        );
+        server.host.log(LogLevel::Warning, &text);
+    }
+}
+
+/// A durable primary begins to lead. It removes the keys of slots that another shard owns, as after a migration that its
+/// predecessor has not cleaned up. The lease has the global lock.
+pub(crate) fn remove_foreign_keys(executor: &mut Executor<'_>) {
+    let server = executor.server;
+    let Some(node) = &server.cluster else { return };
+    let held = held_slots(executor);
+    let foreign = node.ask(|machine| machine.foreign_slots(&held));
+    if !foreign.is_empty() {
+        // The log must not show the removal before `nodes.conf` has its cause.
+        server.files.thread.add_fence(node.promise_pass(), server.journal.end().0);
+    }
+    foreign.into_iter().for_each(|(slot, owner)| set_aside_and_warn(executor, slot, Some(owner)));
+}
+
+/// The node is about to replicate another shard. A durable primary that has lost its last slot keeps a copy of its keys,
+/// which the full sync would delete. The lease has the global lock.
+pub(crate) fn leave_shard(executor: &mut Executor<'_>) {
+    if executor.server.durability.is_on() && !executor.control().is_replica() {
+        held_slots(executor).iter().for_each(|slot| set_aside_and_warn(executor, slot, None));
+    }
+}
+
+fn set_aside_and_warn(executor: &mut Executor<'_>, slot: Slot, owner: Option<NodeId>) {
+    let server = executor.server;
+    let (host, keys) = (&server.host, set_aside(executor, slot, owner, true));
+    if keys > 0 {
+        host.log(LogLevel::Notice, &log_text::cluster_node::dirty_slot(slot.number()));
+        host.log(LogLevel::Warning, &log_text::cluster_node::set_aside(slot.number(), keys));
+    }
+}
+
 /// Takes the keys of a slot that this node has claimed out of the keyspace. They are not deleted, only not served.
 /// With `logs`, this is journaled for replicas and the AOF (`notes.rs`). The lease has the global lock.
 pub fn set_aside(executor: &mut Executor<'_>, slot: Slot, owner: Option<NodeId>, logs: bool) -> usize {
@@ -254,7 +307,8 @@ pub fn bring_back(executor: &mut Executor<'_>, is_mine: impl Fn(Slot) -> bool) {
     let mut scratch = Scratch::default();
     scratch.begin();
     let logs = executor.server.journal.is_awake();
-    if !node.aside.has_any(&is_mine) {
+    // The log may have deleted these keys since, and a full sync or a cut would hide that from this copy.
+    if executor.server.durability.is_on() || !node.aside.has_any(&is_mine) {
         return;
     }
     // First, so that a snapshot which fails for want of these keys is known to be given up, and is begun anew.

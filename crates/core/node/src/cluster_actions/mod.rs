@@ -20,8 +20,8 @@ use crate::control::{Control, Pause, PauseReason, Role, UnsavedSlots};
 use crate::replication::role::change_role;
 use crate::run::Executor;
 use crate::run::effects::subscriptions::deliver_shard;
+use crate::server::Server;
 use crate::server::counted_memory::counted;
-use crate::server::{LogLevel, Server};
 use crate::slot_keys;
 use platform::replication_id;
 
@@ -59,6 +59,7 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {
         Action::ViewChanged(view) => take_view(executor, node, view),
         Action::Follow { ip, port, resync } => {
             if resync {
+                slot_keys::leave_shard(executor);
                 server.durability.with(|state, at| state.member.discard_copy(at.now));
                 // Nobody knows this name: the primary cannot but send everything.
                 server.journal.set_history(History::new(replication_id(&*server.host)));
@@ -87,15 +88,7 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {
         Action::Migration(Task::Propagate(record)) => {
             slot_keys::propagate_note(executor, &Note::Migration(Box::new(record)))
         }
-        Action::SetAside { slots, owner } => {
-            for slot in slots.iter() {
-                let keys = slot_keys::set_aside(executor, slot, owner, true);
-                if keys > 0 {
-                    server.host.log(LogLevel::Notice, &log_text::cluster_node::dirty_slot(slot.number()));
-                    server.host.log(LogLevel::Warning, &log_text::cluster_node::set_aside(slot.number(), keys));
-                }
-            }
-        }
+        Action::SetAside { slots, owner } => slot_keys::lose_slots(executor, &slots, owner),
         Action::FlushAll => flush_all(executor),
         Action::DropShardChannels { slots } => {
             let lost = server.pubsub.take_shard_channels(|name| slots.contains(::cluster::Slot::of(name)));

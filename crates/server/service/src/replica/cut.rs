@@ -181,9 +181,7 @@ fn boundary(server: &Server, fork: u64) -> Option<Boundary> {
 /// Why this running copy takes a full sync instead.
 fn refusal(server: &Server, fork: u64, cut: Option<&Cut>) -> Option<FullSyncReason> {
     let surplus = cut.map(|cut| cut.surplus).or_else(|| Surplus::in_memory(&server.journal, ReplOffset(fork)));
-    let mut surplus = surplus.unwrap_or(Surplus { has_writes: true, ..Surplus::default() });
-    // A load would repeat earlier records about the keys that are set aside now.
-    surplus.moves_slots |= surplus.has_writes && server.cluster.as_ref().is_some_and(|node| node.aside.slots() > 0);
+    let surplus = surplus.unwrap_or(Surplus { has_writes: true, ..Surplus::default() });
     let needs_files = surplus.has_writes || server.persistence.aof.is_on() || boundary(server, fork).is_none();
     let lacks_files = cut.is_none() && needs_files;
     server.durability.with(|state, _| {

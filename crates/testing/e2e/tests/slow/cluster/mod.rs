@@ -14,6 +14,7 @@
 mod atomic;
 mod create_cluster;
 mod directive;
+mod durable_keys;
 mod failover;
 mod load;
 mod manager;
