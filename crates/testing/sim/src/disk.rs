@@ -11,7 +11,7 @@
 //!
 //! A *full* disk takes part of what is appended. A *lying* one says that it has synced, and has not: then nothing can be
 //! promised, and only what follows can be looked at. A *sick* one fails to sync, and tells, but only once: what it should have
-//! kept is gone, unless it is written again. A *crowded* one has no room for another name.
+//! kept never reaches the disk, unless it is written again. As on Linux, reads go on showing it until the power fails. A *crowded* one has no room for another name.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -44,8 +44,14 @@ struct Node {
 
 impl Node {
     fn keep(&mut self) {
-        self.kept.clone_from(&self.bytes);
-        self.kept[self.dropped.clone()].fill(0);
+        self.kept = self.written_back();
+    }
+
+    /// The content after all dirty pages are written. In place of dropped ones, the disk has what it had, or zeros.
+    fn written_back(&self) -> Vec<u8> {
+        let mut bytes = self.bytes.clone();
+        self.dropped.clone().for_each(|at| bytes[at] = self.kept.get(at).copied().unwrap_or(0));
+        bytes
     }
 
     /// Bytes up to here are new again.
@@ -251,6 +257,7 @@ impl SimDisk {
         state.kept_names = names;
         state.pending.clear();
         for node in state.nodes.values_mut() {
+            node.bytes = node.written_back();
             let same = node.bytes.starts_with(&node.kept);
             if same {
                 let more = random.below((node.bytes.len() - node.kept.len()) as u64 + 1) as usize;
@@ -583,8 +590,8 @@ impl AppendFile for Handle {
         what.step(&mut state)?;
         if state.is_sick {
             if let Some(node) = state.nodes.get_mut(&self.node) {
-                let start = if node.dropped.is_empty() { node.kept.len() } else { node.dropped.start };
-                node.dropped = start.min(node.bytes.len())..node.bytes.len();
+                let clean = node.bytes.iter().zip(&node.kept).take_while(|(cached, kept)| cached == kept).count();
+                node.dropped = clean..node.bytes.len();
             }
             return Err(what.gone());
         }

@@ -217,6 +217,40 @@ fn messages_stay_out_of_the_files_and_replicas_continue_from_any_of_them() {
     }
 }
 
+/// The second process finds bytes that only the page cache has. Its own syncs may fail at first, too.
+#[test]
+fn a_start_after_a_failed_sync_leaves_no_hole() {
+    for (replicates, failures) in [(false, 0), (true, 0), (false, 2), (true, 2)] {
+        let first = if replicates { Primary::start() } else { Primary::alone() };
+        let (disk, config) = (first.disk.clone(), first.config.clone());
+        first.set(0, "early").and_then(|()| first.aof.sync()).expect("the disk works");
+        first.set(0, "doubtful").expect("the disk works");
+        disk.sicken(true);
+        assert!(first.aof.sync().is_err());
+        drop(first);
+
+        disk.sicken(failures > 0);
+        let journal = restarted(&disk).unwrap_or_else(journal);
+        journal.wake(id(2));
+        let platform = platform(Desk::new(Random::new(1), false), &disk, Universe::new(1, false).new_clock());
+        let aof = Aof::new(journal.clone(), platform, Arc::default());
+        aof.resume(&config, manifest(&disk), found(&disk).files, replicates).expect("it opens");
+        for _ in 0..failures {
+            assert!(aof.is_stuck() && journal.fsynced.get() == ReplOffset(0) && aof.sync().is_err());
+        }
+        disk.sicken(false);
+        let second = Primary { disk, journal, aof, config };
+        second.set(0, "later").and_then(|()| second.aof.sync()).expect("the disk works");
+        assert_eq!(second.journal.fsynced.get(), second.journal.end());
+        second.disk.lose(&mut Random::new(1));
+        let file = String::from_utf8(second.disk.look(&second.increment()).expect("it exists")).expect("text");
+        assert!(
+            ["early", "doubtful", "later"].iter().all(|key| file.contains(key)) && !file.contains('\0'),
+            "{file:?}"
+        );
+    }
+}
+
 #[test]
 fn a_message_that_exceeds_the_backlog_keeps_the_offsets_after_it() {
     let primary = Primary::start();

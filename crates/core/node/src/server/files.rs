@@ -136,7 +136,7 @@ impl Server {
                 self.write_files();
             }
             let makes_way = config.aof.no_appendfsync_on_rewrite && self.persistence.running().is_some();
-            let is_retry = outlasts && aof.is_stuck();
+            let is_retry = aof.is_stuck();
             let is_wanted = is_forced || is_retry || config.aof.appendfsync != AppendFsync::No && !makes_way;
             let began = clock.nanos();
             let result = if is_wanted { aof.write_and_sync(&config) } else { Ok(()) };

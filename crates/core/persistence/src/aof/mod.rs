@@ -15,6 +15,7 @@
 //! | a full or failing disk | `faults.rs` |
 //! | Pub/Sub messages | `messages.rs` |
 //! | what is written, where to, and what a failed sync means | `writer.rs` |
+//! | bytes that a start finds only in the page cache | `inherited.rs` |
 //! | a primary's snapshot as the base | `received.rs` |
 //! | the replication id and offset of the files | `position.rs` writes them, `resume.rs` recovers them |
 //! | a torn tail or damage | `verify.rs` |
@@ -47,6 +48,7 @@ mod digest;
 mod error;
 mod faults;
 mod index;
+mod inherited;
 mod inserts;
 mod messages;
 mod orders;
@@ -254,10 +256,12 @@ impl Aof {
         self.open(config, manifest, false)?;
         if let Some(State { log, .. }) = &mut *self.lock() {
             let is_past_checkpoint = files.is_past_checkpoint;
+            let has_inherited = log.inherit(&*self.platform.disk, &files)?;
             log.position.resume(files);
-            if replicates {
-                // After `kill -9` the loaded bytes may be only in the page cache. The next sync reports a failure.
-                let _ = log.settle(&self.journal);
+            if (has_inherited || replicates) && log.settle(&self.journal).is_err() {
+                // Nothing that was loaded counts as synced until a retry succeeds. That also reports the failure.
+                self.journal.fsynced.reset(ReplOffset(0));
+                self.has_sync_failed.store(true, Ordering::Release);
             }
             if is_past_checkpoint {
                 // The next sync records this end, even if nothing is written.

@@ -43,6 +43,8 @@ pub struct Files {
     pub(super) index: Index,
     /// Only trailers state that end.
     pub(super) is_past_checkpoint: bool,
+    /// How much of the last increment its trailers show to be synced.
+    pub(super) synced: u64,
 }
 
 impl Files {
@@ -135,6 +137,7 @@ pub(crate) fn conclude<E: From<DiskError>>(
         key: verifier.key(),
         history: recovered.as_ref().map(|it| it.history),
         is_past_checkpoint: verifier.end != verifier.checkpoint.map(|(_, point)| point),
+        synced: verifier.synced,
         digest: verifier.digest,
         index: Index(kept.0.into_iter().chain(verifier.index.0).collect()),
     };

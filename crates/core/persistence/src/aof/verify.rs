@@ -65,6 +65,8 @@ pub struct Verifier<'d> {
     pub(super) digest: Digest,
     /// The same two at its last match.
     matched: (u64, Digest),
+    /// How much of it was synced, by the trailers that match.
+    pub(super) synced: u64,
     /// The checkpoints that lie ahead in it, the nearest last.
     ahead: Vec<Checkpoint>,
     /// The last checkpoint that has matched, and the number of its increment.
@@ -119,6 +121,7 @@ impl<'d> Verifier<'d> {
             len: 0,
             digest: Digest::after(base),
             matched: Default::default(),
+            synced: 0,
             ahead: Vec::new(),
             checkpoint: None,
             end: None,
@@ -241,7 +244,7 @@ impl<'d> Verifier<'d> {
 
     fn begin_increment(&mut self, start: u64) {
         self.reached.push(Reached { start, before: self.digest.before });
-        (self.len, self.matched, self.header) = (0, (0, self.digest.clone()), None);
+        (self.len, self.synced, self.matched, self.header) = (0, 0, (0, self.digest.clone()), None);
         let position = self.position.as_ref().filter(|_| !self.increments.is_empty());
         self.ahead = position.map(|position| position.checkpoints.clone()).unwrap_or_default();
         self.ahead.sort_by_key(|checkpoint| std::cmp::Reverse((checkpoint.len, checkpoint.offset)));
@@ -319,6 +322,7 @@ impl<'d> Verifier<'d> {
             self.has_wrong_trailer = true;
             return self.hash(line);
         }
+        self.synced = self.synced.max(trailer.synced.min(self.len));
         self.hash(line);
         // The digest covers one file. Its first header must continue the previous one, unless a checkpoint covers both.
         let mut is_linked = self.end.is_some_and(|end| end.byte > self.start())

@@ -13,7 +13,8 @@
 //!    dropped what it could not write, and call it written. So that part is written again before the next sync, to the same
 //!    place, with the same bytes, so that whoever reads the file meanwhile finds nothing missing.
 //! 3. What the journal does not hold any more cannot be written again: then only a new base makes it good ([`Writer::needs_base`]).
-//! 4. Paths are absolute: `CONFIG SET dir` sends nothing elsewhere by itself.
+//! 4. The same may have happened to an earlier process, so what it has not shown to be synced is treated as in 2 (`inherited.rs`).
+//! 5. Paths are absolute: `CONFIG SET dir` sends nothing elsewhere by itself.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -28,8 +29,10 @@ use journal::{Chunk, History, Hold, Journal, ReplOffset};
 use parking_lot::Mutex;
 
 use super::index::Index;
+use super::inherited::Inherited;
 use super::inserts::Inserts;
 use super::position::{Flush, Point, Recorder};
+use super::resume::Files;
 use super::{AofError, messages, write_manifest};
 use platform::Platform;
 use platform::disk::{self, AppendFile, Disk, DiskError, Syncer};
@@ -63,7 +66,7 @@ struct Mark {
 enum Unsynced {
     /// The next sync will tell.
     Written,
-    /// A sync has failed, and so often since.
+    /// A sync has failed, and so often since. With 0, one of an earlier process may have.
     Doubtful(u32),
     /// The same, and it cannot be written again.
     Lost,
@@ -128,6 +131,8 @@ pub(super) struct Writer {
     /// Up to here everything is on the disk, since the last good sync of this increment.
     synced: Option<Mark>,
     unsynced: Unsynced,
+    /// The exception to `synced`, until the first good sync.
+    inherited: Option<Inherited>,
     /// All inserts since the start of the last sync are remembered.
     has_inserts: bool,
     /// The present increment begins here.
@@ -191,6 +196,7 @@ impl Writer {
             // What an earlier life has left is not in the journal.
             synced: (whole == 0).then_some(Mark { at, len: 0 }),
             unsynced: Unsynced::Written,
+            inherited: None,
             has_inserts: false,
             start: at,
             hold: journal.hold(at),
@@ -201,6 +207,18 @@ impl Writer {
             dirty: true,
             first_base,
         })
+    }
+
+    /// Doubts the loaded bytes that no trailer shows to be synced. Returns whether there are any.
+    pub(super) fn inherit(&mut self, disk: &dyn Disk, files: &Files) -> Result<bool, AofError> {
+        let Some(last) = self.manifest.increments().last().filter(|_| files.synced < self.whole) else {
+            return Ok(false);
+        };
+        let file = disk.open(&self.dir.join(disk::path(&last.name)))?.ok_or(AofError::Lost)?;
+        let digest = (files.synced == 0).then(|| files.digest.of_increment());
+        self.inherited = Some(Inherited { file, range: files.synced..self.whole, digest });
+        (self.synced, self.unsynced) = (Some(Mark { at: self.at, len: self.whole }), Unsynced::Doubtful(0));
+        Ok(true)
     }
 
     /// The journal has begun anew: what follows is of another history.
@@ -429,6 +447,7 @@ impl Writer {
         self.position.next_increment();
         self.start = self.at;
         self.whole = 0;
+        self.inherited = None;
         self.inserts = Inserts::default();
         self.synced = Some(Mark { at: self.at, len: 0 });
         if self.unsynced != Unsynced::Lost {
@@ -493,6 +512,7 @@ impl Writer {
             (true, true) if self.unsynced != Unsynced::Lost => {
                 self.unsynced = Unsynced::Written;
                 self.synced = Some(sync.to);
+                self.inherited = None;
                 self.position.synced(sync.point, sync.to.len);
                 self.inserts.forget_before(sync.to.len);
                 self.let_go();
@@ -524,12 +544,15 @@ impl Writer {
     /// the disk may not have goes, because the next life would write behind it and never know.
     pub(super) fn roll_back(&mut self) {
         let (Some(mark), Unsynced::Doubtful(_)) = (self.synced, self.unsynced) else { return };
-        if self.file.truncate(mark.len).is_ok() {
+        let is_only_inherited = self.inherited.is_some() && mark.len == self.whole;
+        if !is_only_inherited && self.file.truncate(mark.len).is_ok() {
             (self.at, self.whole) = (mark.at, mark.len);
             self.inserts = Inserts::default();
             self.begins = true;
             self.position.diverge();
-            self.unsynced = Unsynced::Written;
+            if self.inherited.is_none() {
+                self.unsynced = Unsynced::Written;
+            }
         }
     }
 
@@ -539,6 +562,12 @@ impl Writer {
             Unsynced::Written => return Ok(()),
             Unsynced::Lost => return Err(AofError::Lost),
             Unsynced::Doubtful(_) => {}
+        }
+        if let Some(Err(why)) = self.inherited.as_mut().map(|it| it.write_again(&mut *self.file)) {
+            if why == AofError::Lost {
+                self.unsynced = Unsynced::Lost;
+            }
+            return Err(why);
         }
         let Some(Mark { mut at, len: mut place }) = self.synced else { return Err(AofError::Lost) };
         for (until, head) in self.inserts.iter().chain([(self.at, &[][..])]) {

@@ -306,6 +306,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
             server.persistence.aof.flush(server.journal.end().0, &config).and_then(|()| server.persistence.aof.sync())
         {
             log::warning(log_text::aof::write_failed(&why.to_string()));
+            server.life.stop(1);
         }
     }
     if let Some(node) = &server.cluster {

@@ -129,3 +129,12 @@ fn a_failing_disk_does_not_block_the_connection_of_a_sentinel() {
     sentinel.expect("CLIENT SETNAME sentinel-01234567-cmd", "OK");
     assert!(!sentinel.run("PUBLISH __sentinel__:hello durability").is_error());
 }
+
+#[test]
+fn a_failed_last_fsync_gives_the_exit_code_1() {
+    let library = compile();
+    let mut server = with_library(&library).config("appendonly yes").server();
+    std::fs::write(server.file("failing"), "").unwrap();
+    server.run("SET key value");
+    assert_eq!(server.shut_down("NOSAVE").code(), Some(1));
+}
