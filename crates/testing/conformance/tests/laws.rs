@@ -68,6 +68,7 @@ laws! {
     a_command_touches_only_the_keys_that_it_names,
     a_script_that_was_killed_has_never_run,
     encodings_cannot_be_told_from_replies,
+    a_replica_with_other_encodings_has_the_same_data,
     both_protocols_say_the_same,
     histories_of_several_connections_replay_to_the_same_data,
     transactions_on_several_threads_answer_as_if_one_after_another,
@@ -319,23 +320,25 @@ fn a_script_that_was_killed_has_never_run(values: Values) {
     }
 }
 
+/// The settings with which no value has a small encoding.
+const LARGE_ENCODINGS: &[&str] = &[
+    "--hash-max-listpack-entries",
+    "0",
+    "--set-max-intset-entries",
+    "0",
+    "--set-max-listpack-entries",
+    "0",
+    "--zset-max-listpack-entries",
+    "0",
+    "--list-max-listpack-size",
+    "1",
+];
+
 /// Limits of the small encodings change how values are stored, not what they are: two servers with different limits
 /// answer alike and end alike.
 fn encodings_cannot_be_told_from_replies(values: Values) {
-    let zero: &[&str] = &[
-        "--hash-max-listpack-entries",
-        "0",
-        "--set-max-intset-entries",
-        "0",
-        "--set-max-listpack-entries",
-        "0",
-        "--zset-max-listpack-entries",
-        "0",
-        "--list-max-listpack-size",
-        "1",
-    ];
     let mut small = Court::convene(Values::Plain, 15, &[]);
-    let mut large = Court::convene(values, 15, zero);
+    let mut large = Court::convene(values, 15, LARGE_ENCODINGS);
     let exact = |form: &Form| form.comparison != Comparison::Chance && !form.blocks();
     let mut workload = workload(15, &small.flags).only(exact);
     for _ in 0..6000 {
@@ -351,6 +354,40 @@ fn encodings_cannot_be_told_from_replies(values: Values) {
         }
     }
     assert_eq!(small.digest(), large.digest());
+}
+
+/// A load can give a value another encoding. So a write whose result depends on that, or on chance, journals the result.
+fn a_replica_with_other_encodings_has_the_same_data(values: Values) {
+    if !Program::ours().is_rubellite() {
+        return e2e::absent("effects that are independent of encodings");
+    }
+    for (ours, theirs) in [(&[][..], LARGE_ENCODINGS), (LARGE_ENCODINGS, &[][..])] {
+        let mut court = Court::convene(values, 20, &[ours, &["--repl-diskless-sync-delay", "0"]].concat());
+        let writes = |form: &Form| court.has_flag(form, "write") || court.has_flag(form, "RW");
+        let mut workload = workload(20, &court.flags).only(|it| !it.blocks() && values.concern(it) && writes(it));
+        let replica = Server::start_program(&Program::ours(), theirs);
+        replica.follow(court.server.port());
+        replica.wait_for_sync();
+        let mut reader = replica.connect();
+        for round in 0..values.rounds(12) {
+            for form in 0..workload.forms().len() {
+                // Ranges by member also meet sets with different scores, where few bounds show a difference.
+                let is_lexical = workload.forms()[form].text.contains("<lexbound>");
+                for attempt in 0..if is_lexical { 10 } else { 1 } {
+                    let mut words = workload.of(form).words;
+                    if attempt > 0 {
+                        let pairs = (0..40).map(|n| format!(" {} member:{n}", (n * 7 + round) % 5));
+                        court.client.run(&format!("ZADD scored{}", String::from_iter(pairs)));
+                        words.iter_mut().filter(|it| it.starts_with(b"x:")).for_each(|it| *it = b"scored".to_vec());
+                    }
+                    values.prepare(&mut court.client);
+                    court.client.call(&words).unwrap();
+                    court.client.expect("WAIT 1 0", "(integer) 1");
+                    assert_eq!(court.digest(), reader.run("DEBUG DIGEST").text(), "{}", words::join(&words));
+                }
+            }
+        }
+    }
 }
 
 fn sorted(reply: &Reply) -> Vec<String> {

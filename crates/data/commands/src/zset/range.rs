@@ -58,6 +58,19 @@ impl<'a> Span<'a> {
             Span::Lex { min, max } => zset.ranks_by_lex(min, max),
         }
     }
+
+    /// Whether the ranks depend on how the set is stored, as those of a range by bytes do where scores differ. A write must
+    /// then journal its ranks, because a replica or a load may store the set in another way.
+    pub(super) fn depends_on_encoding(&self, zset: &Zset) -> bool {
+        let score = |element: Option<(_, f64)>| element.map(|(_, score)| score);
+        matches!(self, Span::Lex { .. }) && score(zset.iter().next()) != score(zset.iter().next_back())
+    }
+}
+
+/// The two ends of a range by rank that covers these ranks.
+pub(super) fn ends(ranks: &Range<usize>) -> [Vec<u8>; 2] {
+    let ends = if ranks.is_empty() { [1, 0] } else { [ranks.start, ranks.end - 1] };
+    ends.map(|rank| rank.to_string().into_bytes())
 }
 
 /// The indices of `len` elements between two of the wire, both included.

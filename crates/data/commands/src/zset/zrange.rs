@@ -18,7 +18,7 @@ use resp::args::Args;
 use resp::error::{self, Error};
 use value::Zset;
 
-use super::range::{By, Span, Window};
+use super::range::{By, Span, Window, ends};
 use super::{begin, show, store};
 use crate::options::{integer, is};
 
@@ -129,11 +129,17 @@ pub(super) fn zrangestore(ctx: &mut Context<'_, '_>) -> Done {
     let query = Query::parse(&ctx.args, 2, Form { by: None, reverse: None, store: true })?;
     let (target, source) = (ctx.key(1), ctx.key(2));
     let limits = &ctx.env.limits;
-    let mut result = Zset::new();
+    let (mut result, mut resolved) = (Zset::new(), None);
     if let Some(zset) = ctx.space.read::<Zset>(&source)? {
-        let members: Vec<_> = zset.range(query.ranks(zset)).map(|(member, score)| (member.text(), score)).collect();
+        let ranks = query.ranks(zset);
+        resolved = query.span.depends_on_encoding(zset).then(|| ends(&ranks));
+        let members: Vec<_> = zset.range(ranks).map(|(member, score)| (member.text(), score)).collect();
         result = Zset::from_ordered(&members, limits);
     }
     store(ctx, &target, result, "zrangestore");
+    if let Some([start, stop]) = resolved.filter(|_| ctx.effects.dirty > 0) {
+        let name = ctx.logged_name();
+        ctx.effects.rewrite(ctx.space.db, &[name, target.bytes, source.bytes, &start, &stop]);
+    }
     Ok(())
 }

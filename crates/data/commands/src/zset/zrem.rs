@@ -5,7 +5,7 @@ use command::context::{Context, Done};
 use command::effects::class;
 use value::Zset;
 
-use super::range::{By, Span};
+use super::range::{By, Span, ends};
 
 pub(super) fn zrem(ctx: &mut Context<'_, '_>) -> Done {
     let members = ctx.args.from(2);
@@ -26,10 +26,19 @@ pub(super) fn zremrangebylex(ctx: &mut Context<'_, '_>) -> Done {
 
 fn remove_span(ctx: &mut Context<'_, '_>, by: By, event: &'static str) -> Done {
     let span = Span::parse(by, ctx.args.at(2), ctx.args.at(3))?;
+    let mut resolved = None;
     remove(ctx, event, |zset| {
         let ranks = span.ranks(zset, false);
-        if ranks.is_empty() { 0 } else { zset.remove_range(ranks, |_, _| {}) }
-    })
+        if ranks.is_empty() {
+            return 0;
+        }
+        resolved = span.depends_on_encoding(zset).then(|| ends(&ranks));
+        zset.remove_range(ranks, |_, _| {})
+    })?;
+    if let Some([start, stop]) = resolved {
+        ctx.effects.rewrite(ctx.space.db, &[b"ZREMRANGEBYRANK", ctx.args.at(1), &start, &stop]);
+    }
+    Ok(())
 }
 
 /// Lets `f` remove members of the set under the first key and answers how many it did.
