@@ -96,6 +96,9 @@ impl Edit {
                 let pairs = Vec::from_iter((2..args.len()).step_by(2).map(|at| (args.at(at), args.at(at + 1))));
                 let (config, mut new) = (value::set(config, &pairs)?.config, None);
                 for directive in pairs.iter().filter_map(|(name, _)| directives::find(name)) {
+                    if let Some(why) = guards::stops_commits(server, &config, directive.name) {
+                        return Err(resp::error::config::set_failed(directive.name.as_bytes(), &why));
+                    }
                     match directive.flags.shared {
                         true => _ = next.settings.insert(directive.name, directive.show(&config)),
                         false => new = Some(old.with_default_password(config.security.requirepass.as_deref())),

@@ -1,7 +1,9 @@
 //! Refusals that keep an operator's mistake from stopping writes or from reviving users.
 
 use acl::{Declared, Users};
+use cluster_driver::fanout::peers;
 use command::registry::Registry;
+use config::Config;
 use node::server::Server;
 use node::server::files::Stored;
 use resp::Error;
@@ -19,6 +21,33 @@ pub(super) fn check_first_change(server: &Server, own: &Value) -> Result<(), Err
     let mut replicas = server.replication.replicas().into_iter();
     let other = replicas.find(|it| !it.announced().shares_config && is_member(it.id()));
     other.map_or(Ok(()), |replica| Err(error::copy_not_sharing(&replica.name())))
+}
+
+/// Why the deployment could not commit if this directive were shared with the value that it has in `next`.
+pub(super) fn stops_commits(server: &Server, next: &Config, directive: &str) -> Option<String> {
+    if !server.durability.is_on() {
+        return None;
+    }
+    let (control, it) = (server.control.load(), &next.replication);
+    match directive {
+        "maxmemory" | "replica-ignore-maxmemory" if !it.replica_ignore_maxmemory && next.memory.maxmemory > 0 => Some(
+            "with a maxmemory and replica-ignore-maxmemory no, replicas may evict keys by themselves, so none would \
+             count as an in-sync copy"
+                .to_owned(),
+        ),
+        "durability-min-copies" | "group" => {
+            let shards =
+                control.cluster.as_deref().filter(|_| next.cluster.name.is_some()).and_then(|view| {
+                    peers::owners(view).into_iter().map(|owner| 1 + view.replicas(owner).count()).min()
+                });
+            let group = next.group.list.as_ref().map(|list| (list.members.len(), "the group has"));
+            let (size, what) = group.or(shards.map(|size| (size, "the smallest shard has")))?;
+            let copies = it.durability_min_copies as usize;
+            (copies > size)
+                .then(|| format!("durability-min-copies {copies} needs more servers than the {size} that {what}"))
+        }
+        _ => None,
+    }
 }
 
 /// Fails if an `ACL LOAD` would undo a change to a `shared` user that this node's file has missed. That is so if the

@@ -27,7 +27,7 @@ use super::file_edits::Conflict;
 use super::files::message;
 use super::state::SharedConfig;
 use super::value::{MAX_BYTES, Value, table};
-use super::{protocol, retired};
+use super::{guards, protocol, retired};
 
 const POLL_MS: u64 = 20;
 const RETRY_MS: u64 = 500;
@@ -144,7 +144,13 @@ fn merge(server: &Server, control: &Control, shared: &SharedConfig, from: &Value
     // The next version adds its numbers and an ancestor.
     let fits = value.encode().len() + 64 <= MAX_BYTES;
     match value.apply(&config, &control.users, &server.registry) {
-        Ok((_, users)) if fits => {
+        Ok((update, users)) if fits => {
+            for item in &items {
+                if matches!(item, Item::Setting(name) if guards::stops_commits(server, &update.config, name).is_some())
+                {
+                    edits.refuse(item, Conflict::Invalid);
+                }
+            }
             if check_lock_out(&config, &control.users, &users).is_err() {
                 edits.refuse(&Item::User(DEFAULT_USER.to_vec()), Conflict::LockOut);
             }

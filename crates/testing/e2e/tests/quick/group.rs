@@ -445,3 +445,26 @@ fn a_member_that_cannot_work_does_not_start() {
         assert!(log.contains(&format!("port {} ", taken.local_addr().unwrap().port())), "{log}");
     }
 }
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_setting_with_which_the_group_could_not_commit_is_refused() {
+    if !crate::support::is_rubellite("groups") {
+        return;
+    }
+    let group = e2e::Builder::ours().members(3);
+    let primary = group.settle();
+    let mut client = group.servers[(primary + 1) % 3].connect();
+    for (setting, reply) in [
+        ("maxmemory 1gb", "OK"),
+        ("replica-ignore-maxmemory no", "replicas may evict keys"),
+        ("maxmemory 0 slave-ignore-maxmemory no", "OK"),
+        ("maxmemory 1gb", "replicas may evict keys"),
+        ("durability-min-copies 4", "more servers than the 3 that the group has"),
+        ("durability-min-copies 3", "OK"),
+    ] {
+        let said = client.run(&format!("CONFIG SET {setting}")).to_string();
+        assert!(said.contains(reply), "{setting}: {said}");
+    }
+    group.servers[primary].connect().expect("SET key value", "OK");
+}
