@@ -40,11 +40,12 @@ pub(crate) fn restore_hostname(control: &mut Control) {
     }
 }
 
-/// Whether other nodes have this one's data, should its files be damaged.
-pub(crate) fn can_refill(control: &Control, platform: &Platform) -> bool {
-    control.cluster.as_ref().is_some_and(|view| view.my_shard().count() > 1) && was_durable(&control.config, platform)
+/// Whether the node is the only one of its shard, so that none could replace its damaged files.
+pub(crate) fn is_alone(control: &Control) -> bool {
+    control.cluster.as_ref().is_some_and(|view| view.my_shard().count() == 1)
 }
 
-fn was_durable(config: &Config, platform: &Platform) -> bool {
+/// Whether the directory has been used with `durability replicated`.
+pub(crate) fn was_durable(config: &Config, platform: &Platform) -> bool {
     platform.disk.len(Path::new(&DURABILITY.of_port(config.main_port()))).is_some()
 }

@@ -17,7 +17,7 @@ use platform::Platform;
 use platform::disk_monitor::DiskMonitor;
 
 use super::recover;
-use crate::group::{Damage, Opening};
+use crate::group::Opening;
 use crate::shared::SharedConfig;
 use crate::{commands, group_port, named_cluster};
 
@@ -59,7 +59,10 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     if registry.mode() == Mode::Server {
         crate::shared::stock::at_start(&mut config, &platform)?;
     }
-    let opening = (registry.mode() == Mode::Server).then(|| Opening::new(&mut config, &platform)).transpose()?;
+    let is_named_cluster = config.cluster.name.is_some();
+    let is_shard = is_named_cluster && named_cluster::was_durable(&config, &platform);
+    let opening = (registry.mode() == Mode::Server).then(|| Opening::new(&mut config, is_shard, &platform));
+    let opening = opening.transpose()?;
     let users = users::at_start(&config, &declared, &registry, &platform)?;
     let stored = Stored { config, users: Arc::new(users) };
     let is_lost = opening.as_ref().is_some_and(Opening::has_lost_shared);
@@ -74,18 +77,19 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     if has_data {
         platform.disk.keep_reserve(control.config.aof.appendonly && outlasts_failures(&control.config));
     }
-    let is_named_cluster = control.config.cluster.name.is_some();
     if is_named_cluster {
         named_cluster::check_start(&control, &platform).map_err(|why| format!("Cluster: {why}"))?;
     }
     let mut server = build(control, registry, (threads, shards), &platform, monitor)?;
-    if is_named_cluster && named_cluster::can_refill(&server.control.load(), &platform) {
-        server.features.attach(Arc::new(Damage::default()));
+    let is_alone = named_cluster::is_alone(&server.control.load());
+    if is_alone && is_lost {
+        // It fails, and says how to replace the file.
+        SharedConfig::open(&stored, false, &server.registry, &platform)?;
     }
     server.features.attach(Arc::new(shared));
     if let Some((group, damage)) = group {
         server.features.attach(Arc::new(group));
-        damage.into_iter().for_each(|damage| server.features.attach(Arc::new(damage)));
+        damage.filter(|_| !is_alone).into_iter().for_each(|damage| server.features.attach(Arc::new(damage)));
     }
     *server.files.stored.get_mut() = stored;
     *server.files.space.get_mut() = platform.disk.space().filter(|_| has_data);

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use ::group::driver::Group;
 use ::group::{Decision, State};
+use node::control::Control;
 use node::feature::{Event, Feature};
 use node::handle::Handle;
 use node::run::Executor;
@@ -23,7 +24,6 @@ use statefile::{GROUP, SHARED, SHARED_RECEIPT};
 use super::aside;
 
 /// The feature: what the start has found. It is forgotten when the member has rejoined.
-#[derive(Default)]
 pub(crate) struct Damage(Mutex<Findings>);
 
 #[derive(Default)]
@@ -49,7 +49,9 @@ impl Feature for Damage {
 }
 
 impl Damage {
-    pub(super) fn new(findings: Findings) -> Damage {
+    /// Also gives the first `control` value what follows from the findings.
+    pub(super) fn new(findings: Findings, control: &mut Control) -> Damage {
+        (control.is_damaged, control.lacks_users) = (!findings.needed.is_empty(), findings.lacks(SHARED.name));
         Damage(Mutex::new(findings))
     }
 
@@ -157,7 +159,7 @@ fn remedy(path: &Path) -> &'static str {
         }
         Some(name) if name == SHARED.name => {
             "copy that file from a member that has it intact, and restart this one. If none has, move shared.state, \
-             shared.receipt and group.state away, restart, and run DURABILITY FORCE. That returns to the users and \
+             shared.receipt and any group.state away, restart, and run DURABILITY FORCE. That returns to the users and \
              settings of the configuration file"
         }
         _ => {

@@ -29,6 +29,7 @@ pub(crate) struct Opening {
     /// The files or flags have these directives.
     has_list: bool,
     has_password: bool,
+    is_shard: bool,
     findings: Findings,
 }
 
@@ -42,8 +43,9 @@ fn refuse<T>(why: impl std::fmt::Display) -> Result<T, String> {
 }
 
 impl Opening {
-    /// Reads `group.state`, and completes the configuration of the files if the server is or was a member.
-    pub fn new(config: &mut Arc<Config>, platform: &Platform) -> Result<Opening, String> {
+    /// Reads `group.state`, and completes the configuration of the files if the server is or was a member. `is_shard`: it
+    /// has been a durable node of a named cluster, and refills like a member.
+    pub fn new(config: &mut Arc<Config>, is_shard: bool, platform: &Platform) -> Result<Opening, String> {
         let (has_list, has_password) = (config.group.list.is_some(), config.security.member_password.is_some());
         let mut findings = Findings::default();
         let mut written = if state_file::is_damaged(&*platform.disk, &GROUP, Path::new(GROUP.name)) {
@@ -59,7 +61,7 @@ impl Opening {
             driver::read_stored(&*platform.disk)?
         };
         let had_shared = written.as_ref().is_some_and(|stored| stored.has_shared_state);
-        if written.as_ref().map_or(has_list, can_refill)
+        if (written.as_ref().map_or(has_list, can_refill) || is_shard && config.security.shared_config)
             && let Some(why) = shared::loss(&*platform.disk, had_shared)
         {
             findings.needed.push(DamagedFile { path: SHARED.name.into(), why: why.to_owned() });
@@ -107,7 +109,7 @@ impl Opening {
                 return refuse(format!("{group} needs {shared}, which is missing. Copy it from another member"));
             }
         }
-        Ok(Opening { written, has_list, has_password, findings })
+        Ok(Opening { written, has_list, has_password, is_shard, findings })
     }
 
     /// Whether the member starts without its shared configuration.
@@ -139,7 +141,7 @@ impl Opening {
                 ));
             }
             driver::remove_former(&*platform.disk);
-            return Ok((Group::new(None, None), None));
+            return Ok((Group::new(None, None), self.is_shard.then(|| Damage::new(self.findings, control))));
         };
         state.is_commanded &= !self.has_list;
         state.password.take_if(|_| self.has_password);
@@ -183,14 +185,14 @@ impl Opening {
         ];
         let damaged = others.into_iter().filter(|(file, path)| state_file::is_damaged(&*platform.disk, file, path));
         self.findings.others = damaged.map(|(_, path)| path).collect();
-        (control.is_damaged, control.lacks_users) = (!self.findings.needed.is_empty(), self.has_lost_shared());
         self.findings.is_foreign = state.lineage.is_none() && !self.findings.lacks(GROUP.name);
         let heals = can_refill(state);
         let group = Group::new(stored, self.written);
         if self.findings.lacks(GROUP.name) {
             group.set_file_damaged(true);
         }
-        Ok((group, heals.then(|| Damage::new(self.findings))))
+        let damage = Damage::new(self.findings, control);
+        Ok((group, heals.then_some(damage)))
     }
 
     /// The state to start with. `is_shared`: the list of `config`, or its absence, is from the shared configuration.

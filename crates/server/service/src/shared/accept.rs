@@ -72,6 +72,7 @@ pub(crate) fn serve_question(call: &mut Call<'_, '_>, shared: &SharedConfig) -> 
         Purpose::Change => {
             check_role(&control).and(check_first_change(server, &shared.value())).and_then(|()| saved_value(shared))?
         }
+        Purpose::Start if control.lacks_users => return Err(error::not_now("its shared.state is damaged")),
         Purpose::Start => saved_value(shared)?,
     };
     let text = if value.version.stamp() == call.args.at(2) { String::new() } else { value.encode() };

@@ -83,6 +83,36 @@ fn a_durable_cluster_takes_the_line_by_a_rolling_restart_and_then_refills_a_dama
 }
 
 #[test]
+fn a_node_with_a_damaged_shared_state_refills_unless_it_is_alone_in_its_shard() {
+    let damage = |node: &mut Server| {
+        node.wait_for_info("maxmemory", "1073741824");
+        wait::until("the file", || node.file("shared.receipt").exists());
+        node.kill();
+        std::fs::write(node.file("shared.state"), [0; 100]).unwrap();
+    };
+    let mut cluster = named().cluster(3, 1);
+    let primary = cluster.owner("a");
+    ["CONFIG SET maxmemory 1gb", "SET a 1"].iter().for_each(|line| write(&cluster.nodes[primary], line));
+    for at in [cluster.replica_of(&cluster.nodes[primary]), primary] {
+        let node = &mut cluster.nodes[at];
+        damage(node);
+        node.boot();
+        node.wait_for_log("so this one refills");
+        node.wait_for_info("durability_member", "1");
+        node.wait_for_info("maxmemory", "1073741824");
+        assert!(node.file("damaged-files/shared.state").exists());
+        assert_eq!(node.run("DBSIZE").integer(), 1);
+    }
+
+    let mut alone = named().config("durability-min-copies 1").cluster(3, 0).nodes;
+    write(&alone[0], "CONFIG SET maxmemory 1gb");
+    damage(&mut alone[0]);
+    alone[0].spawn();
+    alone[0].wait_for_log("cannot use shared.state");
+    assert!(!alone[0].wait_for_end().success());
+}
+
+#[test]
 fn a_forgotten_replica_is_no_copy() {
     let cluster = Builder::ours().durable().cluster(3, 1);
     let primary = &cluster.nodes[0];
