@@ -58,8 +58,13 @@ pub struct DiskError {
 impl DiskError {
     /// Whether the device has failed to read a file, as it does at a bad sector.
     pub fn is_media_error(&self) -> bool {
+        self.operation == Operation::Read && self.is_device_error()
+    }
+
+    /// Whether the device has failed, in contrast to a lack of space, descriptors or rights. A full thin pool fails an fsync.
+    pub fn is_device_error(&self) -> bool {
         const EIO: i32 = 5;
-        self.operation == Operation::Read && std::io::Error::from_raw_os_error(EIO).to_string().starts_with(&self.text)
+        self.operation == Operation::Sync || std::io::Error::from_raw_os_error(EIO).to_string().starts_with(&self.text)
     }
 }
 

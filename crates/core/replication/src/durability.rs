@@ -116,7 +116,7 @@ struct FileState {
     moves_to: Option<Box<Config>>,
     is_dirty: bool,
     is_being_written: bool,
-    /// It could be neither written nor removed.
+    /// It could not be written, and was not removed.
     is_outdated: bool,
 }
 

@@ -1,13 +1,14 @@
 //! `durability-<port>.state`: a server's copy ID, the newest roster that it knows, and its proof for the next start.
 //!
 //! An outdated file could vouch for writes that the server no longer has. No file is always safe, so one that cannot be replaced is
-//! removed.
+//! removed, and the server goes on. A device that fails stops its AOF as well, so then the file stays if its copy ID and proof
+//! still hold. The server acknowledges nothing meanwhile, and a restart finds the file as after a crash before the write.
 
 use std::path::{Path, PathBuf};
 
 use config::Config;
 use platform::{Platform, disk, state_file};
-use roster::Stored;
+use roster::{CopyId, Proof, Stored};
 
 /// How soon a write that has failed is tried again.
 const RETRY_MS: u64 = 1_000;
@@ -16,8 +17,10 @@ pub(super) struct MemberFile {
     path: PathBuf,
     /// When it was last found impossible to write.
     failed_at: Option<u64>,
-    /// It could not be removed either.
+    /// It was not removed either.
     is_outdated: bool,
+    /// What the file on the disk vouches for, if that is known.
+    vouches_for: Option<(CopyId, Proof)>,
 }
 
 fn path_of(config: &Config) -> PathBuf {
@@ -35,9 +38,10 @@ fn path_for(config: &Config, port: u16) -> PathBuf {
 impl MemberFile {
     /// The file of a server with this configuration, and what it holds.
     pub fn open(platform: &Platform, config: &Config) -> (MemberFile, Option<Stored>) {
-        let file = MemberFile { path: path_of(config), failed_at: None, is_outdated: false };
+        let mut file = MemberFile { path: path_of(config), failed_at: None, is_outdated: false, vouches_for: None };
         let decode = |bytes: &[u8]| Stored::from_file(bytes).ok();
         let stored = state_file::read(&*platform.disk, &*platform.host, &statefile::DURABILITY, &file.path, decode);
+        file.vouches_for = stored.as_ref().map(|stored| (stored.copy, stored.proof.clone()));
         (file, stored)
     }
 
@@ -60,11 +64,12 @@ impl MemberFile {
     }
 
     pub fn save(&mut self, platform: &Platform, stored: &Stored, now: u64) {
+        let claim = Some((stored.copy, stored.proof.clone()));
         let Err(error) = platform.disk.replace(&self.path, &stored.to_file()) else {
-            (self.failed_at, self.is_outdated) = (None, false);
+            (self.failed_at, self.is_outdated, self.vouches_for) = (None, false, claim);
             return;
         };
-        self.is_outdated = !self.remove(platform);
+        self.is_outdated = error.is_device_error() && self.vouches_for == claim || !self.remove(platform);
         if self.failed_at.replace(now).is_none() {
             let result = match self.is_outdated {
                 true => "This server acknowledges nothing until it can",
@@ -86,7 +91,8 @@ impl MemberFile {
     }
 
     /// Returns whether it is gone for good.
-    fn remove(&self, platform: &Platform) -> bool {
+    fn remove(&mut self, platform: &Platform) -> bool {
+        self.vouches_for = None;
         let existed = self.is_outdated || platform.disk.len(&self.path).is_some();
         platform.disk.remove(&self.path);
         let dir = self.path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));

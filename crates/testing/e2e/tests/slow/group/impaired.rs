@@ -138,3 +138,22 @@ fn a_failed_last_fsync_gives_the_exit_code_1() {
     server.run("SET key value");
     assert_eq!(server.shut_down("NOSAVE").code(), Some(1));
 }
+
+#[test]
+fn a_member_keeps_its_copy_id_through_io_errors_and_a_restart() {
+    let library = compile();
+    let mut members = with_library(&library).members(3);
+    let primary = members.settle();
+    let (member, copy) = (&members.servers[primary], members.servers[primary].info("durability_copy"));
+    member.connect().expect("SET key value", "OK");
+    std::fs::write(member.file("failing"), "").unwrap();
+    member.connect().send(&["SET", "key", "unacknowledged"]).unwrap();
+    member.wait_for_log("Durability: cannot write");
+    members.wait_for_successor(primary);
+    let member = &mut members.servers[primary];
+    member.kill();
+    std::fs::remove_file(member.file("failing")).unwrap();
+    member.boot();
+    members.servers[members.settle()].wait_for_info("durability_copies", "3");
+    assert_eq!(members.servers[primary].info("durability_copy"), copy);
+}
