@@ -149,12 +149,12 @@ groups:
           description: The sites drift apart, and tombstones stay in memory. See the reason in INFO sites.
 
       - alert: RubelliteServerImpaired
-        expr: redis_durability_impaired{job="rubellite"} == 1
+        expr: max without (reason) (redis_durability_impaired{job="rubellite"}) == 1
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ or $labels.replica $labels.instance }} is impaired: {{ $labels.reason }}"
-          description: The other copies go on without it if they can, so the next failure may stop writes. rubellite doctor gives the remedy.
+          summary: "{{ or $labels.replica $labels.instance }} is impaired"
+          description: The other copies go on without it if they can, so the next failure may stop writes. rubellite doctor gives the reason and the remedy.
 
       - alert: RubelliteTooFewCopies
         expr: redis_durability_copies{job="rubellite"} < 2 and redis_durability_leading{job="rubellite"} == 1

@@ -57,6 +57,16 @@ tests:
         eval_time: 10m
         exp_samples: [{ labels: '{alertname="RubelliteServerImpaired"}', value: 1 }]
 
+  - name: the reason of an impairment alternates
+    interval: 1m
+    input_series:
+      - { series: 'redis_durability_impaired{job="rubellite", instance="a", reason="disk-slow"}', values: 1 stale 1 stale 1 stale }
+      - { series: 'redis_durability_impaired{job="rubellite", instance="a", reason="disk-failing"}', values: stale 1 stale 1 stale 1 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples: [{ labels: '{alertname="RubelliteServerImpaired"}', value: 1 }]
+
   - name: a replica cannot reach the primary's group port
     interval: 1m
     input_series:
