@@ -171,7 +171,7 @@ impl Spill {
         if shared.retry_at_ms.is_some_and(|at| now_ms < at) {
             return false;
         }
-        shared.allowance = self.platform.disk.space().map(|space| (space.free + held) / 2);
+        shared.allowance = self.platform.disk.space(std::path::Path::new(".")).map(|space| (space.free + held) / 2);
         self.shared.lock().allowance = shared.allowance;
         let len = (chunk.end.0 - chunk.start.0).min(shared.capacity().saturating_sub(held));
         if len == 0 {

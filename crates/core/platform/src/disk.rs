@@ -145,8 +145,9 @@ pub trait Disk: Send + Sync {
         let (kind, text) = (ErrorKind::Unsupported, "Operation not supported".to_owned());
         Err(DiskError { operation: Operation::Open, path: PathBuf::from("."), kind, text })
     }
-    /// The size and free space of the working directory's file system, if they are known.
-    fn space(&self) -> Option<Space> {
+    /// The size and free space of a directory's file system, if they are known. For one that does not exist, those of the
+    /// working directory.
+    fn space(&self, _directory: &Path) -> Option<Space> {
         None
     }
     /// Creates or refills the reserve: space that appends and small files use when the disk is full. `false` removes it.

@@ -12,7 +12,7 @@ use config::directives::aof::AppendFsync;
 use parking_lot::Mutex;
 use persistence::aof::outlasts_failures;
 use platform::DiskThread;
-use platform::disk::Space;
+use platform::disk::{self, Space};
 use platform::disk_monitor::DiskMonitor;
 use session::Message;
 
@@ -32,7 +32,7 @@ pub struct Files {
     pub acl_version: AtomicU64,
     /// What was last read from the configuration and ACL files, or written to them.
     pub stored: Mutex<Stored>,
-    /// That of the working directory, as of the last second.
+    /// [`Server::measure_space`], as of the last second.
     pub space: Mutex<Option<Space>>,
     /// Whether [`Files::LOST_WRITES`] exists, as of the last second.
     pub has_lost_writes: AtomicBool,
@@ -112,6 +112,11 @@ impl Server {
         }
     }
 
+    /// The file system of the AOF, which may be a mount of its own. Without an AOF, that of the working directory.
+    pub fn measure_space(&self, config: &Config) -> Option<Space> {
+        self.disk.space(if config.aof.appendonly { disk::path(&config.aof.appenddirname) } else { Path::new(".") })
+    }
+
     /// Fsyncs the AOF, and checks its files and the free space, if that was requested.
     pub fn sync_aof(&self) {
         self.aof_sync.thread.run_pass(|| {
@@ -120,9 +125,8 @@ impl Server {
             if self.is_mute() {
                 return;
             }
-            let outlasts = outlasts_failures(&config);
-            self.disk.keep_reserve(config.aof.appendonly && outlasts);
-            if let Some(space) = self.disk.space() {
+            self.disk.keep_reserve(config.aof.appendonly && outlasts_failures(&config));
+            if let Some(space) = self.measure_space(&config) {
                 *self.files.space.lock() = Some(space);
             }
             if self.durability.is_on() {

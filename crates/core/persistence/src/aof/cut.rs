@@ -97,7 +97,7 @@ impl Cut {
     pub fn keep(&self, disk: &dyn Disk, config: &Config, directory: &str) -> Result<String, DiskError> {
         let (like, path) =
             (self.location.removed.first().map(|(path, _)| path.as_path()), Path::new(directory).join(KEPT));
-        let limit = disk.space().map_or(MAX_KEPT, |space| MAX_KEPT.min(space.free / 2));
+        let limit = disk.space(Path::new(".")).map_or(MAX_KEPT, |space| MAX_KEPT.min(space.free / 2));
         let (mut file, mut select) = (disk.create(&path, Making { like, ..Making::default() })?, Vec::new());
         resp::encode::command(&mut select, &[&b"SELECT"[..], self.location.db.unwrap_or(0).to_string().as_bytes()]);
         file.write(&select)?;

@@ -70,7 +70,7 @@ impl Aof {
         names.retain(|name| manifest.history().iter().any(|file| is_named(file, name)));
         let disk = &*self.platform.disk;
         let sizes = Vec::from_iter(names.iter().map(|name| disk.len(&dir.join(name)).unwrap_or(0)));
-        let allowance = disk.space().map_or(u64::MAX, |space| space.free.saturating_add(sizes.iter().sum()) / 2);
+        let allowance = disk.space(dir).map_or(u64::MAX, |space| space.free.saturating_add(sizes.iter().sum()) / 2);
         let mut room = Some(config.replication.repl_backlog_disk_size.min(allowance));
         let dropped = sizes.iter().rposition(|size| {
             room = room.and_then(|room| room.checked_sub(*size));

@@ -3,6 +3,7 @@
 //! Killing the process that stands in for the save ([`StandIn`]) also closes it. As in Redis, SIGUSR1 cancels the save and any
 //! other signal fails it.
 
+use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -32,8 +33,8 @@ pub(super) struct SaveSink<'a> {
     buffer: Vec<u8>,
     /// The bytes in the file so far.
     written: u64,
-    /// An AOF on the same disk needs the last free space more than this file does.
-    spares_aof: bool,
+    /// The directory of the file, if an AOF needs the last free space more than this file does.
+    spares_aof: Option<&'a Path>,
     failure: Option<SaveError>,
 }
 
@@ -72,6 +73,7 @@ impl<'a> SaveSink<'a> {
         let kind = target.kind();
         let spares_aof =
             crate::aof::outlasts_failures(&config) && persistence.aof.is_on() && !persistence.aof.is_incomplete();
+        let directory = if let Target::AofBase { path, .. } = target { path.parent() } else { Some(Path::new(".")) };
         Ok(SaveSink {
             platform,
             owner,
@@ -81,7 +83,7 @@ impl<'a> SaveSink<'a> {
             out,
             buffer: Vec::new(),
             written: 0,
-            spares_aof,
+            spares_aof: directory.filter(|_| spares_aof),
             failure: None,
         })
     }
@@ -106,7 +108,7 @@ impl<'a> SaveSink<'a> {
         let is_last_space = |space: Space| space.is_exhausted_by(self.written, self.buffer.len());
         let written = match &mut self.out {
             _ if self.buffer.is_empty() => Ok(()),
-            Out::File(_) if self.spares_aof && self.platform.disk.space().is_some_and(is_last_space) => {
+            Out::File(_) if self.spares_aof.and_then(|it| self.platform.disk.space(it)).is_some_and(is_last_space) => {
                 self.platform.warning("Abandoning the snapshot, because the AOF needs the remaining disk space");
                 Err(DiskError::no_space())
             }

@@ -82,9 +82,9 @@ impl Disk for MonitoredDisk {
     }
 
     // These two are not timed: they run every second, also on a server whose clients never wait for the disk.
-    fn space(&self) -> Option<Space> {
+    fn space(&self, directory: &Path) -> Option<Space> {
         event_loop::assert_may_block("statfs");
-        self.disk.space()
+        self.disk.space(directory)
     }
 
     fn keep_reserve(&self, is_wanted: bool) {

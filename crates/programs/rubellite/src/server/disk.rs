@@ -68,8 +68,11 @@ impl Disk for SystemDisk {
         Ok(Box::new(Unnamed(files::unnamed(dir).map_err(failed(Operation::Open, dir))?.into())))
     }
 
-    fn space(&self) -> Option<Space> {
-        let facts = rustix::fs::statvfs(".").ok().filter(|facts| facts.f_blocks > 0)?;
+    fn space(&self, directory: &Path) -> Option<Space> {
+        let facts = rustix::fs::statvfs(directory)
+            .or_else(|_| rustix::fs::statvfs("."))
+            .ok()
+            .filter(|facts| facts.f_blocks > 0)?;
         let [free, total] = [facts.f_bavail, facts.f_blocks].map(|blocks| blocks.saturating_mul(facts.f_frsize));
         Some(Space { free, total })
     }
@@ -77,7 +80,7 @@ impl Disk for SystemDisk {
     fn keep_reserve(&self, is_wanted: bool) {
         if !is_wanted {
             RESERVE.remove();
-        } else if let Some(Space { free, total }) = self.space() {
+        } else if let Some(Space { free, total }) = self.space(Path::new(".")) {
             RESERVE.keep(Path::new(platform::disk::RESERVE_FILE), free, total);
         }
     }
@@ -229,7 +232,7 @@ struct Unnamed(LazyClose);
 
 impl ScratchFile for Unnamed {
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> Result<()> {
-        if SystemDisk.space().is_some_and(|space| space.is_exhausted_by(offset, bytes.len())) {
+        if SystemDisk.space(Path::new(".")).is_some_and(|space| space.is_exhausted_by(offset, bytes.len())) {
             return Err(DiskError::no_space());
         }
         self.0.write_all_at(bytes, offset).map_err(failed(Operation::Write, Path::new(".")))

@@ -92,7 +92,8 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
         damage.filter(|_| !is_alone).into_iter().for_each(|damage| server.features.attach(Arc::new(damage)));
     }
     *server.files.stored.get_mut() = stored;
-    *server.files.space.get_mut() = platform.disk.space().filter(|_| has_data);
+    let space = server.measure_space(&server.control.load().config);
+    *server.files.space.get_mut() = space.filter(|_| has_data);
     Ok(server)
 }
 

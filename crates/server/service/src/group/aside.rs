@@ -30,7 +30,7 @@ pub(super) fn data_files(disk: &dyn Disk, config: &Config) -> Result<Vec<PathBuf
 
 /// The files that exist, each with whether there is room for it. The smallest have precedence.
 fn fitting<'p>(disk: &dyn Disk, paths: &'p [PathBuf]) -> Vec<(&'p PathBuf, bool)> {
-    let limit = disk.space().map_or(MAX_BYTES, |space| MAX_BYTES.min(space.free / FREE_SPACE_DIVISOR));
+    let limit = disk.space(Path::new(".")).map_or(MAX_BYTES, |space| MAX_BYTES.min(space.free / FREE_SPACE_DIVISOR));
     let files = Vec::from_iter(paths.iter().filter_map(|path| Some((disk.len(path)?, path))));
     let fits = |file| files.iter().filter(|other| **other <= file).map(|(len, _)| len).sum::<u64>() <= limit;
     files.iter().map(|file| (file.1, fits(*file))).collect()

@@ -147,7 +147,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("aof_delayed_fsync", "Grows by one for every two seconds that a periodic fsync of the AOF takes."),
         ("disk_slow_calls", "Disk calls, on any data or state file, that have taken two seconds or more."),
         ("disk_stall_seconds", "The age of the oldest such call that is still running; otherwise 0."),
-        ("disk_free_bytes disk_total_bytes", "Free space and size of the file system of `dir`, measured every second."),
+        ("disk_free_bytes disk_total_bytes", "Free space and size of the file system of the AOF, or of `dir` without one, measured every second."),
         ("loading_start_time loading_eta_seconds", "While loading: start time and estimated seconds left."),
         ("loading_total_bytes loading_loaded_bytes loading_loaded_perc", "While loading: file size and progress."),
         ("loading_rdb_used_mem", "While loading: memory usage of the server that wrote the file."),

@@ -113,7 +113,7 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("aof_base_size", "aof_base_size_bytes", Gauge, Same, "Size of the AOF after the last rewrite."),
     ("disk_slow_calls", "disk_slow_calls_total", Counter, Same, "Disk calls that took two seconds or more."),
     ("disk_stall_seconds", "disk_stall_seconds", Gauge, Same, "Age of the oldest slow disk call that is running."),
-    ("disk_free_bytes", "disk_free_bytes", Gauge, Same, "Free space of the data directory's file system."),
+    ("disk_free_bytes", "disk_free_bytes", Gauge, Same, "Free space where the AOF is, or else in the data directory."),
     ("disk_total_bytes", "disk_total_bytes", Gauge, Same, "Size of the data directory's file system."),
     ("durability_mode", "durability_replicated", Gauge, Word("replicated"), "Whether durability is set to replicated."),
     (

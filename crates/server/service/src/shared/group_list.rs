@@ -33,7 +33,7 @@ pub(crate) fn check_entry(server: &Server, control: &Control, next: &Config) -> 
 /// A member whose AOF cannot be written would refuse all writes.
 fn check_disk(server: &Server, next: &Config) -> Result<(), String> {
     let _blocking = event_loop::exempt(Exemption::Atomic);
-    if server.disk.space().is_some_and(|space| space.free == 0) {
+    if server.measure_space(next).is_some_and(|space| space.free == 0) {
         return Err("the disk of dir is full".to_owned());
     }
     server.persistence.aof.check_directory(next).map_err(|why| why.to_string())

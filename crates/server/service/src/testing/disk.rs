@@ -130,7 +130,7 @@ impl Disk for MemoryDisk {
         Ok(Box::new(Scratch { bytes: Vec::new(), faults: self.1.clone() }))
     }
 
-    fn space(&self) -> Option<Space> {
+    fn space(&self, _: &Path) -> Option<Space> {
         self.1.lock().free_space.map(|free| Space { free, total: 1 << 40 })
     }
 

@@ -157,3 +157,20 @@ fn whether_writes_are_refused_after_a_failed_save_changes_with_the_next_command(
         client.expect("CONFIG SET save \"900 1\"", "OK");
     }
 }
+
+#[test]
+fn free_space_is_that_of_the_file_system_of_the_aof() {
+    if !crate::support::is_rubellite("disk_total_bytes") {
+        return;
+    }
+    let elsewhere = tempfile::tempdir_in("/dev/shm").unwrap();
+    let total = |server: &Server| server.info("disk_total_bytes");
+    let there = total(&Server::start(&["--dir", elsewhere.path().to_str().unwrap()]));
+    let mut server = Server::start(&[]);
+    assert_ne!(total(&server), there, "the test needs two file systems");
+    server.kill();
+    std::os::unix::fs::symlink(elsewhere.path(), server.file("appendonlydir")).unwrap();
+    server.add_arguments(&["--appendonly", "yes"]);
+    server.boot();
+    assert_eq!(total(&server), there);
+}
