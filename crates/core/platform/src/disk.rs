@@ -218,6 +218,14 @@ pub trait AppendFile: Send {
     fn write_again(&mut self, offset: u64, bytes: &[u8]) -> Result<()>;
     /// Cuts it.
     fn truncate(&mut self, len: u64) -> Result<()>;
+    /// Whether the disk keeps a reserve, and less than that is allocated beyond the file's end. It does not wait for the disk.
+    fn lacks_headroom(&self) -> bool {
+        false
+    }
+    /// Allocates that space, unless the disk is too full.
+    fn allocate_headroom(&mut self) {}
+    /// Frees that space, because nothing more will be appended.
+    fn free_headroom(&mut self) {}
     /// Returns when everything appended so far is on the disk.
     fn sync(&self) -> Result<()>;
     /// Syncs what was appended so far, while others append more.

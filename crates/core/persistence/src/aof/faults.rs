@@ -12,7 +12,7 @@ use config::directives::aof::AppendFsync;
 use config::directives::replication::Durability;
 use platform::DiskError;
 
-use super::{Aof, AofError, Trouble};
+use super::{Aof, AofError, Trouble, Writer};
 
 /// How much the journal may grow during a fault, by heartbeats and expiry, before the AOF stops holding it in memory.
 const MAX_GROWTH: u64 = 64 << 20;
@@ -78,9 +78,9 @@ impl Aof {
         health.fault = fault;
     }
 
-    /// The caller holds the lock of the files.
-    pub(super) fn follow_reserve(&self) {
-        let is_on_reserve = self.platform.disk.is_on_reserve();
+    /// Extends the space that is allocated ahead in the increment, and notes whether the disk is full.
+    pub(super) fn follow_reserve(&self, log: &mut Writer) {
+        let is_on_reserve = !log.keep_headroom() || self.platform.disk.is_on_reserve();
         if self.is_on_reserve.load(Ordering::Relaxed) != is_on_reserve {
             self.is_on_reserve.store(is_on_reserve, Ordering::Release);
             self.platform.host.wake_control();

@@ -99,7 +99,7 @@ pub struct Aof {
     has_failed: AtomicBool,
     /// The same for the last fsync.
     has_sync_failed: AtomicBool,
-    /// Mirrors [`Disk::is_on_reserve`].
+    /// Mirrors [`Disk::is_on_reserve`], and is also true while the increment cannot allocate ahead.
     is_on_reserve: AtomicBool,
     /// Mirrors `first_base` of the log, for callers that must not wait for `state`, which is held during disk I/O.
     incomplete: AtomicBool,
@@ -223,10 +223,10 @@ impl Aof {
         Ok(())
     }
 
-    fn state_of(&self, log: Writer) -> State {
+    fn state_of(&self, mut log: Writer) -> State {
         self.has_sync_failed.store(false, Ordering::Release);
         self.set_fault(None);
-        self.publish_health(&log);
+        self.publish_health(&mut log);
         State { limit: log.at, log, next: None }
     }
 
@@ -351,13 +351,13 @@ impl Aof {
 
     /// Updates [`Aof::trouble`]. It waits for the disk.
     pub fn check_files(&self) {
-        if let Some(state) = &*self.lock() {
-            self.publish_health(&state.log);
+        if let Some(state) = &mut *self.lock() {
+            self.publish_health(&mut state.log);
         }
     }
 
-    fn publish_health(&self, log: &Writer) {
-        self.follow_reserve();
+    fn publish_health(&self, log: &mut Writer) {
+        self.follow_reserve(log);
         let damage = self.damage_of(log);
         let mut health = self.health.lock();
         health.home.clone_from(&log.home);
@@ -472,7 +472,7 @@ impl Aof {
         }
         let before = log.appended;
         let result = log.write(&self.platform, &self.journal, config, end);
-        self.follow_reserve();
+        self.follow_reserve(log);
         self.current_size.fetch_add(log.appended - before, Ordering::Relaxed);
         self.tell_durable(log);
         if result.is_ok() {
@@ -598,7 +598,7 @@ impl Aof {
             self.tell_durable(&state.log);
         }
         self.measure(&state.log);
-        self.publish_health(&state.log);
+        self.publish_health(&mut state.log);
         Ok(())
     }
 

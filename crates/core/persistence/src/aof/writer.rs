@@ -426,6 +426,7 @@ impl Writer {
             write_manifest(disk, &self.dir, &self.names, &manifest)?;
         }
         self.manifest = manifest;
+        self.file.free_headroom();
         self.file = file;
         self.is_over = false;
         self.start_empty();
@@ -453,6 +454,14 @@ impl Writer {
         if self.unsynced != Unsynced::Lost {
             self.unsynced = Unsynced::Written;
         }
+    }
+
+    /// Keeps space allocated beyond the increment's end. Returns false if the disk is too full for that.
+    pub(super) fn keep_headroom(&mut self) -> bool {
+        if self.file.lacks_headroom() {
+            self.file.allocate_headroom();
+        }
+        !self.file.lacks_headroom()
     }
 
     // --- syncing

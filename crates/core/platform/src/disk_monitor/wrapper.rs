@@ -174,6 +174,18 @@ impl AppendFile for File<dyn AppendFile> {
         self.call_mut("truncate", |file| file.truncate(len))
     }
 
+    fn lacks_headroom(&self) -> bool {
+        self.file.as_ref().expect(OPEN).lacks_headroom()
+    }
+
+    fn allocate_headroom(&mut self) {
+        self.call_mut("fallocate", |file| file.allocate_headroom());
+    }
+
+    fn free_headroom(&mut self) {
+        self.call_mut("truncate", |file| file.free_headroom());
+    }
+
     fn sync(&self) -> Result<()> {
         self.call("fsync", |file| file.sync())
     }

@@ -10,7 +10,7 @@ use platform::disk::{
     AppendFile, Disk, DiskError, FixedFile, Lock, Making, NewFile, Operation, ReadFile, Result, ScratchFile, Space,
     Syncer,
 };
-use runtime::files::{CommitError, LazyClose, RESERVE, Replacement, Step};
+use runtime::files::{CommitError, LazyClose, RESERVE, Replacement, Reserve, Step};
 use runtime::{errno, files, source};
 
 #[cfg(test)]
@@ -34,7 +34,8 @@ impl Disk for SystemDisk {
     }
 
     fn append(&self, path: &Path) -> Result<Box<dyn AppendFile>> {
-        Ok(Box::new(Appended(files::AppendFile::open(path).map_err(failed(Operation::Open, path))?)))
+        let file = files::AppendFile::open(path).map_err(failed(Operation::Open, path))?;
+        Ok(Box::new(Appended { file, headroom: self.space(path).map_or(0, |space| Reserve::size_for(space.total)) }))
     }
 
     fn overwrite(&self, path: &Path) -> Result<Box<dyn FixedFile>> {
@@ -165,31 +166,49 @@ impl FixedFile for Fixed {
     }
 }
 
-struct Appended(files::AppendFile);
+struct Appended {
+    file: files::AppendFile,
+    /// The size of a reserve on its file system.
+    headroom: u64,
+}
 
 impl AppendFile for Appended {
     fn len(&self) -> u64 {
-        self.0.len()
+        self.file.len()
     }
 
     fn append(&mut self, bytes: &[u8]) -> Result<()> {
-        self.0.append(bytes).map_err(|short| failed(Operation::Write, self.0.path())(short.error))
+        self.file.append(bytes).map_err(|short| failed(Operation::Write, self.file.path())(short.error))
     }
 
     fn write_again(&mut self, offset: u64, bytes: &[u8]) -> Result<()> {
-        self.0.write_again(offset, bytes).map_err(|e| failed(Operation::Write, self.0.path())(e))
+        self.file.write_again(offset, bytes).map_err(|e| failed(Operation::Write, self.file.path())(e))
     }
 
     fn truncate(&mut self, len: u64) -> Result<()> {
-        self.0.truncate(len).map_err(|e| failed(Operation::Write, self.0.path())(e))
+        self.file.truncate(len).map_err(|e| failed(Operation::Write, self.file.path())(e))
+    }
+
+    fn lacks_headroom(&self) -> bool {
+        RESERVE.is_kept() && !self.file.has_headroom(self.headroom)
+    }
+
+    fn allocate_headroom(&mut self) {
+        self.file.allocate_headroom(self.headroom);
+    }
+
+    fn free_headroom(&mut self) {
+        if RESERVE.is_kept() {
+            let _ = self.file.truncate(self.file.len());
+        }
     }
 
     fn sync(&self) -> Result<()> {
-        self.0.sync().map_err(failed(Operation::Sync, self.0.path()))
+        self.file.sync().map_err(failed(Operation::Sync, self.file.path()))
     }
 
     fn syncer(&self) -> Result<Box<dyn Syncer>> {
-        Ok(Box::new(Synced { syncer: self.0.syncer(), path: self.0.path().to_owned() }))
+        Ok(Box::new(Synced { syncer: self.file.syncer(), path: self.file.path().to_owned() }))
     }
 }
 

@@ -1,4 +1,6 @@
 //! A file that only grows, or is cut.
+//!
+//! It can hold *headroom*: blocks beyond its end, which no other program can take. Its length does not show them.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -7,7 +9,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::reserve::{Need, RESERVE};
+use super::reserve::{Need, RESERVE, is_full};
 use super::{LazyClose, read_full_at};
 use crate::errno;
 
@@ -17,6 +19,8 @@ pub struct AppendFile {
     file: Arc<LazyClose>,
     path: PathBuf,
     len: u64,
+    /// Where the headroom is known to end.
+    allocated: u64,
 }
 
 /// A write that the disk did not take whole.
@@ -34,7 +38,7 @@ impl AppendFile {
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = OpenOptions::new().append(true).read(true).create(true).open(path)?;
         let len = file.metadata()?.len();
-        Ok(AppendFile { file: Arc::new(file.into()), path: path.to_owned(), len })
+        Ok(AppendFile { file: Arc::new(file.into()), path: path.to_owned(), len, allocated: 0 })
     }
 
     /// Its length.
@@ -91,11 +95,25 @@ impl AppendFile {
         Ok(())
     }
 
-    /// Cuts the file.
+    /// Cuts the file. That frees its headroom, even if the length stays the same.
     pub fn truncate(&mut self, len: u64) -> io::Result<()> {
         self.file.set_len(len)?;
-        self.len = len;
+        (self.len, self.allocated) = (len, 0);
         Ok(())
+    }
+
+    /// Whether it has `size` bytes of headroom, or is on a file system that cannot allocate any.
+    pub fn has_headroom(&self, size: u64) -> bool {
+        self.allocated >= self.len + size
+    }
+
+    /// Allocates that, and a quarter more so that this is rarely needed. It does nothing while the reserve is in use: a failed
+    /// attempt keeps the blocks that it has got, and would take those that are released for state files.
+    pub fn allocate_headroom(&mut self, size: u64) {
+        let wanted = size + size / 4;
+        if !RESERVE.is_in_use() && !is_full(&allocate_beyond(&self.file, self.len, wanted)) {
+            self.allocated = self.len + wanted;
+        }
     }
 
     /// Shares the descriptor with a thread that syncs while this one goes on writing.
@@ -112,6 +130,18 @@ impl AppendFile {
     pub fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         read_full_at(&self.file, buf, offset)
     }
+}
+
+#[cfg(target_os = "linux")]
+fn allocate_beyond(file: &File, end: u64, len: u64) -> io::Result<()> {
+    // SAFETY: takes no pointers; the descriptor is open.
+    let code = unsafe { libc::fallocate(file.as_raw_fd(), libc::FALLOC_FL_KEEP_SIZE, end as _, len as _) };
+    errno::check(code).map(drop)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn allocate_beyond(_: &File, _: u64, _: u64) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 /// Syncs a file that another thread appends to.
@@ -159,6 +189,27 @@ mod tests {
         file.append(b" three").unwrap();
         assert_eq!(std::fs::read(&path).unwrap(), b"one TWO three");
         assert_eq!(file.len(), 13);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn headroom_follows_the_end_until_a_truncation_frees_it() {
+        const SIZE: u64 = 1 << 20;
+        let dir = tempfile::tempdir().unwrap();
+        let mut file = AppendFile::open(&dir.path().join("incr")).unwrap();
+        let headroom = |file: &AppendFile| {
+            let facts = file.file.metadata().unwrap();
+            assert_eq!(facts.len(), file.len());
+            std::os::unix::fs::MetadataExt::blocks(&facts) * 512 - facts.len()
+        };
+        for _ in 0..3 {
+            file.append(&vec![1; SIZE as usize / 2]).unwrap();
+            assert!(!file.has_headroom(SIZE));
+            file.allocate_headroom(SIZE);
+            assert!(file.has_headroom(SIZE) && headroom(&file) >= SIZE);
+        }
+        file.truncate(file.len()).unwrap();
+        assert!(!file.has_headroom(SIZE) && headroom(&file) < SIZE / 4);
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! renew its lease, and its votes. It refuses new writes while it uses the reserve, so that the reserve lasts.
 //!
 //! Each piece is released just before it is needed, because the program that has filled the disk may take the rest.
+//! Released blocks may not be available to this user at all, so the AOF also allocates ahead in its own file (`append.rs`).
 //! There is one reserve in a process, so that a group member shares it with its Sentinel.
 
 use std::fs::{File, OpenOptions};
@@ -26,6 +27,8 @@ pub static RESERVE: Reserve = Reserve::new();
 pub struct Reserve {
     /// The file, and its size when it is complete.
     file: Mutex<Option<(PathBuf, u64)>>,
+    /// Whether there is a `file`, for callers that must not wait for a refill.
+    is_kept: AtomicBool,
     is_in_use: AtomicBool,
 }
 
@@ -40,7 +43,17 @@ pub(super) enum Need {
 
 impl Reserve {
     const fn new() -> Self {
-        Reserve { file: Mutex::new(None), is_in_use: AtomicBool::new(false) }
+        Reserve { file: Mutex::new(None), is_kept: AtomicBool::new(false), is_in_use: AtomicBool::new(false) }
+    }
+
+    /// Its size on a file system of `total` bytes.
+    pub fn size_for(total: u64) -> u64 {
+        (total / 64).clamp(MIN_SIZE, MAX_SIZE)
+    }
+
+    /// Whether this process has a reserve.
+    pub fn is_kept(&self) -> bool {
+        self.is_kept.load(Ordering::Acquire)
     }
 
     /// Whether the disk has been full since the reserve was last complete.
@@ -51,7 +64,8 @@ impl Reserve {
     /// Creates or refills it, on a file system with so many `free` and `total` bytes.
     pub fn keep(&self, path: &Path, free: u64, total: u64) {
         let Ok(path) = std::path::absolute(path) else { return };
-        let (size, mut slot) = ((total / 64).clamp(MIN_SIZE, MAX_SIZE), self.file.lock());
+        let (size, mut slot) = (Self::size_for(total), self.file.lock());
+        self.is_kept.store(true, Ordering::Release);
         let len = std::fs::metadata(&path).map_or(0, |facts| facts.len());
         match slot.replace((path.clone(), size)) {
             Some((former, _)) if former != path => _ = std::fs::remove_file(former),
@@ -70,6 +84,7 @@ impl Reserve {
     pub fn remove(&self) {
         if let Some((path, _)) = self.file.lock().take() {
             let _ = std::fs::remove_file(path);
+            self.is_kept.store(false, Ordering::Release);
             self.is_in_use.store(false, Ordering::Release);
         }
     }
@@ -105,7 +120,7 @@ fn release(path: &Path, size: u64, need: Need) -> Option<()> {
     Some(())
 }
 
-fn is_full<T>(result: &io::Result<T>) -> bool {
+pub(super) fn is_full<T>(result: &io::Result<T>) -> bool {
     result.as_ref().is_err_and(|error| matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
 }
 

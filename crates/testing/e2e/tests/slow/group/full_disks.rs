@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 use e2e::{Builder, Output, Server, require, wait};
@@ -55,4 +56,39 @@ fn members_on_full_disks_serve_reads_restart_and_resume() {
     volumes.iter().for_each(|volume| fs::remove_file(volume.0.join("filler")).unwrap());
     wait::until("a write", || !group.servers[group.primary()].run("SET key other").is_error());
     group.settle();
+}
+
+/// To a server that is not root, blocks that it releases on a full ext4 are lost. Here it has none to release.
+#[test]
+fn the_aof_grows_on_a_full_disk_without_released_blocks() {
+    require::root();
+    let mut group = Builder::ours().plan_members(3);
+    let volumes = Vec::from_iter(group.servers.iter().map(Volume::under));
+    group.servers.iter_mut().for_each(Server::boot);
+    let primary = &group.servers[group.settle()];
+    primary.connect().expect("SET key value", "OK");
+    for (member, volume) in group.servers.iter().zip(&volumes) {
+        member.signal("STOP");
+        fs::write(member.file("disk.reserve"), "").unwrap();
+        volume.fill();
+    }
+    group.servers.iter().for_each(|member| member.signal("CONT"));
+    let size = || primary.info("aof_current_size").parse::<u64>().unwrap();
+    let before = size();
+    wait::until("heartbeats that take new blocks", || size() > before + 8192);
+    assert!(primary.run("SET key other").to_string().contains("MISCONF"));
+    assert_eq!(primary.read("GET key").text(), "value");
+}
+
+#[test]
+fn only_the_last_increment_holds_space_beyond_its_end() {
+    let server = Builder::ours().durable().config("appendonly yes; aof-disable-auto-gc yes").server();
+    let spare = |number: u32| {
+        let facts = fs::metadata(server.file(&format!("appendonlydir/appendonly.aof.{number}.incr.aof"))).ok()?;
+        Some((facts.blocks() * 512).saturating_sub(facts.len()))
+    };
+    wait::until("the first increment's space", || spare(1) >= Some(256 << 10));
+    server.run("BGREWRITEAOF");
+    wait::until("the second increment's space", || spare(2) >= Some(256 << 10));
+    assert!(spare(1).unwrap() < 64 << 10);
 }
