@@ -619,6 +619,18 @@ impl State {
         self.replicas.contains_key(&client) || !self.is_primary
     }
 
+    /// Whether this leader of a group or named cluster can give a client a full sync at no cost to the roster. That would
+    /// end the copy ID of an awaited replica.
+    pub fn may_force_full_sync(&self, client: u64) -> bool {
+        let is_awaited = |it: &Connection| it.copy.is_some_and(|copy| self.member.awaits(copy));
+        self.settings.is_group && self.member.leads() && self.replicas.get(&client).is_some_and(|it| !is_awaited(it))
+    }
+
+    /// Whether the last handshake of this replica was with the leader.
+    pub fn follows_leader(&self) -> bool {
+        self.follows_leader
+    }
+
     /// A client has disconnected. Its copy stays a member until it is late.
     pub fn detach(&mut self, client: u64) {
         if let Some(address) = self.replicas.remove(&client).and_then(|it| it.anonymous) {

@@ -9,6 +9,9 @@ use persistence::export::{Position, Tail};
 
 use crate::state::lag::keeps_for_departed;
 
+/// The fixed cost of a full sync, in bytes of the stream.
+const FULL_SYNC_COST: u64 = 64 << 20;
+
 /// The stream from the offset that a replica has asked for.
 pub struct Resync {
     /// The part before `tail`, if the backlog lacks one.
@@ -17,6 +20,11 @@ pub struct Resync {
 }
 
 impl Resync {
+    /// Whether a full sync is clearly cheaper than so many `missing` bytes of the stream.
+    pub fn is_too_long(missing: u64, dataset_bytes: u64) -> bool {
+        missing > dataset_bytes + FULL_SYNC_COST
+    }
+
     /// `None` if the replica needs a full sync.
     pub fn find(journal: &Arc<Journal>, aof: &Aof, config: &Config, (id, from): (ReplId, ReplOffset)) -> Option<Self> {
         let tail = |id, offset| Tail::spillable(journal, Position { id, offset, db: None }).ok();

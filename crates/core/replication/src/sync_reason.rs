@@ -13,7 +13,7 @@ pub enum FullSyncReason {
     OtherRelease,
     /// The histories share no ID, or their fork is not known exactly.
     UnknownHistory,
-    /// The primary cannot send the part of the log that the replica lacks.
+    /// The primary cannot send the part of the log that the replica lacks, or that part is much larger than the dataset.
     Backlog,
     /// The replica has a tail that the primary lacks, and may not cut it.
     Diverged,
@@ -58,7 +58,7 @@ impl FullSyncReason {
             Self::Unverified => "this replica's data may differ from its replication stream",
             Self::OtherRelease => "the primary has refused a partial sync, and does not send its history",
             Self::UnknownHistory => "this replica's data cannot be placed in the primary's history",
-            Self::Backlog => "the primary cannot send the writes that this replica lacks",
+            Self::Backlog => "the primary cannot send the writes that this replica lacks, or they exceed its data",
             Self::Diverged => "this replica has a part of the stream that the primary lacks",
             Self::BelowBase => "this replica has writes that the primary lacks, and no AOF from before them",
             Self::BelowCommit => "this replica has writes that the primary lacks, and they may have been committed",

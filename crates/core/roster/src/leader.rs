@@ -194,7 +194,7 @@ impl Leader {
         self.leases.is_none()
     }
 
-    fn awaited<'a>(&self, terms: Terms<'a>) -> impl Iterator<Item = CopyId> + use<'a> {
+    pub fn awaited<'a>(&self, terms: Terms<'a>) -> impl Iterator<Item = CopyId> + use<'a> {
         let is_dropped = move |copy: &CopyId| terms.proposal.is_some_and(|next| !next.members.contains(copy));
         let members =
             terms.roster.members.iter().copied().filter(move |copy| !(is_dropped(copy) && is_weak(Rule::Drop)));

@@ -280,6 +280,12 @@ impl Member {
         matches!(self.state, State::Leading(_))
     }
 
+    /// Whether this server leads, and its commits wait for that copy.
+    pub fn awaits(&self, copy: CopyId) -> bool {
+        let State::Leading(leader) = &self.state else { return false };
+        self.terms().is_some_and(|terms| leader.awaited(terms).any(|it| it == copy))
+    }
+
     /// Whether this copy has decided the version that switches the mode off.
     fn has_closed(&self) -> bool {
         self.stored.roster.as_ref().is_some_and(|it| !it.is_active && it.primary == self.stored.copy)

@@ -6,7 +6,8 @@
 //!   backlog at restart  SET a 1 │ PING xxxxxxxx…     │ SET b 2      38 bytes, so all offsets stay the same
 //! ```
 //!
-//! Each message has its own gap, because a replica can stand between any two. The journal knows only where the last message ends, so a
+//! Each message has its own gap, because a replica can stand between any two. A replica stores such a filler as a gap again.
+//! The journal knows only where the last message ends, so a
 //! chunk that begins before that is parsed here.
 
 use std::borrow::Cow;
@@ -25,6 +26,8 @@ const SHORTEST: u64 = 23;
 const COPIED: usize = 16 * 1024;
 
 const MESSAGES: [&[u8]; 2] = [b"*3\r\n$7\r\npublish\r\n", b"*3\r\n$8\r\nspublish\r\n"];
+/// How nearly all fillers begin. No record has an argument that begins with their padding.
+const FILLER: &[u8] = b"*2\r\n$4\r\nping\r\n";
 /// What precedes a message under `rename-command` (`journal::renames`).
 static RENAMED: LazyLock<[Vec<u8>; 2]> = LazyLock::new(|| {
     [&b"publish"[..], b"spublish"].map(|name| RecordKind::RenamedCommand.encode(name).to_ascii_lowercase())
@@ -90,12 +93,14 @@ fn find(mut cursor: Cursor<'_>) -> Vec<Range<u64>> {
     while let Some(&first) = cursor.rest().first() {
         let start = cursor.offset;
         let is_marker = RENAMED.iter().any(|prefix| cursor.starts_with(prefix));
-        let is_message = std::mem::replace(&mut is_renamed, is_marker)
+        let is_ping = cursor.starts_with(FILLER);
+        let mut is_message = std::mem::replace(&mut is_renamed, is_marker)
             || is_marker
             || MESSAGES.iter().any(|prefix| cursor.starts_with(prefix));
         let mut count = cursor.line();
         while first == b'*' && count > 0 && !cursor.pieces.is_empty() {
             let len = cursor.line();
+            is_message |= is_ping && cursor.starts_with(b"xxx");
             cursor.skip(len.saturating_add(2));
             count -= 1;
         }
@@ -193,6 +198,14 @@ mod tests {
             assert_eq!(stored(&stream, piece, 100), (format!("#GAP:38\r\n{rest}"), false));
             assert_eq!(stored(&stream, piece, 138), (rest, true));
         }
+    }
+
+    #[test]
+    fn a_filler_is_stored_as_the_gap_that_it_stands_for() {
+        let (mut filler, record) = (Vec::new(), command(&["PING", "durability xxx"]));
+        write_filler(&mut filler, 5000);
+        let stream = format!("{record}{}{record}", String::from_utf8(filler).unwrap());
+        assert_eq!(stored(&stream, 7, 0), (format!("{record}#GAP:5000\r\n{record}"), false));
     }
 
     #[test]

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use config::ShutdownFlags;
 use engine::lease::Attempt;
 use engine::ticket::Wake;
+use node::control::Role;
 use node::expiry::{Expirer, Sweep};
 use node::life::shutdown::Wish;
 use node::persistence::saving;
@@ -201,11 +202,13 @@ impl<'s> ServerCron<'s> {
 }
 
 /// A restarted copy may have to cut its log, which a new base would prevent. So growth alone starts no rewrite until
-/// the copy is verified.
+/// the copy is verified, or a leader continues its log.
 fn may_rewrite(server: &Server) -> bool {
     let aof = &server.persistence.aof;
+    let is_online = matches!(server.control.load().role, Role::Replica { online: true, .. });
     let may_be_cut = server.durability.is_on()
-        && server.durability.with(|state, _| state.member.is_unverified()) == Some(true)
+        && server.durability.with(|it, _| it.member.is_unverified() && !(is_online && it.follows_leader()))
+            == Some(true)
         && aof.can_be_cut(&server.control.load().config);
     let waits = may_be_cut && !aof.is_failing() && !server.persistence.status().rewrites.scheduled;
     !waits && !shutdown::forbids_rewrite(server)

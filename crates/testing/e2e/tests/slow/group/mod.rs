@@ -1,5 +1,6 @@
 //! A group and a cluster as `production.md` and `cluster.md` in `docs/guide` deploy them, on machines with names and with default timers.
 
+mod catch_up;
 mod clients;
 mod deployment;
 mod full_disks;
