@@ -46,6 +46,7 @@ pub struct Durability {
     file: Mutex<Option<MemberFile>>,
     /// See [`Durability::set_damaged`].
     is_damaged: AtomicBool,
+    is_file_failing: AtomicBool,
     disk_thread: Arc<DiskThread>,
     /// Copies of values of the member, updated before its lock is released.
     is_on: AtomicBool,
@@ -165,6 +166,7 @@ impl Durability {
             state: Mutex::new(None),
             file: Mutex::new(None),
             is_damaged: AtomicBool::new(false),
+            is_file_failing: AtomicBool::new(false),
             disk_thread,
             is_on: AtomicBool::new(false),
             has_proof: AtomicBool::new(false),
@@ -314,6 +316,12 @@ impl Durability {
             file.save(&self.platform, &stored, self.now());
         }
         self.with(|state, _| (state.file.is_being_written, state.file.is_outdated) = (false, file.is_outdated()));
+        self.is_file_failing.store(file.is_outdated(), Ordering::Relaxed);
+    }
+
+    /// Whether the server acknowledges nothing because it cannot write its file.
+    pub fn is_file_failing(&self) -> bool {
+        self.is_file_failing.load(Ordering::Relaxed)
     }
 
     /// Whether the server takes part.

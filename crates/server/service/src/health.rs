@@ -11,7 +11,7 @@ use roster::{Health, Impairment};
 pub fn sample(server: &Server, control: &Control) -> Health {
     let aof = &server.persistence.aof;
     let faults = [
-        (Impairment::DiskFailing, aof.is_failing() || control.refuses_unsaved()),
+        (Impairment::DiskFailing, aof.is_failing() || server.durability.is_file_failing() || control.refuses_unsaved()),
         (Impairment::DiskStalled, control.authority.verdict(false).reason() == Some(Reason::DiskStalled)),
         (Impairment::WrongClock, server.has_wrong_clock()),
     ];

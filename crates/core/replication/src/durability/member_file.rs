@@ -1,8 +1,8 @@
 //! `durability-<port>.state`: a server's copy ID, the newest roster that it knows, and its proof for the next start.
 //!
 //! An outdated file could vouch for writes that the server no longer has. No file is always safe, so one that cannot be replaced is
-//! removed, and the server goes on. A device that fails stops its AOF as well, so then the file stays if its copy ID and proof
-//! still hold. The server acknowledges nothing meanwhile, and a restart finds the file as after a crash before the write.
+//! removed, and the server goes on. If the device fails, the file stays as long as its copy ID and proof still hold. The server
+//! then acknowledges nothing and reports a failing disk, and a restart finds the file as after a crash before the write.
 
 use std::path::{Path, PathBuf};
 

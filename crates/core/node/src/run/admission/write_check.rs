@@ -100,7 +100,11 @@ pub(crate) fn check_disk(control: &Control) -> Result<(), Refusal> {
 /// could take over. It would end the handshake of replicas, which this primary needs even to answer reads.
 #[inline]
 pub(crate) fn check_health(server: &Server, control: &Control, client: &Client) -> Result<(), Refusal> {
-    check_disk(control).or_else(|refusal| {
+    let state_file = || match server.durability.is_on() && server.durability.is_file_failing() {
+        true => Err(Refusal::AofFailed("its durability state file cannot be written".into())),
+        false => Ok(()),
+    };
+    check_disk(control).and_then(|()| state_file()).or_else(|refusal| {
         let asks_for_failover = watched::is_sentinel(&client.info)
             && server.replication.replicas().iter().any(|it| it.is_online() && !it.declines_promotion())
             && server.durability.with(|it, at| it.member.should_hand_over(at.now)) == Some(true);

@@ -4,12 +4,19 @@ use e2e::load::{Discovery, Endpoint, Job, Load, keys};
 use e2e::{Builder, Output, Server, require, wait};
 use tempfile::TempDir;
 
-/// The files `slow` and `failing` in a server's directory impair its fsyncs.
+/// The files `slow` and `failing` in a server's directory impair its fsyncs. `only-aof` fails those of all other files.
 const SOURCE: &str = r#"
 #include <errno.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 static int flush(int call, int fd) {
+    if (access("only-aof", F_OK) == 0) {
+        char link[32], path[4096] = "";
+        sprintf(link, "/proc/self/fd/%d", fd);
+        if (readlink(link, path, sizeof path - 1) > 0 && !strstr(path, "appendonly")) return errno = EIO, -1;
+    }
     if (access("slow", F_OK) == 0) usleep(300000);
     return access("failing", F_OK) == 0 ? (errno = EIO, -1) : syscall(call, fd);
 }
@@ -156,4 +163,22 @@ fn a_member_keeps_its_copy_id_through_io_errors_and_a_restart() {
     member.boot();
     members.servers[members.settle()].wait_for_info("durability_copies", "3");
     assert_eq!(members.servers[primary].info("durability_copy"), copy);
+}
+
+#[test]
+fn a_primary_that_cannot_write_its_state_file_is_replaced() {
+    let library = compile();
+    let members = with_library(&library).members(3);
+    let primary = members.settle();
+    let (member, replica) = (&members.servers[primary], &members.servers[(primary + 1) % 3]);
+    member.wait_for_info("durability_copies", "3");
+    std::fs::write(member.file("only-aof"), "").unwrap();
+    // A late replica changes the roster.
+    replica.signal("STOP");
+    let mut client = member.connect();
+    client.send(&["SET", "key", "value"]).unwrap();
+    member.wait_for_log("This server acknowledges nothing until it can");
+    replica.signal("CONT");
+    member.wait_for_info("durability_impairment", "disk-failing");
+    members.wait_for_successor(primary);
 }
