@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   <id> <ip>:<port>@<bus port>,<hostname>,<name>=<value>,… <flags> <primary or -> <ping> <pong> <epoch> <link> <slots> …
-//!   vars checksum <16 hex digits> [replicaSyncedAt <ms>] [slotsGranted|slotsReceived <handover>]…
+//!   vars checksum <16 hex digits> [replicaSyncedAt <ms>] [slotsGranted|slotsReceived <handover>]… [slotsExported <ranges>]
 //!        [source|promotedFrom <host>:<port>] currentEpoch <n> lastVoteEpoch <n>
 //! ```
 //!

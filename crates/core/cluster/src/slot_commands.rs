@@ -128,6 +128,7 @@ impl Cluster {
                 t.notice(|| format!("Importing slot {slot} from node {}", self.called(from)));
                 self.note_owner(t, slot, from);
                 self.slots.importing.insert(slot, from);
+                self.slots.lost.remove(slot);
             }
             (SetSlot::Node(_), Some(to)) => self.settle_slot(t, slot, to, keys),
             (_, _) => {

@@ -34,6 +34,8 @@ pub(crate) struct Slots {
     pub taken: BTreeMap<Slot, Taken>,
     /// Slots that have moved to another shard, and until when packets from before their new owner had them may arrive.
     pub moved_until: BTreeMap<Slot, i64>,
+    /// Slots of [`Action::SetAside`] that this node has neither owned nor imported since.
+    pub lost: SlotSet,
     /// Slots that changed hands in this call: their shard channels lose their subscribers. Few calls move any.
     pub moved: Option<SlotSet>,
 }
@@ -47,6 +49,7 @@ impl Slots {
             importing: BTreeMap::new(),
             taken: BTreeMap::new(),
             moved_until: BTreeMap::new(),
+            lost: SlotSet::new(),
             moved: None,
         }
     }
@@ -71,6 +74,9 @@ impl Slots {
     /// Gives a slot to a node, taking it from who had it.
     pub fn give(&mut self, nodes: &mut Nodes, slot: Slot, to: Key) {
         self.release(nodes, slot);
+        if to == nodes.me {
+            self.lost.remove(slot);
+        }
         let others_have_replicas =
             nodes[to].slot_count == 0 && nodes.iter().any(|(_, node)| !node.is_replica() && !node.replicas.is_empty());
         let node = &mut nodes[to];
@@ -377,6 +383,7 @@ impl Cluster {
 
     fn set_aside(&mut self, t: &mut Turn<'_>, slots: SlotSet, owner: Key) {
         if !slots.is_empty() {
+            self.slots.lost.unite(&slots);
             t.out.push(Action::SetAside { slots, owner: Some(self.nodes[owner].id) });
         }
     }
@@ -405,6 +412,7 @@ impl Cluster {
 
     /// The slots in which keys were found. What nobody owns becomes ours; what another owns is set aside.
     pub(crate) fn adopt_slots(&mut self, t: &mut Turn<'_>, held: &SlotSet) {
+        self.slots.lost = SlotSet::new();
         if self.nodes.myself().is_replica() {
             return;
         }
@@ -423,6 +431,12 @@ impl Cluster {
         for (owner, slots) in foreign {
             self.set_aside(t, slots, owner);
         }
+    }
+
+    /// Whether the keys that this primary has in the slot date from before another node took it. Those of an import that
+    /// was interrupted do not: they may be the only copies.
+    pub fn has_lost(&self, slot: Slot) -> bool {
+        self.slots.lost.contains(slot)
     }
 
     /// The `held` slots that this node neither owns nor imports.
@@ -445,6 +459,8 @@ impl Cluster {
             self.todo.save_and_judge();
         }
         self.slots.migrating.clear();
+        // The full sync hides whether a slot has returned in between.
+        self.forget_exports(held);
         // Imported keys still need protection from a late claim by their source.
         self.slots.importing.retain(|slot, _| held.contains(*slot));
         self.slots.taken.retain(|slot, _| held.contains(*slot));

@@ -6,7 +6,8 @@
 //! counted in memory, and put back when the slot becomes this node's own again (`aside.rs`).
 //!
 //! Under `durability replicated` only the log changes the data, because the node that receives a claim may have been replaced.
-//! Gossip moves no key ([`lose_slots`]), a leader removes the keys of other shards ([`remove_foreign_keys`]), and nothing is put back.
+//! Gossip moves no key ([`lose_slots`]) and nothing is put back. The keys of a lost slot stay in the keyspace until the slot
+//! returns or an import of it begins ([`clear_for_import`]), unless a logged grant has moved them ([`remove_exported_keys`]).
 
 use std::cell::RefCell;
 
@@ -159,11 +160,17 @@ pub(crate) fn propagate_note(executor: &mut Executor<'_>, note: &Note) {
     }
 }
 
+/// Whether only the log may change the keys. That holds in every mode while the files are loaded: the keys are incomplete, and
+/// it is not yet known whether a roster binds this node. The slots are compared with the keys after the load.
+fn follows_log(executor: &mut Executor<'_>) -> bool {
+    executor.server.durability.is_on() || executor.control().recovering
+}
+
 /// Gossip has given these slots of a primary to `owner`. The lease has the global lock.
 pub(crate) fn lose_slots(executor: &mut Executor<'_>, slots: &SlotSet, owner: Option<NodeId>) {
     let server = executor.server;
     // A site deletes the keys, since the other sites have them.
-    if !server.durability.is_on() || server.features.shadows.is_some() {
+    if !follows_log(executor) || server.features.shadows.is_some() {
         return slots.iter().for_each(|slot| set_aside_and_warn(executor, slot, owner));
     }
     let held: SlotSet = held_slots(executor).iter().filter(|slot| slots.contains(*slot)).collect();
@@ -171,31 +178,41 @@ pub(crate) fn lose_slots(executor: &mut Executor<'_>, slots: &SlotSet, owner: Op
     if let Some([(slot, owner), more @ ..]) = foreign.as_deref() {
         let text = format!(
             "Node {owner} claims slot {slot} and {} more in which this node has keys. They are not served, and stay in \
-             the dataset until a leader of this shard removes them",
+             the dataset until the slot returns or is imported",
             more.len()
         );
         server.host.log(LogLevel::Warning, &text);
     }
 }
 
-/// A durable primary begins to lead. It removes the keys of slots that another shard owns, as after a migration that its
-/// predecessor has not cleaned up. The lease has the global lock.
-pub(crate) fn remove_foreign_keys(executor: &mut Executor<'_>) {
+/// A durable primary begins to lead. It removes the keys that its predecessor has handed over in an atomic migration, but has
+/// not deleted. The lease has the global lock.
+pub(crate) fn remove_exported_keys(executor: &mut Executor<'_>) {
     let server = executor.server;
     let Some(node) = &server.cluster else { return };
     let held = held_slots(executor);
-    let foreign = node.ask(|machine| machine.foreign_slots(&held));
-    if !foreign.is_empty() {
+    let exported =
+        node.ask(|machine| machine.foreign_slots(&held.iter().filter(|slot| machine.has_exported(*slot)).collect()));
+    if !exported.is_empty() {
         // The log must not show the removal before `nodes.conf` has its cause.
         server.files.thread.add_fence(node.promise_pass(), server.journal.end().0);
     }
-    foreign.into_iter().for_each(|(slot, owner)| set_aside_and_warn(executor, slot, Some(owner)));
+    exported.into_iter().for_each(|(slot, owner)| set_aside_and_warn(executor, slot, Some(owner)));
+}
+
+/// A primary begins to import a slot key by key. The keys that it has kept since it lost the slot would mix with the newer
+/// ones of the source, so they are set aside. The lease has the global lock.
+pub fn clear_for_import(executor: &mut Executor<'_>, slot: Slot, source: NodeId) {
+    let Some(node) = &executor.server.cluster else { return };
+    if node.ask(|machine| machine.has_lost(slot)) {
+        set_aside_and_warn(executor, slot, Some(source));
+    }
 }
 
 /// The node is about to replicate another shard. A durable primary that has lost its last slot keeps a copy of its keys,
 /// which the full sync would delete. The lease has the global lock.
 pub(crate) fn leave_shard(executor: &mut Executor<'_>) {
-    if executor.server.durability.is_on() && !executor.control().is_replica() {
+    if follows_log(executor) && !executor.control().is_replica() {
         held_slots(executor).iter().for_each(|slot| set_aside_and_warn(executor, slot, None));
     }
 }
@@ -308,7 +325,7 @@ pub fn bring_back(executor: &mut Executor<'_>, is_mine: impl Fn(Slot) -> bool) {
     scratch.begin();
     let logs = executor.server.journal.is_awake();
     // The log may have deleted these keys since, and a full sync or a cut would hide that from this copy.
-    if executor.server.durability.is_on() || !node.aside.has_any(&is_mine) {
+    if follows_log(executor) || !node.aside.has_any(&is_mine) {
         return;
     }
     // First, so that a snapshot which fails for want of these keys is known to be given up, and is begun anew.

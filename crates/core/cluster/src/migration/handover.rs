@@ -2,6 +2,9 @@
 //!
 //! The source's shard remembers a *grant* until the slots have left it or the grant is revoked. The target's shard remembers a
 //! *receipt* until the source has stopped claiming the slots and its older packets can no longer arrive.
+//!
+//! A durable source's shard then remembers that the slots were *exported*, until they return. If its primary fails before it has
+//! deleted their keys, that is the next leader's proof that the target has them. A claim alone is none.
 
 use std::fmt;
 
@@ -20,6 +23,7 @@ use crate::turn::Turn;
 /// Names of variables in the `vars` line of `nodes.conf`.
 const GRANTED: &str = "slotsGranted";
 const RECEIVED: &str = "slotsReceived";
+const EXPORTED: &str = "slotsExported";
 
 /// Slots that change hands.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -63,6 +67,7 @@ struct Receipt {
 pub(crate) struct Handovers {
     grants: Vec<Handover>,
     receipts: Vec<Receipt>,
+    exported: Option<SlotRanges>,
 }
 
 impl Handovers {
@@ -73,7 +78,9 @@ impl Handovers {
     /// The part of the `vars` line, with a leading space.
     pub fn vars(&self) -> String {
         let grants = self.grants.iter().map(|grant| format!(" {GRANTED} {grant}"));
-        grants.chain(self.receipts.iter().map(|receipt| format!(" {RECEIVED} {}", receipt.handover))).collect()
+        let receipts = self.receipts.iter().map(|receipt| format!(" {RECEIVED} {}", receipt.handover));
+        let exported = self.exported.iter().map(|ranges| format!(" {EXPORTED} {}", ranges.compact()));
+        grants.chain(receipts).chain(exported).collect()
     }
 
     /// Reads a variable if it is one of these; `None` if its value is malformed.
@@ -83,6 +90,8 @@ impl Handovers {
             self.grants.push(handover()?);
         } else if name == RECEIVED.as_bytes() {
             self.receipts.push(Receipt { handover: handover()?, was_owner: false, expires: None });
+        } else if name == EXPORTED.as_bytes() {
+            self.exported = Some(SlotRanges::parse(std::str::from_utf8(value).ok()?)?);
         }
         Some(())
     }
@@ -113,6 +122,44 @@ impl Cluster {
         if grants.iter().any(&is_over) {
             grants.retain(|grant| !is_over(grant));
             self.todo.save();
+        }
+    }
+
+    /// Remembers the slots of a grant that its target has claimed.
+    fn remember_export(&mut self, name: JobName) {
+        let Some(grant) = self.migrations.handovers.grant(name) else { return };
+        let has_arrived = |slot: &Slot| self.slots.owner(*slot).is_some_and(|owner| self.is_peer(grant, owner));
+        let mut slots: SlotSet = grant.ranges.slots().iter().filter(has_arrived).collect();
+        let exported = &mut self.migrations.handovers.exported;
+        if let Some(earlier) = exported {
+            slots.unite(earlier.slots());
+        }
+        *exported = SlotRanges::of(&slots);
+    }
+
+    /// Whether an atomic migration has taken the slot from this shard, which has not owned or imported it since.
+    pub fn has_exported(&self, slot: Slot) -> bool {
+        self.migrations.handovers.exported.as_ref().is_some_and(|ranges| ranges.slots().contains(slot))
+    }
+
+    /// This shard may have newer keys in these slots.
+    pub(crate) fn forget_exports(&mut self, slots: &SlotSet) {
+        let exported = &mut self.migrations.handovers.exported;
+        if let Some(ranges) = exported.take_if(|ranges| overlap(ranges.slots(), slots)) {
+            let mut rest = ranges.slots().clone();
+            rest.subtract(slots);
+            *exported = SlotRanges::of(&rest);
+            self.todo.save();
+        }
+    }
+
+    /// Forgets the exports of the slots that this shard owns or imports.
+    pub(super) fn expire_exports(&mut self) {
+        if self.migrations.handovers.exported.is_some() {
+            let mut returned = self.migrations.importing_slots();
+            returned.unite(&self.nodes[self.nodes.primary_of(self.nodes.me)].slots);
+            returned.unite(&self.slots.importing.keys().copied().collect());
+            self.forget_exports(&returned);
         }
     }
 
@@ -224,6 +271,10 @@ impl Cluster {
         };
         let moved: Vec<JobName> =
             self.migrations.handovers.grants.iter().filter(has_moved).map(|grant| grant.name).collect();
+        // A node that is loading does not know yet whether it is durable.
+        if self.durability.own.is_active || self.recovery.is_loading() {
+            moved.iter().for_each(|name| self.remember_export(*name));
+        }
         self.forget_grants(|grant| moved.contains(&grant.name));
         let mut over = SlotSet::new();
         for receipt in &self.migrations.handovers.receipts {

@@ -241,6 +241,7 @@ impl Cluster {
 
     /// Does whatever the time, the role and the slot table now allow. Runs at the end of every call.
     pub(crate) fn advance_migrations(&mut self, t: &mut Turn<'_>) {
+        self.expire_exports();
         if self.migrations.is_active() {
             self.resume_handovers(t);
             self.for_each_job(t, |cluster, t, job, side| match side {

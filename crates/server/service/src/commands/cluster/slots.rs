@@ -148,6 +148,9 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
     let timeout = timeout(call, options)?;
     let replicated = call.client.request.is_replicated();
     if !from_primary && !replicated {
+        if let SetSlot::Importing(source) = what {
+            slot_keys::clear_for_import(call.executor, slot, source);
+        }
         // Replicas that are not online hear of it too: they come back from an offset, or are being sent an older snapshot.
         let words: Vec<&[u8]> = call.args.iter().collect();
         call.executor.log(call.client.db, &words, true);

@@ -41,26 +41,116 @@ fn a_former_primary_brings_no_deleted_key_back() {
     assert_eq!([former.run("EXISTS foo").integer(), former.run("DBSIZE").integer()], [0, 1]);
 }
 
+/// Gives the slot of `key` to a node without moving any key.
+fn claim(key: &str, by: &Server) {
+    by.run("CLUSTER BUMPEPOCH");
+    ask(by, &format!("CLUSTER SETSLOT {} NODE {}", slot(key.as_bytes()), by.cluster_id()), "OK");
+}
+
+fn take(key: &str, by: &Server, nodes: &[Server]) {
+    claim(key, by);
+    e2e::cluster::wait_for_agreement(nodes);
+}
+
+/// Adds 100 keys to the slot of `foo`, which the node's next start takes ten seconds to load.
+fn prolong_load(node: &mut Server) {
+    (0..100).for_each(|n| ask(node, &format!("SET {{foo}}{n} 1"), "OK"));
+    node.add_arguments(&["--key-load-delay", "100000"]);
+}
+
+fn start_loading(node: &mut Server) {
+    node.spawn();
+    wait::until("a listener", || std::net::TcpStream::connect(node.address()).is_ok());
+    let keys = || node.run("INFO keyspace").text().split(['=', ',']).nth(1).and_then(|it| it.parse::<u32>().ok());
+    wait::until("the first keys", || keys() > Some(2));
+}
+
+fn set_slot(node: &Server, words: &str, peer: &Server) {
+    ask(node, &format!("CLUSTER SETSLOT {} {words} {}", slot(b"a"), peer.cluster_id()), "OK");
+}
+
 #[test]
-fn the_keys_of_a_slot_that_was_taken_by_force_stay_until_a_new_leader_removes_them() {
+fn a_former_primary_that_receives_a_claim_while_it_loads_keeps_its_keys() {
+    let mut cluster = cluster();
+    let [at, target] = ["a", "b"].map(|key| cluster.owner(key));
+    let next = cluster.replica_of(&cluster.nodes[at]);
+    prolong_load(&mut cluster.nodes[at]);
+    cluster.nodes[at].kill();
+    let successor = &cluster.nodes[next];
+    successor.wait_for_info("durability_state", "leading");
+    let target = cluster.nodes[target].cluster_id();
+    ask(successor, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE {0} {0} NODE {target}", slot(b"a")), "OK");
+    assert_eq!(outcome(successor), Ok(()));
+
+    let others = || (0..6).filter(|it| *it != at);
+    others().for_each(|it| cluster.nodes[it].signal("STOP"));
+    start_loading(&mut cluster.nodes[at]);
+    let (former, successor) = (&cluster.nodes[at], &cluster.nodes[next]);
+    successor.signal("CONT");
+    wait::until("the claim", || former.run("CLUSTER NODES").text().contains(&format!("10923-{}", slot(b"a") - 1)));
+    others().for_each(|it| cluster.nodes[it].signal("CONT"));
+    assert_eq!(former.info("loading"), "1");
+    former.wait_for_info("loading", "0");
+    assert_eq!(former.info("cluster_keys_set_aside"), "0");
+    former.wait_for_sync();
+    successor.wait_for_info("durability_copies", "2");
+    e2e::cluster::take_over(former, &cluster.nodes);
+    ask(former, "GET foo", "\"1\"");
+    assert_eq!(former.run("DBSIZE").integer(), 101);
+}
+
+#[test]
+fn a_slot_that_was_taken_by_force_returns_with_its_keys_after_a_failover() {
     let cluster = cluster();
     let [owner, other] = ["a", "b"].map(|key| &cluster.nodes[cluster.owner(key)]);
     let replica = &cluster.nodes[cluster.replica_of(owner)];
-    let take = |by: &Server| {
-        by.run("CLUSTER BUMPEPOCH");
-        ask(by, &format!("CLUSTER SETSLOT {} NODE {}", slot(b"a"), by.cluster_id()), "OK");
-        e2e::cluster::wait_for_agreement(&cluster.nodes);
-    };
-    take(other);
+    take("a", other, &cluster.nodes);
     owner.wait_for_log("stay in the dataset");
-    take(owner);
-    ask(owner, "GET a", "\"1\"");
-
-    take(other);
     e2e::cluster::take_over(replica, &cluster.nodes);
-    [replica, owner].iter().for_each(|node| ask(node, "DBSIZE", "(integer) 1"));
-    take(replica);
+    ask(replica, "SET foo 2", "OK");
+    take("a", replica, &cluster.nodes);
     ask(replica, "SET {a}later 1", "OK");
-    assert_eq!(replica.run("EXISTS a").integer(), 0);
-    assert_eq!(replica.info("cluster_keys_set_aside"), "1");
+    assert_eq!(replica.run("EXISTS a").integer(), 1);
+}
+
+#[test]
+fn a_new_import_removes_the_old_keys_of_its_slot_and_a_load_does_not_bring_them_back() {
+    let mut cluster = cluster();
+    let [at, other, third] = ["a", "b", "c"].map(|key| cluster.owner(key));
+    let replica = cluster.replica_of(&cluster.nodes[at]);
+    let (owner, source) = (&cluster.nodes[at], &cluster.nodes[other]);
+    take("a", source, &cluster.nodes);
+    set_slot(owner, "IMPORTING", source);
+    set_slot(source, "MIGRATING", owner);
+    [owner, source].iter().for_each(|node| set_slot(node, "NODE", owner));
+    e2e::cluster::wait_for_agreement(&cluster.nodes);
+    ask(owner, "SET foo 2", "OK");
+    assert_eq!([owner, &cluster.nodes[replica]].map(|node| node.run("DBSIZE").integer()), [1, 1]);
+
+    prolong_load(&mut cluster.nodes[at]);
+    cluster.nodes[replica].signal("STOP");
+    cluster.nodes[at].kill();
+    start_loading(&mut cluster.nodes[at]);
+    let owner = &cluster.nodes[at];
+    claim("b", &cluster.nodes[third]);
+    wait::until("a new view", || owner.run("CLUSTER NODES").text().contains(&format!(" 0-{}", slot(b"b") - 1)));
+    assert_eq!(owner.info("loading"), "1");
+    owner.wait_for_info("loading", "0");
+    cluster.nodes[replica].signal("CONT");
+    ask(owner, "DBSIZE", "(integer) 101");
+}
+
+#[test]
+fn an_import_that_is_opened_again_keeps_the_keys_that_have_arrived() {
+    let cluster = cluster();
+    let [owner, source] = ["a", "b"].map(|key| &cluster.nodes[cluster.owner(key)]);
+    take("a", source, &cluster.nodes);
+    ask(source, "SET a 2", "OK");
+    set_slot(owner, "IMPORTING", source);
+    set_slot(source, "MIGRATING", owner);
+    assert_eq!(source.run(&format!("MIGRATE 127.0.0.1 {} a 0 10000", owner.port())).to_string(), "OK");
+    ask(owner, &format!("CLUSTER SETSLOT {} STABLE", slot(b"a")), "OK");
+    set_slot(owner, "IMPORTING", source);
+    [owner, source].iter().for_each(|node| set_slot(node, "NODE", owner));
+    ask(owner, "GET a", "\"2\"");
 }
