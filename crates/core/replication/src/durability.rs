@@ -179,6 +179,7 @@ impl Durability {
 
     /// The start has failed on a damaged AOF. Whatever a repair leaves of it may lack acknowledged writes.
     pub fn withdraw_proof(&self, config: &Config) {
+        debug_assert!(self.state.lock().is_none(), "precondition: no member owns the file yet");
         if let (mut file, Some(stored)) = MemberFile::open(&self.platform, config) {
             file.save(&self.platform, &Stored { proof: Proof::None, ..stored }, self.now());
             self.platform.warning("Durability: the AOF is damaged, so this server no longer counts as a complete copy");
@@ -212,6 +213,7 @@ impl Durability {
 
     /// The data are loaded. `has_aof`: from an existing AOF, and all of it. `cut`: see [`Found::cut`].
     pub fn start(&self, config: &Config, is_primary: bool, has_aof: bool, cut: Option<(ReplId, ReplOffset)>) {
+        debug_assert!(self.state.lock().is_none(), "precondition: a process has one member");
         let (file, stored) = MemberFile::open(&self.platform, config);
         let history = self.journal.history();
         // A replica's second ID may be one that only its primary has had.
@@ -292,6 +294,15 @@ impl Durability {
             committed if committed > before => self.journal.committed.advance(ReplOffset(committed)),
             _ => {}
         }
+        let published = self.journal.committed.get().0;
+        debug_assert!(
+            published <= member.committed(),
+            "contract 2: the watermark is lowered before the lock is released"
+        );
+        debug_assert!(
+            published <= before || !member.is_on() || !file.is_outdated(),
+            "contract 2: nothing is committed while the file is behind"
+        );
         let tasks = [member.has_won(), member.wants_heartbeat(), member.has_new_requests()];
         let standing = state.standing(at.now);
         let (old_standing, old_tasks) = std::mem::replace(&mut state.due, (standing, tasks));

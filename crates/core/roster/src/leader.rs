@@ -280,6 +280,7 @@ impl Leader {
     /// Recomputes the committed offset (rule 2) and the lease.
     pub fn commit(&mut self, at: Moment, terms: Terms<'_>) {
         self.leases.take_if(|it| at.now > it.last.map_or(0, |(_, acked)| acked).max(it.earlier) + terms.timeout());
+        debug_assert!(at.end >= self.end, "precondition: a leader's stream only grows");
         self.end = at.end;
         let had_expired = self.lease_until(terms) <= at.now;
         let may_commit =

@@ -19,6 +19,8 @@
 //!    lease has expired, it reveals the next byte of the stream too.
 //! 4. Replies that are still held when the role changes, or when the mode is left without a last version, never leave.
 //! 5. [`Member::discard_copy`] is called before data are replaced other than by the stream, or by a cut at [`Member::fork`].
+//!
+//! Debug builds assert this contract, here and in `replication::durability`. A message that begins with "precondition" blames the caller.
 
 mod advance;
 mod compare;
@@ -358,6 +360,7 @@ impl Member {
         debug_assert!(!self.leads() || !self.is_unverified(), "rule 9: a leader is verified");
         debug_assert!(!self.leads() || marks.inherited.is_none(), "rule 15: a leader is compared by its whole stream");
         debug_assert!(marks.former != Some(self.stored.copy), "rule 13: a former copy ID is not in use");
+        debug_assert!(!self.leads() || self.is_member(), "rule 5: a leader is a member");
         self.is_unsaved = false;
     }
 
@@ -394,6 +397,7 @@ impl Member {
     pub fn heartbeat(&mut self, at: Moment) -> Option<Announcement> {
         let mut resign = [].into();
         if let State::Leading(leader) = &mut self.state {
+            debug_assert!(self.is_primary, "precondition: a change of the role is reported before the next heartbeat");
             resign = leader.asked_to_resign.clone();
             leader.observe(at);
             leader.wants_heartbeat = false;
@@ -421,6 +425,7 @@ impl Member {
 
     /// The periodic work, about ten times a second.
     pub fn tick(&mut self, at: Moment) {
+        debug_assert!(at.now >= self.state_since, "precondition: the time is read inside the lock");
         self.loaded_at.get_or_insert(at.now);
         if self.can_receive_data() {
             self.data_end = at.end;
@@ -675,6 +680,10 @@ impl Member {
 
     /// Says how writes are stored from now on, and up to which offset the disk already satisfies that.
     pub fn stores(&mut self, at: Moment, wanted: &Proof, level: u64) {
+        debug_assert!(
+            !matches!(wanted, Proof::Saved { .. }),
+            "precondition: a snapshot is a proof only at the shutdown"
+        );
         if self.stored.proof == *wanted || self.roster().is_none() {
             self.next_proof = None;
             return;

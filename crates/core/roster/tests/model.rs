@@ -266,7 +266,11 @@ impl Model {
         let held = self.check().is_ok();
         self.servers[n].stream.truncate(shared);
         self.cuts += 1;
-        self.call(n, |member, _| member.log_cut(fork))?;
+        self.call(n, |member, _| {
+            member.set_cutting(true);
+            member.log_cut(fork);
+            member.set_cutting(false);
+        })?;
         self.disconnect_replicas(n);
         if held { self.check() } else { Ok(()) }
     }

@@ -185,8 +185,9 @@ impl Member {
         }
         self.watch_upstream(now, &own.report);
         let list = self.newer.update(now, &self.polls, self.address.as_ref(), &own.report);
-        let mut it = Decision::default();
+        let (mut it, had_served) = (Decision::default(), self.has_served);
         self.locate(now, &list, own, &mut it);
+        self.assert_address(&list, &it);
         match it.address.clone() {
             _ if self.membership().is_none() => {
                 it.status.state = State::Unlisted;
@@ -209,7 +210,46 @@ impl Member {
         if self.state.0 != it.status.state {
             self.state = (it.status.state, now);
         }
+        self.assert_invariants(now, &list, own, &it, had_served);
         Decision { list: Some(list), ..it }
+    }
+
+    /// Invariant 4, before the directory remembers the address that was found.
+    fn assert_address(&self, list: &GroupList, it: &Decision) {
+        let remembered = self.membership().and_then(|stored| stored.address.as_ref()).filter(|it| list.has(it));
+        debug_assert!(
+            it.address.as_ref().zip(remembered).is_none_or(|(found, remembered)| found.is(remembered)),
+            "invariant 4: a Sentinel runs only at the address that its directory remembers"
+        );
+    }
+
+    /// Checks a decision against the answers themselves.
+    fn assert_invariants(&self, now: u64, list: &GroupList, own: &Own, it: &Decision, had_served: bool) {
+        let others = || list.members.iter().filter(|member| it.address.as_ref().is_none_or(|own| !own.is(member)));
+        let all_report = |is_fit: fn(&Report) -> bool| {
+            others().all(|other| self.polls.report(now, other).is_some_and(|it| it.list.is(list) && is_fit(it)))
+        };
+        let is_founding = it.may_found || it.status.state == State::Founding;
+        debug_assert!(
+            !is_founding || own.report.roster.is_none() && all_report(|it| it.roster.is_none()) || is_weak(Rule::Found),
+            "invariant 1: a founder has the reports of all members, with its list and without a roster"
+        );
+        if let (Some(Step::Follow(leader)), Holds::Data, None) = (&it.step, own.report.holds, &own.report.upstream) {
+            let group = self.polls.report(now, leader).and_then(|it| it.roster).map(|roster| roster.group);
+            debug_assert!(
+                group.is_none() || own.report.lineage == group || own.is_in_sync || own.report.is_current,
+                "invariant 2: a primary gives up its data only to the leader of their group"
+            );
+        }
+        let may_serve = had_served || own.is_in_sync || own.report.is_current;
+        debug_assert!(
+            self.membership().is_none_or(|stored| it.waits || may_serve || stored.lineage.is_some()),
+            "invariant 3: a member begins to serve only with the data of its group"
+        );
+        debug_assert!(
+            !it.is_retiring || it.is_excluded || all_report(|it| it.has_joined),
+            "invariant 5: a member retires only while all listed members have joined"
+        );
     }
 
     fn finish_joining(&mut self, now: u64, list: &GroupList, own: &Report, it: &mut Decision) {

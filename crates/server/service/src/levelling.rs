@@ -116,6 +116,7 @@ pub(crate) fn is_pending(server: &Server) -> bool {
 
 /// Answers a winner. The executor holds the global lock, so nothing is appended between the fence and the read.
 pub(crate) fn donate(executor: &mut Executor<'_>, request: &TailRequest) -> Option<Vec<u8>> {
+    debug_assert!(executor.lease.global().is_some(), "precondition: a donor holds the global lock");
     let (server, history) = (executor.server, executor.server.journal.history());
     let (may, is_link_over) = server.durability.with(|state, at| {
         (state.member.donate(at, &request.roster, &history, &request.id), state.member.follows_former_reign())
@@ -153,6 +154,9 @@ pub(crate) fn finish(executor: &mut Executor<'_>) {
     }
     // The link may have brought a part of it meanwhile.
     let start = journal.end().0;
+    debug_assert!(executor.lease.global().is_some(), "precondition: a winner levels under the global lock");
+    debug_assert!(executor.control().is_replica(), "rule 29: a winner levels before its role changes");
+    debug_assert!(start >= round.from.1.0, "rule 28: a candidate's log is not cut");
     let rest = || round.longest.as_ref()?.get(start.checked_sub(round.from.1.0)? as usize..);
     let mut cutter = Cutter::default();
     cutter.feed(rest().unwrap_or_default());
@@ -161,6 +165,7 @@ pub(crate) fn finish(executor: &mut Executor<'_>) {
     client.db = journal.stream_db().unwrap_or_default();
     while cutter.next_batch(1).ok().flatten().is_some_and(|operation| apply(executor, &mut client, &operation)) {}
     let end = journal.end().0;
+    debug_assert!(journal.history().id == round.from.0, "rule 29: a fetched tail belongs to the winner's current ID");
     if end > start {
         // It would continue from the former end, should the promotion fail.
         end_link(server);

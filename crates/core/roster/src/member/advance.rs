@@ -97,6 +97,7 @@ impl Member {
         if let (&State::Won { reign, is_forced, failed }, true) = (&self.state, self.is_primary) {
             // No other server can answer for this one's former copy ID, unless that was a clone's.
             let former = self.stored.marks.former.filter(|copy| self.stored.marks.rejected != Some(*copy));
+            debug_assert!(!self.is_cutting || is_forced, "rule 28: a copy does not win during a cut");
             let compares = self.is_unverified() && !is_weak(Rule::Compare);
             let awaited = self.other_copies().filter(|copy| compares && Some(*copy) != former).collect();
             let comparison =

@@ -179,6 +179,7 @@ impl Member {
             self.link.resigned.is_none_or(|(_, copy)| copy != self.stored.copy),
             "rule 11: a resigned ID is gone"
         );
+        debug_assert!(!self.leads(), "rule 8: a server that acknowledges does not lead");
         let primary = roster.primary;
         if self.link.acked.is_none_or(|(before, acked)| before != reign || acked < offset) {
             self.link.acked = Some((reign, offset));

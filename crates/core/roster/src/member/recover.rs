@@ -232,6 +232,7 @@ impl Member {
 
     /// A snapshot has replaced the data. A leader's is part of its reign.
     pub fn snapshot_installed(&mut self, at: Moment) {
+        debug_assert!(!self.is_member() || is_weak(Rule::Follow), "precondition: a copy ID ends before its data");
         self.forget_history();
         if let Some(roster) = self.roster().filter(|roster| self.link.reign == Some(roster.reign)).cloned() {
             self.enter_epoch(&roster, at.end);

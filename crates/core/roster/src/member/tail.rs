@@ -106,6 +106,8 @@ impl Member {
 
     /// The log now ends at the fork, durably.
     pub fn log_cut(&mut self, fork: u64) {
+        debug_assert!(self.is_cutting, "precondition: a cut is announced first");
+        debug_assert!(!self.is_primary && matches!(self.state, State::Idle), "rule 28: no candidate cuts its log");
         self.is_unsaved |= self.stored.history.cut(fork);
         if let Some(inherited) = self.stored.marks.inherited.as_mut().filter(|it| **it > fork) {
             (*inherited, self.is_unsaved) = (fork, true);

@@ -48,6 +48,8 @@ fn try_cut(server: &Server) -> Result<(), DiskError> {
     let at = Moment { now: 0, end: end.0 };
     let Some((greeting, theirs)) = find_leader(server, config, &others, &mut member, at) else { return Ok(()) };
     let Some(fork) = member.fork(at, &own, (&greeting, &theirs)) else { return Ok(()) };
+    debug_assert!(server.durability.with(|_, _| ()).is_none(), "precondition: an early cut precedes the load");
+    debug_assert!(fork < end.0, "rule 28: a fork lies before the end of the log");
     let Some(cut) = Cut::prepare(&*server.disk, config, ReplOffset(fork))? else { return Ok(()) };
     if cut::obstacle(&member, fork, cut.surplus).is_none() {
         cut::announce(server, Some(&cut), fork, end.0)?;

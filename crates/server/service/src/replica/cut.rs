@@ -85,6 +85,9 @@ impl Applier<'_> {
     /// lock before and afterwards.
     fn cut_at(&mut self, fork: ReplOffset, cut: Option<Cut>) -> Result<bool, LinkError> {
         let (server, surplus) = (self.server, cut.as_ref().map(|cut| cut.surplus));
+        debug_assert!(self.executor.lease.global().is_some(), "precondition: a log is cut under the global lock");
+        debug_assert!(self.executor.control().is_replica(), "rule 28: only a replica cuts its log");
+        debug_assert!(fork < server.journal.end(), "rule 28: a fork lies before the end of the log");
         // No fence may lie beyond the new end.
         server.write_files();
         server.disconnect_replicas();
