@@ -25,6 +25,7 @@
 mod advance;
 mod compare;
 pub(crate) mod follow;
+mod hear;
 mod learn;
 mod recover;
 mod replace;
@@ -41,11 +42,11 @@ use crate::id::{CopyId, GroupId, ProcessId, Reign};
 use crate::leader::{Ack, Leader, Leases, Terms};
 use crate::peers::Peers;
 use crate::placement::Place;
-use crate::proposer::{Outcome, Proposer};
+use crate::proposer::Proposer;
 use crate::roster::{Announcement, Roster};
 use crate::stored::{Found, Marks, Proof, Stored};
 use crate::weaken::{Rule, is_weak};
-use crate::witness::{Record, Request};
+use crate::witness::Request;
 use compare::{Comparison, Premise, Provisional, Unverified};
 use status::Reason;
 
@@ -501,59 +502,6 @@ impl Member {
     /// The group that [`Member::set_cluster`] has named.
     pub fn shard(&self) -> Option<GroupId> {
         self.shard
-    }
-
-    /// A Sentinel calls. It knows `electorate` Sentinels in its group, itself included. With 0 it gives up its seat.
-    pub fn add_sentinel(&mut self, now: u64, name: &str, electorate: usize) {
-        self.peers.add_sentinel(now, name, electorate);
-    }
-
-    /// A Sentinel has closed its last connection.
-    pub fn sentinel_disconnected(&mut self, name: &str) {
-        self.peers.disconnected(name);
-    }
-
-    /// Whether a record may count as a vote or a confirmation: its witness is not known to have saved a later one (rule
-    /// 23).
-    pub fn trusts(&self, record: &Record) -> bool {
-        !self.peers.is_outdated(record) || is_weak(Rule::Stamps)
-    }
-
-    /// A witness has answered.
-    pub fn hear(&mut self, at: Moment, name: &str, record: &Record) {
-        if !self.trusts(record) {
-            return self.peers.ask_for_stamp(at.now, name, self.stored.roster.as_ref());
-        }
-        if !self.peers.heard(at.now, name, record) {
-            return;
-        }
-        if let Some(roster) = &record.newest {
-            self.learn(at, roster);
-        }
-        if self.has_member_list() && !is_weak(Rule::Stamps) {
-            for outdated in self.peers.note_stamps(record, self.stored.roster.as_ref()) {
-                self.proposer.iter_mut().for_each(|proposer| proposer.withdraw(outdated));
-            }
-        }
-        self.confirm_verification(name, record);
-        let adds_me = record.accepted.as_ref().is_some_and(|(_, next)| next.members.contains(&self.stored.copy));
-        if adds_me && !self.is_member() && record.newest == self.stored.roster {
-            self.unfinished_since.get_or_insert(at.now);
-        }
-        let first_quorum = (self.peers.electorate(at.now) / 2 + 1).max(self.settings.founding_witnesses);
-        match self.proposer.as_mut().and_then(|it| it.hear(at.now, name, record, first_quorum, &mut self.random)) {
-            Some(Outcome::Decided(roster)) => {
-                self.proposer = None;
-                self.learn(at, &roster);
-            }
-            Some(Outcome::Nothing) => (self.proposer, self.unfinished_since) = (None, None),
-            None => {}
-        }
-        self.advance(at);
-        self.review(at);
-        if self.has_member_list() && self.leads() && self.proposer.is_none() && self.peers.needs_stamp(at.now, name) {
-            self.peers.ask_for_stamp(at.now, name, self.stored.roster.as_ref());
-        }
     }
 
     /// A replica has acknowledged. `has_claim`: its greeting described its copy, which earlier releases do not.
