@@ -186,6 +186,17 @@ impl Durability {
         }
     }
 
+    /// The start is about to cut a tail off the AOF that may be damage. Returns whether the next start will know that too.
+    pub fn record_doubt(&self, config: &Config) -> bool {
+        debug_assert!(self.state.lock().is_none(), "precondition: no member owns the file yet");
+        let (mut file, Some(mut stored)) = MemberFile::open(&self.platform, config) else { return true };
+        stored.marks.is_doubtful = true;
+        file.save(&self.platform, &stored, self.now());
+        self.platform
+            .warning("Durability: the end of the AOF may be damaged, so this copy leads only after a comparison");
+        !file.is_outdated()
+    }
+
     /// The server starts empty beside damaged files, or is about to give them up. In between it neither leads nor
     /// acknowledges, and its file stays as it is, because that ranks the data if an operator repairs them.
     pub fn set_damaged(&self, is_damaged: bool) {

@@ -140,8 +140,6 @@ pub struct Member {
     process: ProcessId,
     stored: Stored,
     unverified: Option<Unverified>,
-    /// See [`Member::set_may_have_shrunk`].
-    may_have_shrunk: bool,
     provisional: Option<Provisional>,
     premise: Option<Premise>,
     /// When a replica last made the handshake with this server.
@@ -205,7 +203,6 @@ impl Member {
             process: ProcessId(random.draw()),
             random,
             unverified: None,
-            may_have_shrunk: false,
             provisional: None,
             premise: None,
             greeted_at: None,
@@ -360,6 +357,7 @@ impl Member {
         let marks = &self.stored.marks;
         debug_assert!(!self.leads() || !self.is_unverified(), "rule 9: a leader is verified");
         debug_assert!(!self.leads() || marks.inherited.is_none(), "rule 15: a leader is compared by its whole stream");
+        debug_assert!(!self.leads() || !marks.is_doubtful, "rule 22: a leader is not doubtful");
         debug_assert!(marks.former != Some(self.stored.copy), "rule 13: a former copy ID is not in use");
         debug_assert!(!self.leads() || self.is_member(), "rule 5: a leader is a member");
         self.is_unsaved = false;

@@ -89,6 +89,8 @@ pub struct Marks {
     pub floor: Option<u64>,
     /// The copy ID that this server has proposed in a recovery, which the witnesses may decide after a restart (rule 20).
     pub proposed: Option<CopyId>,
+    /// A start has cut a tail off the AOF that may have been acknowledged, and the copy has not been verified since (rule 22).
+    pub is_doubtful: bool,
 }
 
 impl fmt::Display for Marks {
@@ -98,7 +100,8 @@ impl fmt::Display for Marks {
         self.dropping.iter().try_for_each(|copy| write!(f, " dropping {copy}"))?;
         self.inherited.iter().try_for_each(|offset| write!(f, " inherited {offset}"))?;
         self.proposed.iter().try_for_each(|copy| write!(f, " proposed {copy}"))?;
-        self.floor.iter().try_for_each(|offset| write!(f, " floor {offset}"))
+        self.floor.iter().try_for_each(|offset| write!(f, " floor {offset}"))?;
+        f.write_str(if self.is_doubtful { " doubtful" } else { "" })
     }
 }
 
@@ -152,6 +155,7 @@ impl Stored {
                 "inherited" => marks.inherited = Some(fields.value()?),
                 "floor" => marks.floor = Some(fields.value()?),
                 "proposed" => marks.proposed = Some(fields.value()?),
+                "doubtful" => marks.is_doubtful = true,
                 "replid" => history.ids.push(fields.value()?),
                 "reign" => _ = history.enter(fields.value()?, fields.value()?),
                 _ => return Err(Malformed),

@@ -61,6 +61,8 @@ pub enum Rule {
     CutForNewest,
     /// Rule 28: a replica records a fork where it resumed.
     CopyForks,
+    /// Rule 7: a copy that has cut a damaged tail counts as intact.
+    Doubt,
     /// A replica leads before it has applied all that it has stored.
     Apply,
     /// A rewrite labels its base with the stored offset, although less is applied.
@@ -72,7 +74,7 @@ pub enum Rule {
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number. Further ways to weaken one add a multiple of 100.
-    pub const NUMBERED: [(u8, Rule); 31] = [
+    pub const NUMBERED: [(u8, Rule); 32] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -102,6 +104,7 @@ impl Rule {
         (40, Rule::Apply),
         (41, Rule::Base),
         (42, Rule::Digest),
+        (107, Rule::Doubt),
         (128, Rule::CutForNewest),
         (228, Rule::CopyForks),
     ];

@@ -84,15 +84,23 @@ fn a_member_that_has_lost_its_copy_id_is_no_part_of_the_majority() {
 }
 
 #[test]
-fn two_copies_that_may_have_shrunk_wait_for_the_third() -> Verdict {
-    let mut model = Model::group(1, 3)?;
-    power_failure(&mut model, &[0, 1])?;
-    model.servers[..2].iter_mut().for_each(|it| it.member.set_may_have_shrunk(true));
-    model.run(30 * TIMEOUT)?;
-    assert_eq!(model.standing(0), AWAITING);
-    model.restart(2)?;
-    assert!(commits(&mut model, 0, 2 * TIMEOUT)?);
-    Ok(())
+fn a_doubtful_copy_waits_for_an_intact_one_also_after_another_restart() {
+    depends_on(Rule::Doubt, || {
+        let mut model = Model::group(1, 3)?;
+        assert!(commits(&mut model, 0, 200)?);
+        (0..2).for_each(|n| model.damage_tail(n));
+        for _ in 0..2 {
+            power_failure(&mut model, &[0, 1])?;
+            model.run(30 * TIMEOUT)?;
+            assert_eq!(model.standing(0), AWAITING);
+        }
+        model.restart(2)?;
+        model.run(TIMEOUT)?;
+        fail_over(&mut model, 2)?;
+        assert!(commits(&mut model, 2, 5 * TIMEOUT)?);
+        assert!(model.servers.iter().all(|it| !it.member.stored().marks.is_doubtful));
+        Ok(())
+    });
 }
 
 #[test]

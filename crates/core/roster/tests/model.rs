@@ -603,6 +603,20 @@ impl Model {
         (self.servers[n].stream, self.servers[n].file) = (Vec::new(), None);
     }
 
+    /// A server stops, and its last write is damaged. The next start cuts that off, and records its doubt.
+    pub fn damage_tail(&mut self, n: usize) {
+        self.crash(n);
+        let server = &mut self.servers[n];
+        let Some(last) = server.stream.iter().rposition(|it| matches!(it, Entry::Write(_))) else { return };
+        server.stream.truncate(last);
+        server.is_restored = true;
+        if let Some(file) = &mut server.file {
+            let mut stored = Stored::from_file(file).expect("the file is intact");
+            stored.marks.is_doubtful = true;
+            *file = stored.to_file();
+        }
+    }
+
     pub fn image(&self, n: usize) -> Image {
         Image(self.servers[n].stream.clone(), self.servers[n].file.clone())
     }

@@ -177,11 +177,30 @@ pub fn find(bytes: &[u8], at: u64, key: Key) -> impl Iterator<Item = (Range<usiz
 /// Whether the `len` bytes after the last trailer, which begin with `start`, are not just an interrupted flush. Redis, Valkey and
 /// earlier releases append without frames, also after the remains of such a flush.
 pub fn is_unframed(start: &[u8], len: u64) -> bool {
-    let Some(fields) = start.strip_prefix(LENGTH).or_else(|| start.strip_prefix(HEADER)) else {
-        return [&b"*"[..], b"#TS:", b"#GAP:"].iter().any(|prefix| start.starts_with(prefix));
-    };
-    let announced = fields.split(|byte| matches!(byte, b' ' | b'\r')).next().and_then(number);
-    announced.zip(memchr(b'\n', start)).is_some_and(|(body, line)| len > line as u64 + 1 + body + MAX_TRAILER)
+    [&b"*"[..], b"#TS:", b"#GAP:"].iter().any(|prefix| start.starts_with(prefix))
+        || trailer_position(start).is_some_and(|at| len > at + MAX_TRAILER)
+}
+
+/// Where the first line of a flush announces its trailer, counted from the start of that line.
+pub fn trailer_position(start: &[u8]) -> Option<u64> {
+    let fields = start.strip_prefix(LENGTH).or_else(|| start.strip_prefix(HEADER))?;
+    let body = number(fields.split(|byte| matches!(byte, b' ' | b'\r')).next()?)?;
+    Some(memchr(b'\n', start)? as u64 + 1 + body)
+}
+
+/// Whether these bytes are the first line of a flush, without its end.
+pub fn is_partial_header(bytes: &[u8]) -> bool {
+    is_partial(bytes, LENGTH) || is_partial(bytes, HEADER)
+}
+
+/// Whether these bytes are a trailer without its end.
+pub fn is_partial_trailer(bytes: &[u8]) -> bool {
+    is_partial(bytes, TRAILER)
+}
+
+fn is_partial(bytes: &[u8], name: &[u8]) -> bool {
+    let is_text = |fields: &[u8]| fields.iter().all(|byte| byte.is_ascii_hexdigit() || b" ,:-".contains(byte));
+    name.starts_with(bytes) || bytes.strip_suffix(b"\r").unwrap_or(bytes).strip_prefix(name).is_some_and(is_text)
 }
 
 fn check(text: &[u8], seed: u64) -> u64 {

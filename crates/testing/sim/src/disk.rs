@@ -28,6 +28,9 @@ use platform::disk::{
 
 use crate::random::Random;
 
+/// A disk stores so many bytes together or not at all.
+const SECTOR: usize = 512;
+
 const FULL: &str = "No space left on device";
 /// The end of the name of each list in a linearizable history.
 const LIST: &[u8] = b":list";
@@ -264,7 +267,9 @@ impl SimDisk {
                 node.bytes.truncate(node.kept.len() + more);
                 if state.reorders && more > 0 && random.chance(300) {
                     let [a, b] = [(); 2].map(|()| node.kept.len() + random.below(more as u64) as usize);
-                    node.bytes[a.min(b)..=a.max(b)].fill(0);
+                    let start = (a.min(b) / SECTOR * SECTOR).max(node.kept.len());
+                    let end = (a.max(b) + 1).next_multiple_of(SECTOR).min(node.bytes.len());
+                    node.bytes[start..end].fill(0);
                 }
             } else {
                 node.bytes.clone_from(&node.kept);
@@ -327,7 +332,7 @@ impl SimDisk {
         true
     }
 
-    /// From now on a power failure can leave zeros before later unsynced bytes.
+    /// From now on a power failure can leave sectors of zeros before later unsynced bytes.
     pub fn reorder_writes(&self) {
         self.0.lock().reorders = true;
     }

@@ -59,6 +59,7 @@ mod requests;
 pub mod resume;
 mod retention;
 pub mod stored;
+mod tear;
 pub(crate) mod verify;
 mod writer;
 

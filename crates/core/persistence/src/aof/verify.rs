@@ -11,7 +11,7 @@
 //! |---|---|
 //! | damaged | a later trailer says that some of it was synced |
 //! | unframed | it has no trailers, and another program may have appended it (`aof::frame::is_unframed`) |
-//! | torn | neither. Damage to the last flush looks the same |
+//! | torn | neither. Unless it has a shape of `tear.rs`, it may also be damage to the last flush |
 //!
 //! The loader keeps the verifier just ahead of itself, so that the disk is read once and no torn command runs.
 
@@ -26,6 +26,7 @@ use platform::disk::{self, Disk, DiskError};
 
 use super::digest::{self, Digest};
 use super::index::{Entry, Index};
+use super::tear;
 
 const READ: usize = 1 << 20;
 
@@ -161,6 +162,12 @@ impl<'d> Verifier<'d> {
         let mut start = [0; MAX_LINE];
         let read = self.read_at(at, &mut start)?;
         Ok((self.has_wrong_trailer || !frame::is_unframed(&start[..read], self.len - at)).then_some(at))
+    }
+
+    /// Whether an interrupted write explains what follows the last match. [`Verifier::torn_before`] has read all of that.
+    pub(crate) fn is_torn(&self) -> Result<bool, DiskError> {
+        let (read, tail) = (|at, into: &mut [u8]| self.read_at(at, into), self.matched.0..self.len);
+        Ok(self.key().is_some() && !self.is_damaged && tear::is_torn(&read, tail, self.has_wrong_trailer)?)
     }
 
     /// Reads to the end. The loader may have truncated the last increment meanwhile.

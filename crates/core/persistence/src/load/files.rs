@@ -30,8 +30,8 @@ pub struct Reader<'a> {
     pub(super) is_incomplete: bool,
     /// Startup has found an AOF manifest, and has cut no damage off its files.
     pub(super) found_aof: bool,
-    /// The torn tail of a member's AOF had whole commands in it, and no frames to show that they were not synced.
-    pub has_cut_commands: bool,
+    /// Called before a tail that may be damage is cut off a member's AOF. If it returns false, the load fails instead.
+    pub record_doubt: &'a dyn Fn() -> bool,
     /// Runs ahead of the load at startup.
     pub(super) verifier: Option<Verifier<'a>>,
     pub(super) is_altered: bool,
@@ -50,7 +50,7 @@ impl<'a> Reader<'a> {
             piece: READ,
             is_incomplete: false,
             found_aof: false,
-            has_cut_commands: false,
+            record_doubt: &|| true,
             verifier: None,
             is_altered: false,
             cut: None,
@@ -270,10 +270,12 @@ impl<'a> Reader<'a> {
             {
                 return Err(LoadError::Truncated { name, good_up_to, is_last });
             }
-            self.has_cut_commands |= is_member && tail::hides_commands(&*self.platform.disk, path, &scanner)?;
             end = Some(good_up_to);
         }
         if let Some(good_up_to) = end {
+            if is_member && !self.verifier.as_ref().map_or(Ok(false), Verifier::is_torn)? && !(self.record_doubt)() {
+                return Err(LoadError::Truncated { name, good_up_to, is_last });
+            }
             if is_member || torn_at.is_some() {
                 tail::keep(self.platform, path, good_up_to);
             }

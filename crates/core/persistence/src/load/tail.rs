@@ -6,7 +6,7 @@
 //!   commands │ unreadable bytes │ commands                       damaged
 //! ```
 //!
-//! Damage after the last synced checkpoint can look torn. The roster's comparison of restarted copies covers that.
+//! Damage after the last synced checkpoint can look torn. So a member that cuts such a tail marks its copy as doubtful.
 
 use std::path::Path;
 
@@ -31,11 +31,6 @@ fn looks_torn(offset: u64, tail: &[u8]) -> bool {
     let zeros = tail.iter().take_while(|byte| **byte == 0).count() as u64;
     let begins_with_hole = zeros > 0 && (offset + zeros).is_multiple_of(SECTOR);
     begins_with_hole || !has_command(tail)
-}
-
-/// Whether commands follow the bytes at which the scanner has stopped. They may have been acknowledged.
-pub(super) fn hides_commands(disk: &dyn Disk, path: &Path, scanner: &Scanner) -> Result<bool, DiskError> {
-    Ok(read(disk, path, scanner.offset())?.is_none_or(|tail| has_command(&tail)))
 }
 
 fn has_command(tail: &[u8]) -> bool {

@@ -83,12 +83,6 @@ impl Member {
         self.unverified.is_some()
     }
 
-    /// The start has cut a tail off the AOF that may be damage instead of a torn write. This copy then does not count
-    /// itself towards the majority of rule 22.
-    pub fn set_may_have_shrunk(&mut self, may_have_shrunk: bool) {
-        self.may_have_shrunk = may_have_shrunk;
-    }
-
     /// Whether this copy has left the lead to a member that has more. It keeps its ID, in case that member turns out to be dropped.
     pub fn is_behind(&self) -> bool {
         self.unverified
@@ -228,7 +222,8 @@ impl Member {
     /// Whether a comparison in a group has lasted long enough, and has covered all members of the roster or an intact
     /// majority (rule 22).
     pub(super) fn has_compared_majority(&self, now: u64, comparison: &Comparison) -> bool {
-        let intact = comparison.intact + usize::from(is_weak(Rule::Majority)) - usize::from(self.may_have_shrunk);
+        let is_doubtful = self.stored.marks.is_doubtful && !is_weak(Rule::Doubt);
+        let intact = comparison.intact + usize::from(is_weak(Rule::Majority)) - usize::from(is_doubtful);
         let is_enough = |it: &Roster| {
             let is_dispensable = |copy: &CopyId| !it.members.contains(copy) && !comparison.surplus.contains_key(copy);
             intact > it.members.len() / 2 || comparison.awaited.iter().all(is_dispensable)
@@ -296,6 +291,7 @@ impl Member {
     pub(super) fn catch_up(&mut self, offset: u64) {
         self.is_unsaved |= self.stored.marks.inherited.take().is_some();
         if self.unverified.take_if(|_| offset >= self.link.leader_end).is_some() {
+            self.is_unsaved |= std::mem::take(&mut self.stored.marks.is_doubtful);
             let roster = self.roster().filter(|roster| !roster.witnesses.is_empty() && !is_weak(Rule::Confirm));
             self.provisional = roster.map(|roster| Provisional { reign: roster.reign, confirmed_by: BTreeSet::new() });
         }

@@ -25,7 +25,7 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         server.durability.follow_port_change(&server.control.load().config, &former_ports);
     }
     super::early_cut::run(server);
-    let Loaded { recovery, has_whole_aof, has_cut_commands, cut } = load(Files::at_startup(&mut executor, sleeper))?;
+    let Loaded { recovery, has_whole_aof, cut } = load(Files::at_startup(&mut executor, sleeper))?;
     if server.features.shadows.is_some()
         && let Some(site::Unmergeable { db, key, what }) = executor.lease.all_shards().find_map(site::Unmergeable::find)
     {
@@ -57,10 +57,7 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
     let has_sentinels = server.recall_sentinels(&executor.control());
     let (control, is_hollow) = (executor.control(), server.replication.with(|state| state.is_hollow()));
     server.durability.start(&control.config, !control.is_replica(), has_whole_aof && !is_hollow, cut);
-    server.durability.with(|state, at| {
-        state.member.set_may_have_shrunk(has_cut_commands);
-        server.enter_shard(state, at);
-    });
+    server.durability.with(|state, at| server.enter_shard(state, at));
     server.write_files();
     let (now, guard_ms) = (server.monotonic_ms(), executor.control().config.replication.sentinel_guard_ms);
     executor.publish_control(|control| {
@@ -86,7 +83,6 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
 struct Loaded {
     recovery: Recovery,
     has_whole_aof: bool,
-    has_cut_commands: bool,
     cut: Option<(ReplId, ReplOffset)>,
 }
 
@@ -96,19 +92,16 @@ fn load(mut files: Files<'_, '_>) -> Result<Loaded, LoadError> {
     node::cluster_actions::carry_out(files.executor());
     let (server, control) = (files.executor().server, files.executor().control());
     let (loading, damage) = (Loading(server), Damage::of(server));
+    let record_doubt = || server.durability.record_doubt(&control.config);
     let mut reader = Reader::new(&loading, &mut files);
+    reader.record_doubt = &record_doubt;
     let damaged_file = match (!control.is_damaged).then(|| reader.recover()) {
         None => None,
         Some(Ok(recovery)) => {
             if let Some(damage) = damage.filter(|_| reader.found_altered_aof()) {
                 damage.note_altered(server);
             }
-            return Ok(Loaded {
-                recovery,
-                has_whole_aof: reader.found_whole_aof(),
-                has_cut_commands: reader.has_cut_commands,
-                cut: reader.found_cut(),
-            });
+            return Ok(Loaded { recovery, has_whole_aof: reader.found_whole_aof(), cut: reader.found_cut() });
         }
         Some(Err(error)) => {
             use LoadError::{Base, Corrupt, OpenAof, Truncated};
@@ -124,5 +117,5 @@ fn load(mut files: Files<'_, '_>) -> Result<Loaded, LoadError> {
         }
     };
     damage.expect("only a member continues after damage").start_empty(files.executor(), damaged_file);
-    Ok(Loaded { recovery: Recovery::Clean, has_whole_aof: false, has_cut_commands: false, cut: None })
+    Ok(Loaded { recovery: Recovery::Clean, has_whole_aof: false, cut: None })
 }

@@ -88,6 +88,35 @@ fn three_torn_tails_lose_no_acknowledged_write() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
+fn a_tail_that_may_be_damage_stays_in_doubt_until_the_copy_is_compared() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let tails: [(Change, bool); 2] = [
+        (|aof| aof.extend([b"#LEN:28\r\n", &COMMAND[..20]].concat()), false),
+        (|aof| aof.extend([b"#LEN:24\r\n", COMMAND, b"#SUM:1 0 2 3\r\n"].concat()), true),
+    ];
+    let mut group = filled(&Builder::ours());
+    for (tail, is_doubtful) in tails {
+        crash(&mut group);
+        let member = &mut group.servers[0];
+        let state = member.file(&format!("durability-{}.state", member.port()));
+        let has_mark = || fs::read_to_string(&state).unwrap().contains("doubtful");
+        edit(member, "incr.aof", tail);
+        for _ in 0..2 {
+            member.boot();
+            member.wait_for_info("durability_member", "1");
+            member.kill();
+            assert_eq!(has_mark(), is_doubtful);
+        }
+        group.servers.iter_mut().for_each(Server::boot);
+        assert_whole(&group, WRITES);
+        wait::until_some("the end of the doubt", || (!has_mark()).then_some(()));
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_damaged_primary_sets_its_files_aside_and_refills() {
     if !is_rubellite("groups") {
         return;
