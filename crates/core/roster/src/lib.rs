@@ -19,7 +19,7 @@
 //! | Rules 9, 10 and 13 to 18: rolled-back, cloned and wiped disks | `member/compare.rs` |
 //! | Rule 11: lost witnesses | `member/reseat.rs` |
 //! | Rules 19 and 20: ranking copies, and recovering without a complete one | `rank.rs`, `history.rs`, `member/recover.rs` |
-//! | Rules 22 to 24, in a group: comparing with a majority, rolled-back directories, founding | `member/compare.rs`, `stamps.rs`, `member/recover.rs` |
+//! | Rules 22 to 24, in a group: comparing with a majority, rolled-back directories, founding | `member/compare.rs`, `servers.rs`, `stamps.rs`, `member/recover.rs` |
 //! | Rule 27: replacing a server that cannot do its part | `health.rs`, `startup.rs`, `member/replace.rs` |
 //! | Rules 28 and 29: cutting and levelling | `member/tail.rs` |
 //!
@@ -40,6 +40,7 @@ mod placement;
 mod proposer;
 mod rank;
 mod roster;
+mod servers;
 mod stamps;
 mod startup;
 mod stored;

@@ -44,6 +44,7 @@ use crate::peers::Peers;
 use crate::placement::Place;
 use crate::proposer::Proposer;
 use crate::roster::{Announcement, Roster};
+use crate::servers::Servers;
 use crate::stored::{Found, Marks, Proof, Stored};
 use crate::weaken::{Rule, is_weak};
 use crate::witness::Request;
@@ -169,6 +170,7 @@ pub struct Member {
     /// Since when a witness has shown an accepted proposal that would make this copy a member.
     unfinished_since: Option<u64>,
     peers: Peers,
+    servers: Servers,
     link: follow::Link,
     leases: Leases,
     wants_announcement: bool,
@@ -223,6 +225,7 @@ impl Member {
             proposer: None,
             unfinished_since: None,
             peers: Peers::default(),
+            servers: Servers::default(),
             link: follow::Link::default(),
             leases: Leases { last: None, earlier: started },
             wants_announcement: false,
@@ -495,6 +498,16 @@ impl Member {
         if known.is_some_and(|known| known != shard) {
             self.leave(now);
         }
+    }
+
+    /// The number of nodes in this server's shard.
+    pub fn set_shard_size(&mut self, nodes: usize) {
+        self.servers.shard_size = nodes;
+    }
+
+    /// The addresses in the list of this server's group.
+    pub fn set_list(&mut self, addresses: Vec<String>) {
+        self.servers.listed = addresses;
     }
 
     /// The group that [`Member::set_cluster`] has named.

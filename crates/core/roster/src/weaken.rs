@@ -63,6 +63,14 @@ pub enum Rule {
     CopyForks,
     /// Rule 7: a copy that has cut a damaged tail counts as intact.
     Doubt,
+    /// Rule 22: an empty server counts towards the majority.
+    CountEmpty,
+    /// Rule 22: so does one that answers for a member and has more data.
+    CountSurplus,
+    /// Rule 22: a majority ends a comparison at once.
+    Patience,
+    /// Rule 22: a running copy with more data is ignored at once.
+    Yield,
     /// A replica leads before it has applied all that it has stored.
     Apply,
     /// A rewrite labels its base with the stored offset, although less is applied.
@@ -74,7 +82,7 @@ pub enum Rule {
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number. Further ways to weaken one add a multiple of 100.
-    pub const NUMBERED: [(u8, Rule); 32] = [
+    pub const NUMBERED: [(u8, Rule); 36] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -105,7 +113,11 @@ impl Rule {
         (41, Rule::Base),
         (42, Rule::Digest),
         (107, Rule::Doubt),
+        (109, Rule::Yield),
+        (113, Rule::Patience),
+        (122, Rule::CountEmpty),
         (128, Rule::CutForNewest),
+        (222, Rule::CountSurplus),
         (228, Rule::CopyForks),
     ];
 }

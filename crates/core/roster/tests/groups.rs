@@ -3,21 +3,20 @@
 use roster::weaken::{self, Rule};
 use roster::{Found, Member, Moment, Reason, Record, Refusal, Request, Settings, Standing, Upstream, Witnesses};
 
-use crate::maintenance::depends_on;
 use crate::model::{Image, Model, TIMEOUT, Verdict};
 use crate::safety::number;
 use crate::scenes::{commits, copies, settled};
 
-const AWAITING: Standing = Standing::Stalled(Reason::AwaitingMembers);
+pub const AWAITING: Standing = Standing::Stalled(Reason::AwaitingMembers);
 
 /// All members stop, and these return.
-fn power_failure(model: &mut Model, back: &[usize]) -> Verdict {
+pub fn power_failure(model: &mut Model, back: &[usize]) -> Verdict {
     (0..model.servers.len()).for_each(|n| model.crash(n));
     back.iter().try_for_each(|n| model.restart(*n))
 }
 
 /// This member is promoted, and the others follow it.
-fn fail_over(model: &mut Model, to: usize) -> Verdict {
+pub fn fail_over(model: &mut Model, to: usize) -> Verdict {
     model.promote(to, false)?;
     (0..model.servers.len()).try_for_each(|n| model.follow(n, to))
 }
@@ -47,60 +46,6 @@ fn outside_a_group_a_majority_goes_on_waiting() -> Verdict {
     model.run(30 * TIMEOUT)?;
     assert_eq!(model.standing(0), AWAITING);
     Ok(())
-}
-
-#[test]
-fn a_roster_of_two_needs_both() {
-    depends_on(Rule::Majority, || {
-        let mut model = Model::group(1, 3)?;
-        model.crash(2);
-        model.run(3 * TIMEOUT)?;
-        let image = model.image(1);
-        assert!(commits(&mut model, 0, 200)?);
-        power_failure(&mut model, &[2])?;
-        model.start_from(1, image)?;
-        fail_over(&mut model, 1)?;
-        model.run(30 * TIMEOUT)?;
-        assert_eq!(model.standing(1), AWAITING);
-        Ok(())
-    });
-}
-
-#[test]
-fn a_member_that_has_lost_its_copy_id_is_no_part_of_the_majority() {
-    depends_on(Rule::Majority, || {
-        let mut model = Model::group(1, 3)?;
-        model.servers[2].has_aof = false;
-        model.run(100)?;
-        let images = [1, 2].map(|n| (n, model.image(n)));
-        assert!(commits(&mut model, 0, 200)?);
-        model.crash(0);
-        images.into_iter().try_for_each(|(n, image)| model.start_from(n, image))?;
-        fail_over(&mut model, 1)?;
-        model.run(30 * TIMEOUT)?;
-        assert_eq!(model.standing(1), AWAITING);
-        Ok(())
-    });
-}
-
-#[test]
-fn a_doubtful_copy_waits_for_an_intact_one_also_after_another_restart() {
-    depends_on(Rule::Doubt, || {
-        let mut model = Model::group(1, 3)?;
-        assert!(commits(&mut model, 0, 200)?);
-        (0..2).for_each(|n| model.damage_tail(n));
-        for _ in 0..2 {
-            power_failure(&mut model, &[0, 1])?;
-            model.run(30 * TIMEOUT)?;
-            assert_eq!(model.standing(0), AWAITING);
-        }
-        model.restart(2)?;
-        model.run(TIMEOUT)?;
-        fail_over(&mut model, 2)?;
-        assert!(commits(&mut model, 2, 5 * TIMEOUT)?);
-        assert!(model.servers.iter().all(|it| !it.member.stored().marks.is_doubtful));
-        Ok(())
-    });
 }
 
 #[test]
@@ -240,14 +185,14 @@ fn surplus_without_a_copy_id(model: &mut Model, replicas: &[usize], is_committed
 }
 
 /// The roster lists only servers 0 and 1.
-fn drop_third(model: &mut Model) -> Verdict {
+pub fn drop_third(model: &mut Model) -> Verdict {
     model.crash(2);
     model.run(3 * TIMEOUT)?;
     assert_eq!(copies(model, 0), 2);
     Ok(())
 }
 
-fn leader(model: &Model) -> Option<usize> {
+pub fn leader(model: &Model) -> Option<usize> {
     model.servers.iter().position(|it| it.is_up && it.member.leads())
 }
 

@@ -2,6 +2,7 @@ mod files;
 mod groups;
 mod health;
 mod maintenance;
+mod majority;
 mod model;
 mod recovery;
 mod rollback;

@@ -106,6 +106,11 @@ fn join_cluster(member: &mut Member, now: u64, n: usize, places: &[Place]) {
     member.set_cluster(now, roster::GroupId::named(GROUP.as_bytes()), format!("w{n}"), nodes.collect());
 }
 
+/// The address of server `n` is its number.
+fn give_list(member: &mut Member, servers: usize) {
+    member.set_list((0..servers).map(|n| n.to_string()).collect());
+}
+
 impl Model {
     /// Server 0 is the primary of the others.
     pub fn new(seed: u64, servers: usize, witnesses: usize, min_copies: usize) -> Model {
@@ -170,6 +175,7 @@ impl Model {
             model.witnesses[n] = Witnesses::new(model.draw()).with_stamps();
             let settings = Settings { is_group: true, founding_witnesses: members, ..model.servers[n].settings };
             model.servers[n].settings = settings;
+            give_list(&mut model.servers[n].member, members);
             model.call(n, |member, at| member.configure(at, settings))?;
         }
         Ok(model)
@@ -201,6 +207,7 @@ impl Model {
         let found = Found { boot: "boot", aof: true, id, end, ..Found::default() };
         let mut member = Member::new(stored, &found, settings, is_primary, self.draw(), self.now);
         join_cluster(&mut member, self.now, n, &self.places);
+        give_list(&mut member, if self.is_group { self.servers.len() } else { 0 });
         member
     }
 

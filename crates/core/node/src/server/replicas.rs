@@ -108,6 +108,7 @@ impl Server {
         });
         let shard = roster::GroupId::named(view.me().shard.as_bytes());
         state.member.set_cluster(at.now, shard, view.me().id.to_string(), nodes.collect());
+        state.member.set_shard_size(view.nodes().iter().filter(|node| node.shard == view.me().shard).count());
     }
 
     /// Whether `durability replicated` has no roster yet.

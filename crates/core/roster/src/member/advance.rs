@@ -100,8 +100,8 @@ impl Member {
             debug_assert!(!self.is_cutting || is_forced, "rule 28: a copy does not win during a cut");
             let compares = self.is_unverified() && !is_weak(Rule::Compare);
             let awaited = self.other_copies().filter(|copy| compares && Some(*copy) != former).collect();
-            let comparison =
-                Comparison { reign, is_forced, failed, awaited, anonymous: [].into(), surplus: [].into(), intact: 1 };
+            let (anonymous, surplus, greeted) = Default::default();
+            let comparison = Comparison { reign, is_forced, failed, awaited, anonymous, surplus, intact: 1, greeted };
             self.enter(at.now, State::Comparing(comparison));
             self.is_deposed = false;
         }
@@ -114,6 +114,9 @@ impl Member {
             let mut leader = Leader::new(it.reign, at, has_predecessor.then_some(self.leases), it.failed);
             if self.has_compared_majority(at.now, it) {
                 leader.uncompared.clone_from(&it.awaited);
+            }
+            if !leader.uncompared.is_empty() {
+                self.warn("a majority is back, so this server leads without the in-sync copies that are missing");
             }
             self.enter(at.now, State::Leading(Box::new(leader)));
             (self.unverified, self.wants_announcement) = (None, true);
@@ -154,7 +157,8 @@ impl Member {
             // The old primary stays until this one leads. Another proposer may complete this version after this copy is gone.
             let mut next = Roster { reign, primary: me, ..roster.next() };
             if candidacy.is_recovery && !roster.members.contains(&me) {
-                next.members = [me].into();
+                next.members = &roster.members - &self.stored.marks.dropping;
+                next.members.insert(me);
             }
             // Other primaries may have been replaced while this shard had no leader to move their seats.
             if self.peers.seats_primaries() && !roster.witnesses.is_empty() {

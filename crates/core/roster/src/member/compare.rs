@@ -13,7 +13,7 @@
 //! ```
 //!
 //! No timer ends the comparison: a member that is silent may be the only complete copy. A group assumes that most
-//! members have kept their disks, so there a majority is enough after ten seconds.
+//! servers have kept their disks, so there a majority is enough after ten seconds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,11 +26,15 @@ use crate::witness::Record;
 
 /// How long the member of a group waits for a silent one before it relies on a majority (rule 22).
 const SILENCE_MS: u64 = 10_000;
+/// How long it waits for a running copy with more data to take over.
+const TAKEOVER_MS: u64 = 30_000;
 
 /// A copy that has kept its ID through a restart, and has not been compared since.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug, Default)]
 pub(super) struct Unverified {
     ahead: Option<Ahead>,
+    /// The copies that have more data and have failed to take over. They do not end the next comparison.
+    ignored: BTreeSet<CopyId>,
 }
 
 /// A member that has more data.
@@ -41,6 +45,8 @@ struct Ahead {
     copy: CopyId,
     /// When that server was last known to be running.
     seen_at: u64,
+    /// Since when it could have taken over.
+    since: u64,
 }
 
 /// A replica has caught up with a leader, which may have been replaced before this replica's disk was rolled back (rule 18).
@@ -66,6 +72,8 @@ pub(super) struct Comparison {
     pub surplus: BTreeMap<CopyId, (CopyId, u64)>,
     /// How many members have kept their copy IDs and shown no more data, this one included.
     pub intact: usize,
+    /// The addresses of the other servers that have greeted with data of the group, except members with more.
+    pub greeted: BTreeSet<String>,
 }
 
 /// What a primary has had to assume, because no witness could confirm it. A replica's roster can disprove it (rule 17).
@@ -85,9 +93,11 @@ impl Member {
 
     /// Whether this copy has left the lead to a member that has more. It keeps its ID, in case that member turns out to be dropped.
     pub fn is_behind(&self) -> bool {
-        self.unverified
-            .and_then(|it| it.ahead)
-            .is_some_and(|ahead| self.other_copies().any(|copy| copy == ahead.member))
+        self.ahead().is_some_and(|ahead| self.other_copies().any(|copy| copy == ahead.member))
+    }
+
+    fn ahead(&self) -> Option<Ahead> {
+        self.unverified.as_ref()?.ahead
     }
 
     /// The copies that may hold committed writes which this one lacks.
@@ -175,15 +185,28 @@ impl Member {
         // A replaced primary may have a longer tail, which was never committed (rule 19).
         // So may this copy, if its disk was rolled back to before a cut (rule 28).
         let own = self.copy_info(at);
-        let has_more = match self.direct_reports(at.now).find(|(_, it)| it.copy == claim.copy) {
+        let report = self.direct_reports(at.now).find(|(_, it)| it.copy == claim.copy);
+        let has_more = match report {
             Some((_, theirs)) if own.is_of_later_reign(&theirs.info) => false,
             Some((_, theirs)) if theirs.info.is_of_later_reign(&own) && !is_weak(Rule::Rank) => true,
             _ => claim.data_end > end,
         };
-        let can_spare_one = self.can_spare_a_member();
+        let group = self.roster().map(|roster| roster.group);
+        let address = report
+            .filter(|(_, it)| it.info.epoch.map(|epoch| epoch.group) == group || is_weak(Rule::CountEmpty))
+            .filter(|(address, _)| self.servers.has(address))
+            .map(|(address, _)| address.to_owned());
+        let can_spare_one = self.settings.is_group && self.roster().is_some_and(|roster| roster.members.len() > 2);
+        let is_ignored = self.unverified.as_ref().is_some_and(|it| it.ignored.contains(&claim.copy));
         let (State::Comparing(comparison), Some(roster)) = (&mut self.state, &self.stored.roster) else { return };
         let mut names = [Some(claim.copy), claim.former].into_iter().flatten();
+        if !has_more || !names.clone().any(|copy| roster.members.contains(&copy)) || is_weak(Rule::CountSurplus) {
+            comparison.greeted.extend(address);
+        }
         let Some(copy) = names.find(|copy| comparison.awaited.contains(copy)) else { return };
+        if has_more && is_ignored {
+            return;
+        }
         let is_intact = copy == claim.copy && roster.members.contains(&copy);
         if has_more && (is_intact || !can_spare_one) {
             return self.step_down(at, copy, (claim.copy, claim.data_end));
@@ -214,40 +237,47 @@ impl Member {
              to that copy",
             self.comparable_end(at)
         ));
-        self.unverified = Some(Unverified { ahead: Some(Ahead { member, copy, seen_at: at.now }) });
+        self.unverified.get_or_insert_default().ahead = Some(Ahead { member, copy, seen_at: at.now, since: at.now });
         self.set_proof(self.stored.proof.clone());
         self.enter(at.now, State::Idle);
     }
 
-    /// Whether a comparison in a group has lasted long enough, and has covered all members of the roster or an intact
-    /// majority (rule 22).
+    /// Whether a comparison in a group has lasted long enough, and has covered all members of the roster, an intact
+    /// majority of them, or a majority of the servers (rule 22).
     pub(super) fn has_compared_majority(&self, now: u64, comparison: &Comparison) -> bool {
+        let Comparison { awaited, surplus, intact, greeted, .. } = comparison;
+        let Some(Roster { members, .. }) = self.roster().filter(|_| self.settings.is_group) else { return false };
         let is_doubtful = self.stored.marks.is_doubtful && !is_weak(Rule::Doubt);
-        let intact = comparison.intact + usize::from(is_weak(Rule::Majority)) - usize::from(is_doubtful);
-        let is_enough = |it: &Roster| {
-            let is_dispensable = |copy: &CopyId| !it.members.contains(copy) && !comparison.surplus.contains_key(copy);
-            intact > it.members.len() / 2 || comparison.awaited.iter().all(is_dispensable)
-        };
-        self.settings.is_group
-            && self.roster().is_some_and(is_enough)
-            && now.saturating_sub(self.state_since) >= SILENCE_MS
+        let (intact, bonus) = (intact - usize::from(is_doubtful), usize::from(is_weak(Rule::Majority)));
+        let is_dispensable = |copy: &CopyId| !members.contains(copy) && !surplus.contains_key(copy);
+        let misses_member = awaited.intersection(members).any(|copy| !surplus.contains_key(copy));
+        let has_most_servers = misses_member && intact > 0 && self.servers.is_majority(1 + greeted.len() + bonus);
+        (intact + bonus > members.len() / 2 || awaited.iter().all(is_dispensable) || has_most_servers)
+            && (now.saturating_sub(self.state_since) >= SILENCE_MS || is_weak(Rule::Patience))
     }
 
-    /// Whether rule 22 can end a comparison without one of the members.
-    fn can_spare_a_member(&self) -> bool {
-        self.settings.is_group && self.roster().is_some_and(|roster| roster.members.len() > 2)
-    }
-
-    /// A copy that has left the lead to a member is a candidate again when that member has gone silent (rule 22). It
-    /// stays unverified.
+    /// A copy that has left the lead to another is a candidate again when that one has gone silent, or has failed to take
+    /// over (rule 22). It stays unverified.
     pub(super) fn review_behind(&mut self, now: u64) {
-        let Some(ahead @ Ahead { copy, seen_at, .. }) = self.unverified.and_then(|it| it.ahead) else { return };
-        if self.reports(now).any(|(_, report)| report.copy == copy) {
-            self.unverified = Some(Unverified { ahead: Some(Ahead { seen_at: now, ..ahead }) });
-        } else if self.can_spare_a_member() && self.is_behind() && now.saturating_sub(seen_at) >= SILENCE_MS {
-            self.warn(&format!("copy {copy} has not taken over and is gone, so this server is a candidate again"));
-            self.unverified = Some(Unverified::default());
+        let has_lasted = |since: u64, ms: u64| now.saturating_sub(since) >= ms;
+        let is_seen = self.ahead().is_some_and(|ahead| self.reports(now).any(|(_, report)| report.copy == ahead.copy));
+        let is_behind = self.is_behind();
+        let Some(unverified) = self.unverified.as_mut().filter(|_| self.settings.is_group) else { return };
+        if matches!(self.state, State::Comparing(_)) && has_lasted(self.state_since, SILENCE_MS) {
+            unverified.ignored.clear();
         }
+        let Some(ahead) = unverified.ahead.as_mut().filter(|_| is_behind) else { return };
+        if is_seen {
+            ahead.seen_at = now;
+        }
+        let copy = ahead.copy;
+        if is_seen && (has_lasted(ahead.since, TAKEOVER_MS) || is_weak(Rule::Yield)) {
+            unverified.ignored.insert(copy);
+        } else if !has_lasted(ahead.seen_at, SILENCE_MS) {
+            return;
+        }
+        unverified.ahead = None;
+        self.warn(&format!("copy {copy} has not taken over, so this server is a candidate again"));
     }
 
     /// The witness in this server's directory has found that it was rolled back (rule 23).
@@ -307,7 +337,12 @@ impl Member {
     }
 
     /// So does succeeding that leader directly. Any other reign withdraws it.
-    pub(super) fn review_verification(&mut self, roster: &Roster) {
+    pub(super) fn review_verification(&mut self, now: u64, roster: &Roster) {
+        if let Some(Unverified { ahead, ignored }) = &mut self.unverified {
+            // That copy can take over after all.
+            ignored.remove(&roster.primary);
+            ahead.iter_mut().filter(|it| it.copy == roster.primary).for_each(|it| it.since = now);
+        }
         let has_succeeded = matches!(self.state, State::Candidate(it) if it.reign == roster.reign);
         if self.provisional.take_if(|it| it.reign != roster.reign || !roster.is_active).is_some() && !has_succeeded {
             self.unverified = Some(Unverified::default());

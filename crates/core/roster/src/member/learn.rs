@@ -26,7 +26,7 @@ impl Member {
         let before = self.stored.roster.replace(roster.clone());
         (self.is_unsaved, self.proposer, self.unfinished_since) = (true, None, None);
         self.peers.restart_requests();
-        self.review_verification(roster);
+        self.review_verification(at.now, roster);
         self.update_marks(at, before.as_ref(), roster);
         self.log_change(before.as_ref(), roster);
         let (me, was_active) = (self.stored.copy, before.as_ref().is_some_and(|before| before.is_active));

@@ -342,7 +342,7 @@ impl Member {
         }
     }
 
-    /// Proposes this copy as the only member.
+    /// Proposes this copy as the only member. After rule 25 the others are complete too, so it replaces only its former ID.
     fn resume(&mut self, at: Moment, roster: &Roster, grounds: Grounds) {
         debug_assert!(!self.is_member(), "rule 20: a member takes over without a recovery");
         match grounds {
@@ -358,7 +358,9 @@ impl Member {
             // The ranking replaces the comparison.
             self.discard_copy(at.now);
         }
-        (self.stored.marks.dropping, self.is_unsaved) = (roster.members.clone(), true);
+        let is_replaced = |copy: &CopyId| grounds != Grounds::IntactMember || Some(*copy) == self.stored.marks.former;
+        self.stored.marks.dropping = roster.members.iter().copied().filter(is_replaced).collect();
+        self.is_unsaved = true;
         let (reign, me) = (Reign(self.random.draw()), self.stored.copy);
         self.stored.marks.proposed = Some(me);
         let candidacy = Candidacy { reign, replaces: None, is_planned: false, is_recovery: true };

@@ -68,11 +68,10 @@ impl Member {
         let loaded = BTreeSet::from_iter(loaded.chain([self.stored.copy]));
         let has_waited =
             !matches!(self.state, State::Idle) || self.loaded_at.is_some_and(|at| now >= at + RESTARTED_MS);
-        let has_majority = loaded.intersection(&roster.members).count() > roster.members.len() / 2;
         // A primary that has loaded is already comparing, and this copy would have to begin that again.
         let is_primary_loaded = self.reports(now).any(|(_, it)| it.copy == roster.primary);
         loaded.len() >= self.settings.min_copies
             && !self.fault.is_some_and(Impairment::delays_commits)
-            && (!self.is_unverified() || self.settings.is_group && has_majority && has_waited && !is_primary_loaded)
+            && (!self.is_unverified() || self.settings.is_group && has_waited && !is_primary_loaded)
     }
 }

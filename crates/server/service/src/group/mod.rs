@@ -135,7 +135,12 @@ fn decide(executor: &mut Executor<'_>, group: &Group) -> Option<Decision> {
     if group.with(|member| member.take_dead_link()) {
         server.replication.close_link();
     }
-    server.durability.with(|state, _| state.is_retiring = decision.is_retiring);
+    let listed = decision.list.iter().filter(|_| is_member).flat_map(|list| &list.members);
+    let listed = listed.map(|it| format!("{}:{}", String::from_utf8_lossy(&it.host), it.port)).collect();
+    server.durability.with(|state, _| {
+        state.is_retiring = decision.is_retiring;
+        state.member.set_list(listed);
+    });
     group_port::set_listed(server, is_member && !decision.is_excluded);
     housekeeping::set_turn(server, &decision);
     Some(decision)
