@@ -25,8 +25,8 @@ use parking_lot::Mutex;
 use platform::{DiskThread, Platform};
 use roster::weaken::{Rule, is_weak};
 use roster::{
-    Ack, Claim, Contents, CopyId, Found, Greeting, Health, Impairment, Member, Moment, Proof, Record, Refusal,
-    Settings, Standing, Status, Stored, Upstream,
+    Ack, Claim, Contents, CopyId, Duplicate, Found, Greeting, Health, Impairment, Member, Moment, Proof, Record,
+    Refusal, Settings, Standing, Status, Stored, Upstream,
 };
 
 use self::member_file::MemberFile;
@@ -107,6 +107,8 @@ struct Connection {
     announced_at: Option<u64>,
     /// It has sent a report, which 0.5.0 does not.
     has_reported: bool,
+    /// Another process has its copy ID now, so its acknowledgements no longer count.
+    is_replaced: bool,
 }
 
 /// How the file relates to the member.
@@ -616,17 +618,24 @@ impl State {
         self.has_diverged && !self.may_diverge && self.member.is_on()
     }
 
-    /// A client makes the handshake of a replica. Returns the answer.
-    pub fn greet(&mut self, at: Moment, client: u64, address: String, greeting: &Greeting) -> Greeting {
+    /// A client makes the handshake of a replica. Returns the answer, or `None` if it is to be disconnected without one.
+    pub fn greet(&mut self, at: Moment, client: u64, address: String, greeting: &Greeting) -> Option<Greeting> {
         let claim = greeting.claim();
         if self.replicas.get(&client).is_some_and(|it| it.claim.is_some()) {
             // A repetition for earlier releases.
-            return self.member.greeting();
+            return Some(self.member.greeting());
         }
-        let is_duplicate = claim.is_some_and(|claim| {
-            let mut holders = self.replicas.values().filter(|other| other.copy == Some(claim.copy));
-            holders.any(|other| other.claim.is_none_or(|other| other.process != claim.process))
-        });
+        let mut is_duplicate = false;
+        if let Some(claim) = claim {
+            let is_other = |it: &Connection| it.claim.is_none_or(|other| other.process != claim.process);
+            for holder in self.replicas.values_mut().filter(|it| it.copy == Some(claim.copy) && is_other(it)) {
+                match self.member.judge_duplicate(at.now, claim.copy) {
+                    Duplicate::Reject => is_duplicate = true,
+                    Duplicate::Defer => return None,
+                    Duplicate::Replace => (holder.copy, holder.ack, holder.is_replaced) = (None, None, true),
+                }
+            }
+        }
         if let Some(claim) = claim.filter(|_| self.replicas.get(&client).is_none_or(|it| !it.has_reported)) {
             self.member.claimed(at.now, &address, greeting.roster(), claim);
         }
@@ -634,14 +643,19 @@ impl State {
         let copy = claim.map(|claim| claim.copy).filter(|_| !answer.rejects_claim());
         let anonymous = claim.is_none().then_some(address);
         self.replicas.insert(client, Connection { anonymous, claim, copy, ..Connection::default() });
-        answer
+        Some(answer)
     }
 
-    /// The earlier connections of the same replica, which it has given up.
+    /// The earlier connections of the same replica, which it has given up, and those of a process that has been replaced.
     pub fn superseded_by(&self, client: u64) -> Vec<u64> {
         let process = |client: &u64| Some(self.replicas.get(client)?.claim?.process);
-        let earlier = self.replicas.range(..client).map(|(other, _)| *other);
-        earlier.filter(|other| process(other).is_some() && process(other) == process(&client)).collect()
+        let is_earlier =
+            |other: &u64| *other < client && process(other).is_some() && process(other) == process(&client);
+        self.replicas
+            .iter()
+            .filter(|(other, it)| it.is_replaced || is_earlier(other))
+            .map(|(other, _)| *other)
+            .collect()
     }
 
     /// False if a client that syncs from this server can never be a member of its roster.
@@ -687,7 +701,7 @@ impl State {
     /// A replica has sent `REPLCONF ACK`, with an acknowledgement for the roster or without one.
     pub fn acknowledged(&mut self, at: Moment, client: u64, ack: Option<Ack>) {
         self.repeat_roster(at.now, client, ack);
-        let Some(ack) = ack else { return };
+        let Some(ack) = ack.filter(|_| self.replicas.get(&client).is_none_or(|it| !it.is_replaced)) else { return };
         let admits_newcomers = self.witness_lease.admits_newcomers(at.now) && !self.awaits_proof();
         let connection = self.replicas.entry(client).or_default();
         (connection.copy, connection.ack) = (Some(ack.copy), Some(ack));

@@ -45,6 +45,17 @@ pub(crate) enum Notice {
     Resigned(CopyId),
 }
 
+/// What becomes of a replica's claim while another process is connected under its copy ID (rule 10).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Duplicate {
+    /// The replica has to take a new ID.
+    Reject,
+    /// Its connection is closed without an answer. It may be a member that has rebooted, which must keep its ID.
+    Defer,
+    /// The other connection no longer counts, and the claim is judged like any other.
+    Replace,
+}
+
 /// Until when earlier primaries may answer reads, by what this server has acknowledged to them (rule 8).
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Leases {
@@ -129,6 +140,8 @@ pub(crate) struct Terms<'a> {
     pub proposal: Option<&'a Roster>,
     pub min_copies: usize,
     pub is_group: bool,
+    /// The roster must keep a real copy in every majority of five or more servers.
+    pub is_large: bool,
 }
 
 impl Terms<'_> {
@@ -384,6 +397,22 @@ impl Leader {
         in_time.count() < terms.min_copies
     }
 
+    /// How many of these copies have acknowledged in this reign, and are in time. The primary counts too.
+    pub fn count_present(&self, now: u64, copies: impl IntoIterator<Item = CopyId>, terms: Terms<'_>) -> usize {
+        let is_present = |copy: CopyId| self.offset_of(copy).is_some() && !self.is_late(now, copy, terms.timeout());
+        copies.into_iter().filter(|copy| *copy == terms.roster.primary || is_present(*copy)).count()
+    }
+
+    /// What becomes of a claim to a copy ID under which another process of a group is connected (rule 10).
+    pub fn judge_duplicate(&self, now: u64, copy: CopyId, terms: Terms<'_>) -> Duplicate {
+        let is_needed = self.is_late(now, copy, terms.timeout()) && self.lacks_copies(now, terms);
+        match self.awaited(terms).any(|awaited| awaited == copy) {
+            false => Duplicate::Reject,
+            true if is_needed || is_weak(Rule::Defer) => Duplicate::Replace,
+            true => Duplicate::Defer,
+        }
+    }
+
     /// Keeps a slow replica from stalling the writers again at once.
     fn bar(&mut self, now: u64, copy: CopyId, timeout: u64) {
         if let Some(progress) = self.copies.get_mut(&copy).filter(|progress| progress.leaves_at.is_none()) {
@@ -425,6 +454,11 @@ impl Leader {
             dropped.clear();
         }
         let kept = terms.roster.members.iter().filter(|copy| !dropped.contains(copy)).copied();
+        // A silent member that stays may be the former ID of a wiped server, and one that goes a real copy.
+        let is_guess = || self.count_present(now, kept.clone().chain(newcomer), terms) < terms.min_copies;
+        if terms.is_large && !dropped.is_empty() && terms.roster.members.len() < MOST_MEMBERS && is_guess() {
+            return newcomer.map(|newcomer| terms.roster.members.iter().copied().chain([newcomer]).collect());
+        }
         (newcomer.is_some() || !dropped.is_empty()).then(|| kept.chain(newcomer).collect())
     }
 

@@ -52,7 +52,7 @@ pub use greeting::{Claim, Greeting};
 pub use health::{Health, Impairment};
 pub use history::History;
 pub use id::{CopyId, GroupId, ProcessId, Reign, WitnessId};
-pub use leader::Ack;
+pub use leader::{Ack, Duplicate};
 pub use member::follow::{Refusal, Upstream};
 pub use member::status::{MinimalReign, Reason, Standing, Status};
 pub use member::tail::{TailRequest, continued_history};

@@ -741,5 +741,6 @@ fn terms<'a>(stored: &'a Stored, proposer: &'a Option<Proposer>, settings: Setti
         proposal,
         min_copies: settings.min_copies,
         is_group: settings.is_group,
+        is_large: settings.is_group && !settings.is_shard && roster.witnesses.len() >= 5 && !is_weak(Rule::Keep),
     })
 }

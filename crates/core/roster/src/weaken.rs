@@ -71,6 +71,10 @@ pub enum Rule {
     Patience,
     /// Rule 22: a running copy with more data is ignored at once.
     Yield,
+    /// Rule 3: a large group drops members although too few of the others answer.
+    Keep,
+    /// Rule 10: in a group, a second process replaces the first under its copy ID at once.
+    Defer,
     /// A replica leads before it has applied all that it has stored.
     Apply,
     /// A rewrite labels its base with the stored offset, although less is applied.
@@ -82,7 +86,7 @@ pub enum Rule {
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number. Further ways to weaken one add a multiple of 100.
-    pub const NUMBERED: [(u8, Rule); 36] = [
+    pub const NUMBERED: [(u8, Rule); 38] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -112,8 +116,10 @@ impl Rule {
         (40, Rule::Apply),
         (41, Rule::Base),
         (42, Rule::Digest),
+        (103, Rule::Keep),
         (107, Rule::Doubt),
         (109, Rule::Yield),
+        (110, Rule::Defer),
         (113, Rule::Patience),
         (122, Rule::CountEmpty),
         (128, Rule::CutForNewest),

@@ -1,6 +1,6 @@
 //! Any majority of a group serves, and what still protects it from a restored or damaged copy meanwhile.
 
-use roster::weaken::Rule;
+use roster::weaken::{self, Rule};
 use roster::{Reason, Standing};
 
 use crate::groups::{AWAITING, drop_third, fail_over, leader, power_failure};
@@ -163,4 +163,64 @@ fn two_doubtful_members_resume_together() -> Verdict {
     power_failure(&mut model, &[0, 1])?;
     assert!(commits(&mut model, 0, 14 * TIMEOUT)?);
     Ok(())
+}
+
+#[test]
+fn a_rebooted_member_keeps_its_copy_id_if_the_roster_needs_it() -> Verdict {
+    for is_needed in [true, false] {
+        let mut model = Model::group(1, 3)?;
+        if is_needed {
+            drop_third(&mut model)?;
+        }
+        let copy = model.servers[1].member.stored().copy;
+        model.crash(1);
+        model.servers[1].stale_link = Some(copy);
+        model.restart(1)?;
+        model.run(500)?;
+        assert_eq!(model.servers[1].member.stored().copy, copy);
+        assert!(commits(&mut model, 0, 2 * TIMEOUT)?);
+        assert_eq!(model.servers[1].member.stored().copy == copy, is_needed);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_clone_of_a_running_member_does_not_acknowledge_under_its_id() {
+    depends_on(Rule::Defer, || {
+        let mut model = Model::group(1, 3)?;
+        drop_third(&mut model)?;
+        model.start_from(2, model.image(1))?;
+        for _ in 0..30 {
+            model.replicate(2, usize::MAX)?;
+            model.write(0)?;
+            model.replicate(2, usize::MAX)?;
+            model.acknowledge(2)?;
+            model.check()?;
+            model.run(100)?;
+        }
+        assert_eq!(model.acknowledged.len(), 30);
+        Ok(())
+    });
+}
+
+/// The members of five that need three copies, after the replicas have stopped acknowledging and one was wiped.
+fn members_after_silence() -> Result<Vec<usize>, String> {
+    let mut model = Model::group(1, 5)?;
+    model.servers.iter_mut().for_each(|it| it.settings.min_copies = 3);
+    power_failure(&mut model, &[0, 1, 2, 3, 4])?;
+    model.run(3 * TIMEOUT)?;
+    // Their witnesses still vote.
+    (2..5).try_for_each(|n| model.follow(n, 1))?;
+    model.run(200)?;
+    model.wipe(1);
+    model.run(2 * TIMEOUT)?;
+    let roster = model.servers[0].member.roster().expect("it leads");
+    Ok([0, 2, 3, 4].into_iter().filter(|n| roster.members.contains(&model.servers[*n].member.stored().copy)).collect())
+}
+
+#[test]
+fn the_former_id_of_a_wiped_server_does_not_keep_the_place_of_a_real_copy() {
+    assert_eq!(members_after_silence(), Ok(vec![0, 2, 3, 4]));
+    weaken::set(Some(Rule::Keep));
+    assert_eq!(members_after_silence().map(|members| members.len()), Ok(2));
 }

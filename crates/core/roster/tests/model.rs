@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use journal::{History, ReplId, ReplOffset};
 use roster::{
-    Ack, Announcement, Contents, Found, Greeting, Member, Moment, Place, Promotion, Proof, Roster, Settings, Standing,
-    Stored, Witnesses,
+    Ack, Announcement, Contents, CopyId, Duplicate, Found, Greeting, Member, Moment, Place, Promotion, Proof, Roster,
+    Settings, Standing, Stored, Witnesses,
 };
 
 pub const TIMEOUT: u64 = 1000;
@@ -49,6 +49,8 @@ pub struct Server {
     /// Writes whose reply is held, with the offset that each needs.
     held: Vec<(u64, u64)>,
     acks: VecDeque<Ack>,
+    /// The primary still has the connection of its previous process, which had this copy ID.
+    pub stale_link: Option<CopyId>,
 }
 
 /// A copy of a server's disk.
@@ -155,6 +157,7 @@ impl Model {
                 file: None,
                 held: Vec::new(),
                 acks: VecDeque::new(),
+                stale_link: None,
             };
             model.servers.push(server);
         }
@@ -495,10 +498,17 @@ impl Model {
         let greeting = if self.servers[n].is_earlier_release { plain } else { claim };
         let greeting = greeting.parse().expect("a greeting can be parsed");
         let copy = self.servers[n].member.stored().copy;
-        let is_duplicate = self
-            .servers
-            .iter()
-            .any(|it| it.is_linked && it.follows == Some(primary) && it.member.stored().copy == copy);
+        let holds = |it: &Server| it.is_linked && it.member.stored().copy == copy || it.stale_link == Some(copy);
+        let holder = self.servers.iter().position(|it| it.follows == Some(primary) && holds(it));
+        let verdict = holder.map(|holder| (holder, self.servers[primary].member.judge_duplicate(self.now, copy)));
+        match verdict {
+            Some((_, Duplicate::Defer)) => return Ok(()),
+            Some((holder, Duplicate::Replace)) => {
+                (self.servers[holder].is_linked, self.servers[holder].stale_link) = (false, None);
+            }
+            _ => {}
+        }
+        let is_duplicate = matches!(verdict, Some((_, Duplicate::Reject)));
         let answer = self.call(primary, |member, at| member.greeted(at, &greeting, is_duplicate))?;
         let answer = answer.to_string().parse().expect("an answer can be parsed");
         let verdict = self.call(n, |member, at| member.judge(at, Some(&answer), false))?;

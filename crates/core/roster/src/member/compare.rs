@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Member, Moment, State};
 use crate::greeting::{Claim, Detail, Greeting};
 use crate::id::{CopyId, Reign};
+use crate::leader::Duplicate;
 use crate::roster::Roster;
 use crate::weaken::{Rule, is_weak};
 use crate::witness::Record;
@@ -133,8 +134,16 @@ impl Member {
         Greeting { detail: Detail::Claim(claim), ..self.greeting() }
     }
 
+    /// A replica claims this copy ID, and another process is connected under it.
+    pub fn judge_duplicate(&self, now: u64, copy: CopyId) -> Duplicate {
+        match (&self.state, self.terms()) {
+            (State::Leading(leader), Some(terms)) if self.has_member_list() => leader.judge_duplicate(now, copy, terms),
+            _ => Duplicate::Reject,
+        }
+    }
+
     /// Answers a replica's greeting. A primary that was replaced or wiped learns so here at the latest.
-    /// `is_duplicate`: another process is connected under the copy ID that it claims.
+    /// `is_duplicate`: [`Member::judge_duplicate`] has rejected its claim.
     pub fn greeted(&mut self, at: Moment, greeting: &Greeting, is_duplicate: bool) -> Greeting {
         self.greeted_at = Some(at.now);
         if let Some(roster) = &greeting.roster {

@@ -49,6 +49,11 @@ pub(super) fn greet(call: &mut Call<'_, '_>) -> Done {
         server.enter_shard(state, at);
         state.greet(at, client, address, &greeting)
     });
+    let Some(answer) = answer.ok_or_else(loading)? else {
+        // The shorter forms of the greeting follow, and the replica would take their answers.
+        call.client.close_after_reply = true;
+        return Ok(());
+    };
     // The end of a silent link does not arrive here, and `FAILOVER TO` could wait for that connection.
     let superseded = server.durability.with(|state, _| state.superseded_by(client)).unwrap_or_default();
     for info in superseded.into_iter().filter_map(|id| server.clients.connected.get(id)) {
@@ -58,7 +63,7 @@ pub(super) fn greet(call: &mut Call<'_, '_>) -> Done {
     if server.durability.with(|state, _| state.is_saving()) == Some(true) {
         call.executor.await_files(server.files.thread.request());
     }
-    let mut answer = answer.ok_or_else(loading)?.to_string();
+    let mut answer = answer.to_string();
     if server.replication.with(|state| state.announced(client).history.is_some()) {
         // The role and the history change only under the global lock, so both are of one moment.
         answer += &format!("\n{}", server.journal.history());
