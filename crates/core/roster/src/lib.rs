@@ -61,6 +61,7 @@ pub use origin::Origin;
 pub use placement::Place;
 pub use rank::{Contents, CopyInfo, LeaderEpoch, Report, best_copy};
 pub use roster::{Announcement, Roster, Seat};
+pub use servers::Listed;
 pub use startup::{Phase, StartupWatch};
 pub use stored::{Found, Marks, Proof, Stored};
 pub use text::{Malformed, is_name};

@@ -44,7 +44,7 @@ use crate::peers::Peers;
 use crate::placement::Place;
 use crate::proposer::Proposer;
 use crate::roster::{Announcement, Roster};
-use crate::servers::Servers;
+use crate::servers::{Listed, Servers, sentinel_of};
 use crate::stored::{Found, Marks, Proof, Stored};
 use crate::weaken::{Rule, is_weak};
 use crate::witness::Request;
@@ -333,7 +333,16 @@ impl Member {
     }
 
     fn terms(&self) -> Option<Terms<'_>> {
-        terms(&self.stored, &self.proposer, self.settings)
+        terms(&self.stored, &self.proposer, self.settings, &self.servers)
+    }
+
+    /// How many copies a commit needs (rule 2).
+    pub fn min_copies(&self) -> usize {
+        self.copies_needed(self.roster().map_or(usize::MAX, |roster| roster.witnesses.len()))
+    }
+
+    fn copies_needed(&self, seats: usize) -> usize {
+        self.servers.copies_needed(seats, self.settings.min_copies)
     }
 
     fn timeout(&self) -> u64 {
@@ -433,7 +442,7 @@ impl Member {
             self.data_end = at.end;
         }
         if let (State::Leading(leader), Some(terms)) =
-            (&mut self.state, terms(&self.stored, &self.proposer, self.settings))
+            (&mut self.state, terms(&self.stored, &self.proposer, self.settings, &self.servers))
         {
             leader.tick(at, terms);
         }
@@ -505,9 +514,12 @@ impl Member {
         self.servers.shard_size = nodes;
     }
 
-    /// The addresses in the list of this server's group.
-    pub fn set_list(&mut self, addresses: Vec<String>) {
-        self.servers.listed = addresses;
+    /// The list of this server's group. `scales_copies`: `durability-min-copies` is not set.
+    pub fn set_list(&mut self, listed: Vec<Listed>, scales_copies: bool) {
+        let seats = || self.stored.roster.iter().flat_map(|roster| &roster.witnesses);
+        let is_in_use = |id: &str| self.peers.has_sentinel(id) || seats().any(|seat| sentinel_of(&seat.name) == id);
+        self.servers.set_list(listed, is_in_use);
+        self.servers.scales_copies = scales_copies;
     }
 
     /// The group that [`Member::set_cluster`] has named.
@@ -518,7 +530,7 @@ impl Member {
     /// A replica has acknowledged. `has_claim`: its greeting described its copy, which earlier releases do not.
     pub fn acknowledged(&mut self, at: Moment, ack: Ack, has_claim: bool) {
         if let (State::Leading(leader), Some(terms)) =
-            (&mut self.state, terms(&self.stored, &self.proposer, self.settings))
+            (&mut self.state, terms(&self.stored, &self.proposer, self.settings, &self.servers))
         {
             if leader.wants_observation() {
                 leader.observe(at);
@@ -734,13 +746,18 @@ impl Member {
 }
 
 /// A free function, so that the leader can be borrowed beside it.
-fn terms<'a>(stored: &'a Stored, proposer: &'a Option<Proposer>, settings: Settings) -> Option<Terms<'a>> {
+fn terms<'a>(
+    stored: &'a Stored,
+    proposer: &'a Option<Proposer>,
+    settings: Settings,
+    servers: &Servers,
+) -> Option<Terms<'a>> {
     let proposal = proposer.as_ref().and_then(Proposer::own);
     stored.roster.as_ref().map(|roster| Terms {
         roster,
         proposal,
-        min_copies: settings.min_copies,
+        min_copies: servers.copies_needed(roster.witnesses.len(), settings.min_copies),
         is_group: settings.is_group,
-        is_large: settings.is_group && !settings.is_shard && roster.witnesses.len() >= 5 && !is_weak(Rule::Keep),
+        is_large: servers.voters(roster.witnesses.len()) >= 5 && !is_weak(Rule::Keep),
     })
 }

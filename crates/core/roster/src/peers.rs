@@ -9,7 +9,9 @@ use crate::id::WitnessId;
 use crate::placement::{Place, resilience, seating_order, spread};
 use crate::proposer::Proposer;
 use crate::roster::{MOST_WITNESSES, Roster, Seat};
+use crate::servers::{Owner, Servers, sentinel_of};
 use crate::stamps::Stamps;
+use crate::weaken::{Rule, is_weak};
 use crate::witness::{Record, Request, Step};
 
 /// With fewer, the failure of one would stop every decision.
@@ -24,7 +26,7 @@ const PROBE_MS: u64 = 1_500;
 const SLOW_PROBE_MS: u64 = 30_000;
 /// How soon an unanswered announcement is repeated.
 const REPEAT_MS: u64 = 500;
-/// A peer that has answered within this time is up. A witness that is not loses its seat.
+/// A peer that has answered within this time is up. Outside a group, a witness that is not loses its seat.
 pub(crate) const UP_MS: u64 = 3_000;
 /// How often the leader of a group asks each witness for a new stamp.
 const STAMP_MS: u64 = 1_000;
@@ -264,8 +266,13 @@ impl Peers {
         self.cluster_size.map_or(MOST_WITNESSES, |size| size.min(CLUSTER_WITNESSES))
     }
 
-    /// The witnesses for the version after `roster`, in which this server has led since `since`.
-    pub fn choose(&self, now: u64, roster: &Roster, since: u64) -> BTreeSet<Seat> {
+    /// Whether the Sentinel with this ID has called lately.
+    pub fn has_sentinel(&self, id: &str) -> bool {
+        self.peers.keys().any(|name| sentinel_of(name) == id)
+    }
+
+    /// The witnesses for the version after `roster`, in which this server has led since `since`. A group adds seats only up to `most`.
+    pub fn choose(&self, now: u64, roster: &Roster, since: u64, servers: &Servers, most: usize) -> BTreeSet<Seat> {
         let seat_of = |(name, peer): (&String, &Peer)| {
             let answer = peer.fresh(now).filter(|_| !peer.is_disconnected)?;
             let is_ours = answer.newest.as_ref().is_none_or(|known| known.group == roster.group);
@@ -281,9 +288,38 @@ impl Peers {
             Some(Some(answer)) => answer.id != seat.id || now.saturating_sub(answer.at.max(since)) > UP_MS,
             _ => now.saturating_sub(since) > UP_MS,
         };
+        let answering: Vec<Seat> = self.peers.iter().filter_map(seat_of).collect();
+        let (mut candidates, gone) = match servers.listed.is_empty() || is_weak(Rule::Seats) {
+            true => self.of_answering(roster, answering, is_gone),
+            false => of_list(roster, &answering, is_gone, servers, most),
+        };
+        let stays = |seat: &Seat| self.peers.get(&seat.name).is_none_or(|peer| !peer.is_retiring);
+        if candidates.iter().filter(|seat| stays(seat) && self.is_up(now, seat)).count() >= LEAST_WITNESSES {
+            candidates.retain(stays);
+        }
+        let mut seats = if servers.listed.is_empty() {
+            self.place(&candidates)
+        } else {
+            candidates.into_iter().take(MOST_WITNESSES).collect()
+        };
+        for seat in gone {
+            if seats.len() < LEAST_WITNESSES && seats.iter().all(|other| other.name != seat.name) {
+                seats.insert(seat);
+            }
+        }
+        let up = seats.iter().filter(|seat| self.is_up(now, seat)).count();
+        if seats.len() >= LEAST_WITNESSES && up > seats.len() / 2 { seats } else { roster.witnesses.clone() }
+    }
+
+    /// Outside a group: the candidates for a seat, and the witnesses that are gone.
+    fn of_answering(
+        &self,
+        roster: &Roster,
+        mut spares: Vec<Seat>,
+        is_gone: impl Fn(&Seat) -> bool,
+    ) -> (Vec<Seat>, Vec<Seat>) {
         let (gone, mut candidates): (Vec<Seat>, Vec<Seat>) = roster.witnesses.iter().cloned().partition(is_gone);
-        let unseated = self.peers.iter().filter(|(name, _)| candidates.iter().all(|seat| seat.name != **name));
-        let mut spares: Vec<Seat> = unseated.filter_map(seat_of).collect();
+        spares.retain(|spare| candidates.iter().all(|seat| seat.name != spare.name));
         // The order differs from shard to shard, which spreads the work.
         spares.sort_by_cached_key(|seat| crc64(0, seat.name.as_bytes()).wrapping_mul(roster.group.0 | 1));
         // A new Sentinel probably replaces one that has disconnected. Beside it, it would only raise the majority.
@@ -296,18 +332,7 @@ impl Peers {
             candidates.retain(|seat| !is_disconnected(seat));
         }
         candidates.append(&mut spares);
-        let stays = |seat: &Seat| self.peers.get(&seat.name).is_none_or(|peer| !peer.is_retiring);
-        if candidates.iter().filter(|seat| stays(seat) && self.is_up(now, seat)).count() >= LEAST_WITNESSES {
-            candidates.retain(stays);
-        }
-        let mut seats = self.place(&candidates);
-        for seat in gone {
-            if seats.len() < LEAST_WITNESSES && seats.iter().all(|other| other.name != seat.name) {
-                seats.insert(seat);
-            }
-        }
-        let up = seats.iter().filter(|seat| self.is_up(now, seat)).count();
-        if seats.len() >= LEAST_WITNESSES && up > seats.len() / 2 { seats } else { roster.witnesses.clone() }
+        (candidates, gone)
     }
 
     /// As many of the candidates as are wanted; in a small cluster only three if that keeps one zone, the replicas or one host from holding half of the seats.
@@ -328,4 +353,43 @@ impl Peers {
         let chosen = if resilience(&places, &few) > resilience(&places, &all) { few } else { all };
         chosen.into_iter().map(|at| candidates[at].clone()).collect()
     }
+}
+
+/// The same in a group. Each listed address has one seat, which only another witness at that address ends.
+fn of_list(
+    roster: &Roster,
+    answering: &[Seat],
+    is_gone: impl Fn(&Seat) -> bool,
+    servers: &Servers,
+    most: usize,
+) -> (Vec<Seat>, Vec<Seat>) {
+    let owner = |seat: &Seat| servers.owner(&seat.name);
+    let (mut seats, mut new, mut vacant) = (Vec::new(), Vec::new(), 0);
+    for listed in &servers.listed {
+        let is_current = |seat: &&Seat| Some(sentinel_of(&seat.name)) == listed.sentinel.as_deref();
+        let seated = roster.witnesses.iter().filter(|seat| owner(seat) == Owner::Listed(listed)).max_by_key(is_current);
+        let running = answering.iter().find(is_current);
+        match (seated, running) {
+            (Some(seated), _) => seats.push(running.unwrap_or(seated).clone()),
+            (None, Some(running)) => new.push(running.clone()),
+            (None, None) => vacant += 1,
+        }
+    }
+    let others = roster.witnesses.iter().filter(|seat| !matches!(owner(seat), Owner::Listed(_)));
+    let (silent, others): (Vec<Seat>, Vec<Seat>) = others.cloned().partition(is_gone);
+    // A silent seat of an unknown owner may be that of an address which seems to have none.
+    let (unknown, gone): (Vec<Seat>, Vec<Seat>) =
+        silent.into_iter().partition(|seat| vacant > 0 && owner(seat) == Owner::Unknown);
+    seats.extend(unknown);
+    new.truncate(servers.listed.len().saturating_sub(seats.len()));
+    seats.extend(others);
+    new.truncate(most.saturating_sub(seats.len()));
+    seats.append(&mut new);
+    // Separate Sentinels stand in while a deployment moves from them to a group.
+    for spare in answering.iter().filter(|seat| owner(seat) == Owner::Unknown) {
+        if seats.len() < LEAST_WITNESSES && seats.iter().all(|seat| seat.name != spare.name) {
+            seats.push(spare.clone());
+        }
+    }
+    (seats, gone)
 }

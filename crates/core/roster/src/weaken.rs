@@ -75,6 +75,12 @@ pub enum Rule {
     Keep,
     /// Rule 10: in a group, a second process replaces the first under its copy ID at once.
     Defer,
+    /// Rule 2: a large group commits with two copies.
+    Half,
+    /// Rule 1: a group's silent member loses its seat.
+    Seats,
+    /// Rule 1: a group adds a seat although that stops its commits.
+    AddSeat,
     /// A replica leads before it has applied all that it has stored.
     Apply,
     /// A rewrite labels its base with the stored offset, although less is applied.
@@ -86,7 +92,7 @@ pub enum Rule {
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number. Further ways to weaken one add a multiple of 100.
-    pub const NUMBERED: [(u8, Rule); 38] = [
+    pub const NUMBERED: [(u8, Rule); 41] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -116,6 +122,8 @@ impl Rule {
         (40, Rule::Apply),
         (41, Rule::Base),
         (42, Rule::Digest),
+        (101, Rule::Seats),
+        (102, Rule::Half),
         (103, Rule::Keep),
         (107, Rule::Doubt),
         (109, Rule::Yield),
@@ -123,6 +131,7 @@ impl Rule {
         (113, Rule::Patience),
         (122, Rule::CountEmpty),
         (128, Rule::CutForNewest),
+        (201, Rule::AddSeat),
         (222, Rule::CountSurplus),
         (228, Rule::CopyForks),
     ];

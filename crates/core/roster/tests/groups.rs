@@ -249,13 +249,14 @@ fn no_copy_resumes_unless_it_is_known_to_have_the_data_of_an_intact_member() -> 
 }
 
 #[test]
-fn a_roster_never_lists_a_replica_under_two_copy_ids() -> Verdict {
-    for steps in 0..15 {
-        let mut model = Model::group(1, 5)?;
-        (1..5).try_for_each(|n| model.call(n, |member, at| member.discard_copy(at.now)))?;
+fn a_new_copy_id_replaces_the_former_one_as_soon_as_that_can_be_dropped() -> Verdict {
+    for (members, steps) in (0..15).flat_map(|steps| [(4, steps), (5, steps)]) {
+        let mut model = Model::group(1, members)?;
+        (1..members).try_for_each(|n| model.call(n, |member, at| member.discard_copy(at.now)))?;
         model.run(100 * steps)?;
-        assert!(copies(&model, 0) <= 5, "after {steps} steps");
-        power_failure(&mut model, &[0, 1, 2, 3, 4])?;
+        // Of five, the first new ID is too few for a drop (rule 3).
+        assert!(copies(&model, 0) <= members + usize::from(members == 5), "after {steps} steps");
+        power_failure(&mut model, &Vec::from_iter(0..members))?;
         model.run(12 * TIMEOUT)?;
         let leader = leader(&model).expect("a copy leads");
         assert!(commits(&mut model, leader, 3 * TIMEOUT)?, "after {steps} steps");
@@ -412,6 +413,7 @@ fn a_founder_that_loses_its_copy_is_replaced_only_before_the_first_commit() -> V
         assert_eq!((model.standing(0), copies(&model, 0)), (Standing::Leading, 1));
         if has_committed {
             let alone = Settings { min_copies: 1, ..model.servers[0].settings };
+            model.set_list(3, false);
             model.call(0, |member, at| member.configure(at, alone))?;
         }
         model.write(0)?;

@@ -1,11 +1,12 @@
 //! Any majority of a group serves, and what still protects it from a restored or damaged copy meanwhile.
 
 use roster::weaken::{self, Rule};
-use roster::{Reason, Standing};
+use roster::{Listed, Reason, Standing, Witnesses};
 
 use crate::groups::{AWAITING, drop_third, fail_over, leader, power_failure};
 use crate::maintenance::depends_on;
 use crate::model::{Model, TIMEOUT, Verdict};
+use crate::safety::number;
 use crate::scenes::{commits, copies};
 
 const BEHIND: Standing = Standing::Outside(Reason::Behind);
@@ -203,12 +204,9 @@ fn a_clone_of_a_running_member_does_not_acknowledge_under_its_id() {
     });
 }
 
-/// The members of five that need three copies, after the replicas have stopped acknowledging and one was wiped.
+/// The members of five, after the replicas have stopped acknowledging and one was wiped.
 fn members_after_silence() -> Result<Vec<usize>, String> {
     let mut model = Model::group(1, 5)?;
-    model.servers.iter_mut().for_each(|it| it.settings.min_copies = 3);
-    power_failure(&mut model, &[0, 1, 2, 3, 4])?;
-    model.run(3 * TIMEOUT)?;
     // Their witnesses still vote.
     (2..5).try_for_each(|n| model.follow(n, 1))?;
     model.run(200)?;
@@ -223,4 +221,136 @@ fn the_former_id_of_a_wiped_server_does_not_keep_the_place_of_a_real_copy() {
     assert_eq!(members_after_silence(), Ok(vec![0, 2, 3, 4]));
     weaken::set(Some(Rule::Keep));
     assert_eq!(members_after_silence().map(|members| members.len()), Ok(2));
+}
+
+fn seats(model: &Model, n: usize) -> Vec<usize> {
+    let roster = model.servers[n].member.roster().expect("it has one");
+    roster.witnesses.iter().map(|seat| seat.name[1..].parse().unwrap()).collect()
+}
+
+/// Does what the Sentinels do, for a minute at most. Returns whether a write is acknowledged.
+fn serves(model: &mut Model) -> Result<bool, String> {
+    for _ in 0..30 {
+        let running = Vec::from_iter((0..model.servers.len()).filter(|n| model.servers[*n].is_up));
+        let members = || running.iter().copied().filter(|n| model.servers[*n].member.is_member());
+        let tries = |n: &usize| !matches!(model.standing(*n), Standing::Following | Standing::Outside(_));
+        let rank = |n: &usize| model.servers[*n].member.roster().map(|it| it.rank());
+        let chosen = members().filter(tries).max_by_key(rank).or(members().max_by_key(rank));
+        let Some(chosen) = chosen else { return Ok(false) };
+        fail_over(model, chosen)?;
+        if commits(model, chosen, 2 * TIMEOUT)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Hosts fail, are cut off and return. Then a majority is left, which must serve.
+fn any_majority(seed: u64) -> Verdict {
+    let members = [3, 5, 4, 7, 5, 6][seed as usize % 6];
+    let mut model = Model::group(seed, members)?;
+    for _ in 0..2 * members {
+        let n = model.below(members);
+        match model.below(10) {
+            0..4 => model.crash(n),
+            4 if model.servers[n].is_up => model.shut_down(n)?,
+            5 => model.sides[n] ^= 1,
+            6 if model.servers[n].is_up => fail_over(&mut model, n)?,
+            _ => model.restart(n)?,
+        }
+        leader(&model).map_or(Ok(()), |n| model.write(n))?;
+        let pause = [100, 400, 1_500, 4_000][model.below(4)];
+        model.run(pause)?;
+    }
+    model.sides.fill(0);
+    // Those that have the fewest writes are the hardest majority.
+    let mut order = Vec::from_iter(0..members);
+    order.sort_by_cached_key(|n| (model.servers[*n].stream.len(), model.draw()));
+    order[members / 2 + 1..].iter().for_each(|n| model.crash(*n));
+    order[..=members / 2].iter().try_for_each(|n| model.restart(*n))?;
+    model.run(TIMEOUT)?;
+    if serves(&mut model)? { Ok(()) } else { Err(format!("{:?} of {members} do not serve", &order[..=members / 2])) }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn any_majority_of_three_to_seven_serves() {
+    let (first, count) = (number("RUBELLITE_SEED", 0) % (1 << 48), 24 * number("RUBELLITE_SCALE", 1));
+    (first..first + count).for_each(|seed| assert_eq!(any_majority(seed), Ok(()), "seed {seed}"));
+    for rule in [Rule::Half, Rule::Seats] {
+        weaken::set(Some(rule));
+        assert!((0..200).any(|seed| any_majority(seed).is_err()), "{rule:?} can be weakened unnoticed");
+    }
+}
+
+#[test]
+fn five_members_keep_their_seats_and_need_three_copies() -> Verdict {
+    for scales_copies in [true, false] {
+        let mut model = Model::group(1, 5)?;
+        model.set_list(5, scales_copies);
+        (3..5).for_each(|n| model.crash(n));
+        model.run(6 * TIMEOUT)?;
+        assert_eq!((seats(&model, 0).len(), copies(&model, 0)), (5, 3));
+        // Its witness still votes.
+        model.follow(2, 1)?;
+        assert_eq!(commits(&mut model, 0, 3 * TIMEOUT)?, !scales_copies);
+        assert_eq!(model.servers[0].member.minimal_reign().is_some(), !scales_copies);
+    }
+    Ok(())
+}
+
+/// Whether writes go on when three members grow to five, while only two of them have the data.
+fn grows_without_a_pause() -> Result<bool, String> {
+    let mut model = Model::group(1, 5)?;
+    model.set_list(3, true);
+    (3..5).for_each(|n| model.crash(n));
+    (2..5).try_for_each(|n| model.follow(n, 1))?;
+    model.run(6 * TIMEOUT)?;
+    assert_eq!((seats(&model, 0), copies(&model, 0)), (vec![0, 1, 2], 2));
+    for n in 3..5 {
+        model.wipe(n);
+        model.witnesses[n] = Witnesses::new(model.draw()).with_stamps();
+        model.restart(n)?;
+        model.follow(n, 7 - n)?;
+    }
+    model.set_list(5, true);
+    model.run(6 * TIMEOUT)?;
+    let goes_on = commits(&mut model, 0, 200)?;
+    (2..5).try_for_each(|n| model.follow(n, 0))?;
+    model.run(6 * TIMEOUT)?;
+    assert_eq!((seats(&model, 0).len(), copies(&model, 0)), (5, 5));
+    Ok(goes_on)
+}
+
+#[test]
+fn a_seat_is_added_only_if_the_members_suffice() {
+    assert_eq!(grows_without_a_pause(), Ok(true));
+    weaken::set(Some(Rule::AddSeat));
+    assert_eq!(grows_without_a_pause(), Ok(false));
+}
+
+#[test]
+fn a_seat_follows_its_address() -> Verdict {
+    let list = |model: &mut Model, sentinels: &[Option<usize>]| {
+        let describe = |(n, id): (usize, &Option<usize>)| Listed {
+            address: n.to_string(),
+            sentinel: id.map(|id| format!("w{id}")),
+        };
+        model.servers[0].member.set_list(sentinels.iter().enumerate().map(describe).collect(), true);
+    };
+    let mut model = Model::group(1, 6)?;
+    list(&mut model, &[0, 1, 2, 3, 4].map(Some));
+    (4..6).for_each(|n| model.crash(n));
+    model.run(6 * TIMEOUT)?;
+    assert_eq!(seats(&model, 0), [0, 1, 2, 3, 4], "only the unlisted witness loses its seat by silence");
+    for sentinel in [None, Some(5)] {
+        power_failure(&mut model, &[0, 1, 2, 3])?;
+        list(&mut model, &[Some(0), Some(1), Some(2), Some(3), sentinel]);
+        model.run(6 * TIMEOUT)?;
+        assert_eq!(seats(&model, 0), [0, 1, 2, 3, 4], "the leader does not know whose seat that is");
+    }
+    model.restart(5)?;
+    model.run(35 * TIMEOUT)?;
+    assert_eq!(seats(&model, 0), [0, 1, 2, 3, 5]);
+    Ok(())
 }

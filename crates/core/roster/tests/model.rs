@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use journal::{History, ReplId, ReplOffset};
 use roster::{
-    Ack, Announcement, Contents, CopyId, Duplicate, Found, Greeting, Member, Moment, Place, Promotion, Proof, Roster,
-    Settings, Standing, Stored, Witnesses,
+    Ack, Announcement, Contents, CopyId, Duplicate, Found, Greeting, Listed, Member, Moment, Place, Promotion, Proof,
+    Roster, Settings, Standing, Stored, Witnesses,
 };
 
 pub const TIMEOUT: u64 = 1000;
@@ -109,8 +109,9 @@ fn join_cluster(member: &mut Member, now: u64, n: usize, places: &[Place]) {
 }
 
 /// The address of server `n` is its number.
-fn give_list(member: &mut Member, servers: usize) {
-    member.set_list((0..servers).map(|n| n.to_string()).collect());
+fn give_list(member: &mut Member, servers: usize, scales_copies: bool) {
+    let listed = (0..servers).map(|n| Listed { address: n.to_string(), sentinel: Some(format!("w{n}")) });
+    member.set_list(listed.collect(), scales_copies);
 }
 
 impl Model {
@@ -178,10 +179,15 @@ impl Model {
             model.witnesses[n] = Witnesses::new(model.draw()).with_stamps();
             let settings = Settings { is_group: true, founding_witnesses: members, ..model.servers[n].settings };
             model.servers[n].settings = settings;
-            give_list(&mut model.servers[n].member, members);
+            give_list(&mut model.servers[n].member, members, true);
             model.call(n, |member, at| member.configure(at, settings))?;
         }
         Ok(model)
+    }
+
+    /// The running servers list only so many of the first ones.
+    pub fn set_list(&mut self, servers: usize, scales_copies: bool) {
+        self.servers.iter_mut().for_each(|it| give_list(&mut it.member, servers, scales_copies));
     }
 
     /// The directory of a group's member: its server's disk and its witness's file.
@@ -210,7 +216,7 @@ impl Model {
         let found = Found { boot: "boot", aof: true, id, end, ..Found::default() };
         let mut member = Member::new(stored, &found, settings, is_primary, self.draw(), self.now);
         join_cluster(&mut member, self.now, n, &self.places);
-        give_list(&mut member, if self.is_group { self.servers.len() } else { 0 });
+        give_list(&mut member, if self.is_group { self.servers.len() } else { 0 }, self.is_group);
         member
     }
 

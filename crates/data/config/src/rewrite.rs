@@ -21,6 +21,7 @@
 //! New lines come in the order of the table, where the peers' order is that of a hash table.
 
 use crate::directive::Directive;
+use crate::directives::group::MIN_COPIES;
 use crate::directives::{self, Config};
 use crate::kind::RewriteLine;
 use crate::line::{self, Place};
@@ -59,6 +60,10 @@ pub fn rewrite(old: &[u8], config: &Config, generated: &[Generated], mode: Mode,
             Stands::Nowhere if directive.name == Dialect::REPORTS_REDIS => {
                 let forced = config.general.extended_redis_compatibility != (sources.dialect == Dialect::Redis);
                 page.put(option, vec![RewriteLine::new(name, &directive.show(config), forced)], every);
+            }
+            // With a line, it would no longer grow with the group.
+            Stands::Nowhere if directive.name == MIN_COPIES && config.has_default_min_copies() => {
+                page.put(option, Vec::new(), every);
             }
             // Without its line, the server would start with the default of `group` or `cluster`.
             Stands::Nowhere if differs_from_implied_default(directive, config) => {

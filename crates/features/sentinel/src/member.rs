@@ -73,6 +73,8 @@ pub struct Status {
     pub unreached: Vec<Endpoint>,
     /// The members that it could rely on in a failover now.
     pub ready: Vec<Endpoint>,
+    /// The IDs of the other members' Sentinels. It stores them, so it also has those of members that are down.
+    pub others: Vec<(Endpoint, String)>,
 }
 
 #[derive(Debug)]
@@ -130,8 +132,16 @@ impl Sentinel {
             is_watching: self.member_group().is_some_and(is_watching),
             roster: self.record_of(given.list.name.as_bytes()).and_then(Record::roster).cloned(),
             unreached: self.unreached(),
+            others: self.member_group().map(|id| self.other_sentinels(id)).unwrap_or_default(),
             ready: self.member_group().map(|id| self.ready_members(id, given)).unwrap_or_default(),
         })
+    }
+
+    fn other_sentinels(&self, id: GroupId) -> Vec<(Endpoint, String)> {
+        let others = self.group(id).sentinels.values().map(|other| self.instance(*other));
+        others
+            .filter_map(|it| Some((self.listed(it)?.clone(), String::from_utf8_lossy(&it.name).into_owned())))
+            .collect()
     }
 
     fn unreached(&self) -> Vec<Endpoint> {

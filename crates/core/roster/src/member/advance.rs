@@ -1,11 +1,13 @@
 //! What a member does of its own accord after each event: standing as a candidate, beginning a reign, and proposing versions.
 
+use std::collections::BTreeSet;
+
 use super::compare::Comparison;
 use super::{Candidacy, Member, Moment, State, terms};
 use crate::id::GroupId;
 use crate::leader::Leader;
 use crate::proposer::Proposer;
-use crate::roster::Roster;
+use crate::roster::{MOST_WITNESSES, Roster, Seat};
 use crate::stored::Marks;
 use crate::weaken::{Rule, is_weak};
 
@@ -77,7 +79,7 @@ impl Member {
             self.propose(at, next);
         }
         if let (State::Leading(leader), Some(terms)) =
-            (&mut self.state, terms(&self.stored, &self.proposer, self.settings))
+            (&mut self.state, terms(&self.stored, &self.proposer, self.settings, &self.servers))
         {
             leader.commit(at, terms);
         }
@@ -88,7 +90,7 @@ impl Member {
 
     /// A leader's proposal ends the founding once it has enough copies to commit (rule 24).
     fn founded(&self, next: Roster) -> Roster {
-        let ends = next.is_founding() && next.members.len() >= self.settings.min_copies;
+        let ends = next.is_founding() && next.members.len() >= self.copies_needed(next.witnesses.len());
         Roster { generation: if ends { 1 } else { next.generation }, ..next }
     }
 
@@ -162,7 +164,7 @@ impl Member {
             }
             // Other primaries may have been replaced while this shard had no leader to move their seats.
             if self.peers.seats_primaries() && !roster.witnesses.is_empty() {
-                next.witnesses = self.peers.choose(now, roster, now);
+                next.witnesses = self.choose_witnesses(now, roster);
             }
             return Some(next);
         }
@@ -176,8 +178,21 @@ impl Member {
         } else if self.has_member_list() && self.settings.min_copies > 1 {
             first.generation = 0;
         }
-        first.witnesses = self.peers.choose(now, &first, now);
+        first.witnesses = self.peers.choose(now, &first, now, &self.servers, MOST_WITNESSES);
         (first.witnesses.len() >= self.settings.founding_witnesses).then_some(first)
+    }
+
+    /// The witnesses for the version after `roster`. A seat is added only if commits can go on with it.
+    pub(super) fn choose_witnesses(&self, now: u64, roster: &Roster) -> BTreeSet<Seat> {
+        let (since, present) = match (&self.state, self.terms()) {
+            (State::Leading(it), Some(terms)) => {
+                (it.since, it.count_present(now, roster.members.iter().copied(), terms))
+            }
+            _ => (now, 0),
+        };
+        let is_affordable = |seats: &usize| self.copies_needed(*seats) <= present.max(self.min_copies());
+        let most = (0..=MOST_WITNESSES).rfind(|seats| is_affordable(seats) || is_weak(Rule::AddSeat));
+        self.peers.choose(now, roster, since, &self.servers, most.unwrap_or(0))
     }
 
     /// Brings the witnesses, the timeout and the mode of the roster up to date, and keeps in touch with the peers.
@@ -185,7 +200,7 @@ impl Member {
         if let (State::Leading(leader), Some(roster), None) = (&self.state, self.roster(), &self.proposer)
             && self.has_witness_majority(at.now)
         {
-            let witnesses = self.peers.choose(at.now, roster, leader.since);
+            let witnesses = self.choose_witnesses(at.now, roster);
             let mut next = self.founded(Roster { witnesses, ..roster.clone() });
             if leader.is_established() {
                 (next.timeout_ms, next.is_active) = (self.settings.timeout_ms, !self.wants_off);

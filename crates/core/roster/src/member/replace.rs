@@ -54,7 +54,7 @@ impl Member {
                 && !leader.is_late(now, **copy, self.timeout())
                 && leader.health.impairment(now, **copy) < Some(own.min(Impairment::DiskFailing))
         };
-        let needed = if own.delays_commits() { self.settings.min_copies } else { 1 };
+        let needed = if own.delays_commits() { self.min_copies() } else { 1 };
         // This leader may be unable to add a healthy replica. Its successor can.
         let healthy = BTreeSet::from_iter(roster.members.iter().chain(leader.health.copies()).filter(is_healthy));
         !roster.witnesses.is_empty() && healthy.len() >= needed && healthy.iter().any(|it| roster.members.contains(it))
@@ -70,7 +70,7 @@ impl Member {
             !matches!(self.state, State::Idle) || self.loaded_at.is_some_and(|at| now >= at + RESTARTED_MS);
         // A primary that has loaded is already comparing, and this copy would have to begin that again.
         let is_primary_loaded = self.reports(now).any(|(_, it)| it.copy == roster.primary);
-        loaded.len() >= self.settings.min_copies
+        loaded.len() >= self.min_copies()
             && !self.fault.is_some_and(Impairment::delays_commits)
             && (!self.is_unverified() || self.settings.is_group && has_waited && !is_primary_loaded)
     }

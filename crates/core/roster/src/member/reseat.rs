@@ -27,15 +27,15 @@ impl Member {
 
     /// The leader's part.
     pub(super) fn reseat(&mut self, at: Moment) {
-        let is_lost = self.leads() && !self.has_witness_majority(at.now);
+        let lost = self.roster().filter(|_| self.leads() && !self.has_witness_majority(at.now));
+        let witnesses = lost.map(|roster| self.choose_witnesses(at.now, roster));
         let (State::Leading(leader), Some(terms)) =
-            (&mut self.state, terms(&self.stored, &self.proposer, self.settings))
+            (&mut self.state, terms(&self.stored, &self.proposer, self.settings, &self.servers))
         else {
             return;
         };
         // The minority side of a partition does not gather the seats.
-        let is_due = is_lost && leader.is_established() && self.peers.reaches_majority(at.now);
-        let witnesses = is_due.then(|| self.peers.choose(at.now, terms.roster, leader.since));
+        let witnesses = witnesses.filter(|_| leader.is_established() && self.peers.reaches_majority(at.now));
         leader.asked_to_resign.clear();
         let Some(witnesses) = witnesses.filter(|witnesses| *witnesses != terms.roster.witnesses) else {
             leader.reseat_at = None;

@@ -124,6 +124,8 @@ pub struct Status {
     pub witnesses: Vec<(Seat, bool)>,
     /// Without a roster, the number of possible witnesses that have answered lately.
     pub witnesses_up: usize,
+    /// How many copies a commit needs.
+    pub min_copies: usize,
     /// How many members this process has removed.
     pub drops: u64,
 }
@@ -139,12 +141,12 @@ pub struct MinimalReign<'a> {
 }
 
 impl Member {
-    /// This server's reign, if it is such a one.
+    /// This server's reign, if it is such a one. Only the directive counts, because a successor of 0.7.0 needs no more copies.
     pub fn minimal_reign(&self) -> Option<MinimalReign<'_>> {
         let (State::Leading(leader), 2..) = (&self.state, self.settings.min_copies) else { return None };
         let terms = self.terms()?;
         let (roster, next) = (terms.roster, terms.proposal.unwrap_or(terms.roster));
-        let is_minimal = roster.members.len().max(next.members.len()) <= terms.min_copies && next.is_active;
+        let is_minimal = roster.members.len().max(next.members.len()) <= self.settings.min_copies && next.is_active;
         let timeout_ms =
             if is_weak(Rule::WitnessLease) { u32::MAX } else { roster.timeout_ms.min(next.timeout_ms) }.into();
         is_minimal.then_some(MinimalReign { roster, since: leader.since, timeout_ms })
@@ -223,6 +225,7 @@ impl Member {
             members,
             witnesses: seats.map(|seat| (seat.clone(), self.peers.is_up(now, seat))).collect(),
             witnesses_up: self.peers.up(now, self.roster()),
+            min_copies: self.min_copies(),
             drops: self.drops,
         }
     }

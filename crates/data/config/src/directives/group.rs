@@ -27,11 +27,14 @@ pub struct Membership {
     pub address: Option<Endpoint>,
 }
 
+/// The directive whose default on a member is only a lower bound: a group of five or more needs more copies.
+pub const MIN_COPIES: &str = "durability-min-copies";
+
 /// The directives that have another default on a member, with that default.
 pub const GROUP_DEFAULTS: [(&str, &str); 5] = [
     ("appendonly", "yes"),
     ("appendfsync", "always"),
-    ("durability-min-copies", "2"),
+    (MIN_COPIES, "2"),
     ("shutdown-on-sigterm", "failover"),
     ("repl-diskless-sync-delay", "0"),
 ];
@@ -67,12 +70,17 @@ impl Config {
         self.security.shared_config = true;
     }
 
+    /// Whether this is a member whose files and flags leave [`MIN_COPIES`] to the group.
+    pub fn has_default_min_copies(&self) -> bool {
+        self.membership.is_some() && self.replication.durability_min_copies == 2 && !self.sources.names(MIN_COPIES)
+    }
+
     /// The directives that protect less than [`GROUP_DEFAULTS`].
     pub fn weaker_than_group_defaults(&self) -> Vec<&'static str> {
         let checks = [
             ("appendonly", self.aof.appendonly),
             ("appendfsync", self.aof.appendfsync == AppendFsync::Always),
-            ("durability-min-copies", self.replication.durability_min_copies >= 2),
+            (MIN_COPIES, self.replication.durability_min_copies >= 2),
             ("shutdown-on-sigterm", self.process.shutdown_on_sigterm.failover),
         ];
         checks.into_iter().filter(|(_, is_met)| !is_met).map(|(name, _)| name).collect()

@@ -132,7 +132,8 @@ section! {
     /// With `replicated`, a reply is sent only when every in-sync replica has the writes that it reveals, and a failover loses none
     /// of them. Set it on every server of the group or cluster.
     durability: Durability = Durability::Async => "durability", choice();
-    /// With `durability replicated`: how many in-sync copies, including the primary, a commit needs.
+    /// With `durability replicated`: how many in-sync copies, including the primary, a commit needs. Unless it is set, a
+    /// group needs half of its members, rounded up.
     durability_min_copies: u32 = 1 => "durability-min-copies", int(1, 32), [shared];
     /// With `durability replicated`: what a group does when no copy can prove that it is complete, as after a power failure of all
     /// members. With `manual` it waits for `DURABILITY FORCE`. With `automatic` the best copy resumes once all members are back, and

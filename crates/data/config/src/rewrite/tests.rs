@@ -36,6 +36,9 @@ fn a_members_given_values_outrank_the_defaults_of_a_group_and_survive_a_rewrite(
     let config = set(&config, &[(b"appendonly", b"no")], Origin::default()).unwrap().config;
     let rewritten = as_member(&write(old, &config.for_file(), &[]));
     assert_eq!(rewritten.weaker_than_group_defaults(), ["appendonly", "appendfsync"]);
+    assert!(rewritten.has_default_min_copies());
+    let stated = format!("{old}durability-min-copies 2\n");
+    assert!(!as_member(&write(&stated, &as_member(&stated).for_file(), &[])).has_default_min_copies());
 }
 
 /// The old file, and what valkey-server 9.1 made of it; new lines apart, whose order is ours. Valkey also replaces the

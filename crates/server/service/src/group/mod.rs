@@ -16,6 +16,7 @@ use ::group::{Decision, Step};
 use authority::Evidence;
 use cluster_driver::fanout::peers;
 use config::Config;
+use config::directives::group::MIN_COPIES;
 use engine::lease::{Attempt, Taken};
 use node::control::Control;
 use node::run::{Executor, OwnTask};
@@ -27,6 +28,7 @@ pub(crate) use self::damage::Damage;
 pub(crate) use self::open::Opening;
 pub use self::restored::{is_restored, note_restore};
 pub(crate) use self::steps::{enter, warn_of_weak_values};
+use crate::shared::SharedConfig;
 use crate::{group_port, reconfigure};
 
 /// Whether the program is to run this server's Sentinel. See [`crate::drive::member_sentinel`].
@@ -37,6 +39,22 @@ pub fn wants_sentinel(server: &Server) -> bool {
 /// Whether the members have chosen the process with this run ID to found their group.
 pub(crate) fn is_founder(server: &Server, run_id: &[u8]) -> bool {
     server.features.get::<Group>().is_some_and(|group| group.is_founder(run_id))
+}
+
+/// Whether no file, flag or command has set `durability-min-copies`. A member then raises it with the size of its group.
+fn scales_copies(server: &Server, control: &Control) -> bool {
+    control.config.has_default_min_copies()
+        && !control.overridden.contains_key(MIN_COPIES)
+        && SharedConfig::of(server).is_none_or(|shared| !shared.value().items().contains(&MIN_COPIES))
+}
+
+/// The directives that protect this member less than the defaults of its group.
+pub(crate) fn weakened(server: &Server, control: &Control) -> Vec<&'static str> {
+    let mut names = control.config.weaker_than_group_defaults();
+    let half = control.config.group.list.as_ref().map_or(0, |list| list.members.len().div_ceil(2));
+    let is_low = (control.config.replication.durability_min_copies as usize) < half && !scales_copies(server, control);
+    names.extend(Some(MIN_COPIES).filter(|name| is_low && !names.contains(name)));
+    names
 }
 
 /// Fails on a member's Sentinel, which has no users or end of its own.
@@ -135,11 +153,11 @@ fn decide(executor: &mut Executor<'_>, group: &Group) -> Option<Decision> {
     if group.with(|member| member.take_dead_link()) {
         server.replication.close_link();
     }
-    let listed = decision.list.iter().filter(|_| is_member).flat_map(|list| &list.members);
-    let listed = listed.map(|it| format!("{}:{}", String::from_utf8_lossy(&it.host), it.port)).collect();
+    let listed = if is_member { own::listed(group, &decision) } else { Vec::new() };
+    let scales_copies = scales_copies(server, &control);
     server.durability.with(|state, _| {
         state.is_retiring = decision.is_retiring;
-        state.member.set_list(listed);
+        state.member.set_list(listed, scales_copies);
     });
     group_port::set_listed(server, is_member && !decision.is_excluded);
     housekeeping::set_turn(server, &decision);

@@ -1,12 +1,12 @@
 //! Describes this server to its state machine.
 
 use ::group::driver::{Group, upstream};
-use ::group::{Holds, KnownRoster, Own, Report, SentinelReport};
+use ::group::{Decision, Holds, KnownRoster, Own, Report, SentinelReport};
 use config::Endpoint;
 use config::directives::replication::Durability;
 use node::control::{Control, Role};
 use node::server::Server;
-use roster::Standing;
+use roster::{Listed, Standing};
 
 use crate::shared::SharedConfig;
 
@@ -101,6 +101,17 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         is_replicated: config.replication.durability == Durability::Replicated,
         is_switched_off,
     })
+}
+
+/// The listed addresses, each with the Sentinel that it reports, or else the one that this member's Sentinel remembers.
+pub(super) fn listed(group: &Group, decision: &Decision) -> Vec<Listed> {
+    let stored = group.sentinel().map(|sentinel| sentinel.others).unwrap_or_default();
+    let describe = |address: &Endpoint| {
+        let reported = decision.members.iter().find(|(it, _)| it.is(address)).and_then(|(_, id)| id.as_ref());
+        let sentinel = reported.or_else(|| stored.iter().find(|(it, _)| it.is(address)).map(|(_, id)| id)).cloned();
+        Listed { address: format!("{}:{}", String::from_utf8_lossy(&address.host), address.port), sentinel }
+    };
+    decision.list.iter().flat_map(|list| &list.members).map(describe).collect()
 }
 
 /// This member if it is impaired, and on the leader its impaired replicas.

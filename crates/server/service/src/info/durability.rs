@@ -36,7 +36,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.flag("durability_member", status.is_member);
     page.field("durability_copy", status.copy.to_string());
     page.field("durability_copies", status.members.len());
-    page.field("durability_min_copies", u64::from(config.replication.durability_min_copies));
+    page.field("durability_min_copies", status.min_copies);
     page.field("durability_witnesses", status.witnesses.len());
     page.field("durability_witnesses_up", status.witnesses_up);
     let committed =

@@ -38,7 +38,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("group_standbys", joined(standbys::known(group).addresses()));
     let stale = report.as_ref().is_some_and(|report| report.leads).then(|| standbys::stale(server, group));
     page.field("group_stale_standbys", joined(stale.unwrap_or_default().addresses()));
-    let weakened = config.membership.as_ref().map(|_| config.weaker_than_group_defaults());
+    let weakened = config.membership.as_ref().map(|_| crate::group::weakened(server, &page.control));
     page.field("group_weakened", weakened.unwrap_or_default().join(","));
     page.field("group_damaged_files", crate::group::Damage::of(server).map(|it| it.files()).unwrap_or_default());
     page.field("group_relayed_clients", crate::group_port::relayed_clients(server));

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use client::Address;
-use config::directives::group::GROUP_DEFAULTS;
+use config::directives::group::{GROUP_DEFAULTS, MIN_COPIES};
 
 use super::Gravity::{Advice, Danger, Warning};
 use super::serving::write_error;
@@ -311,7 +311,10 @@ pub(super) fn weaker_settings(server: &Server, field: &str) -> Option<Case> {
     let names = server.info.get(field).filter(|names| !names.is_empty())?;
     let weak = GROUP_DEFAULTS.into_iter().filter(|(name, _)| names.split(',').any(|it| it == *name));
     let case = Case::new(shown(&names.replace(',', ", ")));
-    Some(weak.fold(case, |case, (name, value)| case.tell(server, &format!("CONFIG SET {name} {value}"))))
+    let half = server.info.text("group_members").split(',').count().div_ceil(2).max(2).to_string();
+    Some(weak.fold(case, |case, (name, value)| {
+        case.tell(server, &format!("CONFIG SET {name} {}", if name == MIN_COPIES { &half } else { value }))
+    }))
 }
 
 #[cfg(test)]
