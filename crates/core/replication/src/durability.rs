@@ -482,6 +482,11 @@ impl Durability {
         ack.filter(|_| guard.as_ref().is_some_and(|state| !state.file.is_outdated))
     }
 
+    /// What a replica reports, given its measurements.
+    pub fn health(&self, measured: Health) -> Health {
+        self.state.lock().as_ref().map_or(measured, |state| state.member.health(self.now(), measured))
+    }
+
     /// What a replica that is shutting down sends in place of acknowledgements.
     pub fn leaving(&self) -> Option<Ack> {
         match &*self.state.lock() {

@@ -27,6 +27,7 @@ use journal::{Journal, ReplId, ReplOffset};
 use parking_lot::{Mutex, MutexGuard};
 use platform::{Host, LogLevel};
 use resp::encode;
+use roster::PROGRESS_BYTES;
 use session::ClientInfo;
 
 use self::acknowledgement::Acknowledgement;
@@ -89,6 +90,8 @@ struct Session {
     has_declined: bool,
     /// Bytes that are received and wait for the end of a client pause.
     held: usize,
+    /// How much of the stream had arrived at the last acknowledgement.
+    acked_input: u64,
 }
 
 impl<'s, L: Local> Follower<'s, L> {
@@ -185,6 +188,7 @@ impl<'s, L: Local> Follower<'s, L> {
             acked_ms: 0,
             has_declined: false,
             held: 0,
+            acked_input: 0,
         });
         self.act(actions, line)
     }
@@ -400,6 +404,9 @@ impl<'s, L: Local> Follower<'s, L> {
             session.silence = Silence::since(self.clock.nanos() / 1_000_000);
         }
         let held = if inbox.batches.is_empty() { 0 } else { inbox.size() };
+        // A large operation can take longer than the primary's timeout to arrive.
+        let input = self.journal.end().0 + inbox.cutter.len() as u64;
+        is_asked |= held == 0 && input >= session.acked_input + PROGRESS_BYTES && self.local.is_awaited();
         drop(inbox);
         if std::mem::replace(&mut session.held, held) != held {
             self.replication.with(|state| state.stream_held(held));
@@ -459,9 +466,12 @@ impl<'s, L: Local> Follower<'s, L> {
             return Ok(());
         }
         let (now, declines) = (self.now_ms(), self.local.store().declines_promotion());
+        let (offset, is_awaited) = (self.journal.end().0, self.local.is_awaited());
         let session = self.session()?;
-        (session.acked_ms, session.has_declined) = (now, declines);
-        let ack = Acknowledgement { offset: self.journal.end().0, declines, is_limited: false };
+        let input = offset + session.inbox.lock().cutter.len() as u64;
+        (session.acked_ms, session.has_declined, session.acked_input) = (now, declines, input);
+        let arrived = (is_awaited && input >= offset + PROGRESS_BYTES).then_some(input);
+        let ack = Acknowledgement { offset, declines, is_limited: false, arrived };
         line.send(&ack.encode(&**self.local.store()))
     }
 

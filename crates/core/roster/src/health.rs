@@ -5,11 +5,11 @@
 //!
 //! ```text
 //!   healthy ── fsyncs far slower than the median for five seconds ──► quarantined ── no symptom for a while ──► healthy
-//!           └─ dropped as late, and its disk turns out to be the cause ─┘
 //! ```
 //!
 //! The measure is the duration of an fsync and not the delay of an acknowledgement, so a distant replica is healthy. It is
 //! relative, so equally slow disks are healthy too. Each relapse triples the quarantine, so the roster does not flap.
+//! `lateness.rs` covers the faults that make a copy miss the timeout.
 //!
 //! Nothing here affects safety. It only chooses which drops, additions and failovers are proposed.
 
@@ -28,8 +28,6 @@ const SLOW_MARGIN_MS: u64 = 50;
 const SAVING_MARGIN_MS: u64 = 250;
 /// How long fsyncs must be slow. Time with fast ones is subtracted twice.
 const PERSISTENT_MS: u64 = 5_000;
-/// A quarantine starts again after this much slowness.
-const RELAPSE_MS: u64 = 500;
 /// The shortest and the longest quarantine.
 const QUARANTINE_MS: (u64, u64) = (10_000, 270_000);
 /// After this long, a past quarantine or a copy that sends no reports is forgotten.
@@ -41,6 +39,10 @@ const SILENT_MS: u64 = 5_000;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Impairment {
     WrongClock,
+    /// A replica has been dropped as late again, or has just handed over because of late replicas. It stays out.
+    Late,
+    /// So many of a leader's replicas are often late that the rest cannot commit.
+    ReplicasLate,
     DiskSlow,
     /// Writes or fsyncs of the AOF fail, as on a full disk.
     DiskFailing,
@@ -51,7 +53,9 @@ pub enum Impairment {
 }
 
 impl Impairment {
-    const ALL: [Impairment; 5] = [Self::DiskFailing, Self::DiskStalled, Self::DiskSlow, Self::WrongClock, Self::Silent];
+    /// Those that a replica may report.
+    const ALL: [Impairment; 6] =
+        [Self::DiskFailing, Self::DiskStalled, Self::DiskSlow, Self::WrongClock, Self::Late, Self::Silent];
 
     /// The name in `INFO`, in the log and on the wire.
     pub fn name(self) -> &'static str {
@@ -61,6 +65,8 @@ impl Impairment {
             Impairment::DiskSlow => "disk-slow",
             Impairment::WrongClock => "wrong-clock",
             Impairment::Silent => "silent",
+            Impairment::Late => "late",
+            Impairment::ReplicasLate => "replicas-late",
         }
     }
 
@@ -89,15 +95,12 @@ struct Entry {
     peak_ms: Option<u32>,
     /// For how long its fsyncs have been slow, up to [`PERSISTENT_MS`].
     slow_ms: u64,
-    /// It has been dropped, and not added again.
-    is_dropped: bool,
     /// The current or the last one.
     quarantine: Option<Quarantine>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Quarantine {
-    cause: Impairment,
     length_ms: u64,
     until: u64,
 }
@@ -107,17 +110,13 @@ impl Entry {
         now.saturating_sub(self.reported_at) > SILENT_MS + 2 * u64::from(self.health.fsync_ms.unwrap_or(0))
     }
 
-    fn quarantine_cause(&self, now: u64) -> Option<Impairment> {
-        self.quarantine.filter(|it| now < it.until).map(|it| it.cause)
-    }
-
-    fn start_quarantine(&mut self, now: u64, cause: Impairment) {
+    fn start_quarantine(&mut self, now: u64) {
         let length_ms = match self.quarantine {
             Some(it) if now < it.until => it.length_ms,
             Some(it) if now < it.until + FORGET_MS => (3 * it.length_ms).min(QUARANTINE_MS.1),
             _ => QUARANTINE_MS.0,
         };
-        self.quarantine = Some(Quarantine { cause, length_ms, until: now + length_ms });
+        self.quarantine = Some(Quarantine { length_ms, until: now + length_ms });
     }
 }
 
@@ -133,12 +132,8 @@ impl HealthTable {
         }
     }
 
-    pub fn set_dropped(&mut self, copy: CopyId, is_dropped: bool) {
-        self.0.entry(copy).and_modify(|it| it.is_dropped = is_dropped);
-    }
-
     /// Compares the disks, `step_ms` after the last time.
-    pub fn tick(&mut self, now: u64, step_ms: u64, timeout_ms: u64) {
+    pub fn tick(&mut self, now: u64, step_ms: u64) {
         self.0.retain(|_, it| now.saturating_sub(it.reported_at) < FORGET_MS);
         let mut times = Vec::from_iter(self.0.values().filter(|it| !it.is_silent(now)).filter_map(|it| it.peak_ms));
         times.sort_unstable();
@@ -151,14 +146,8 @@ impl HealthTable {
                 true => (it.slow_ms + step_ms).min(PERSISTENT_MS),
                 false => it.slow_ms.saturating_sub(2 * step_ms),
             };
-            // An acknowledgement can wait for two fsyncs: the running one, and its own.
-            let would_be_late = 2 * fsync_ms >= timeout_ms;
-            if it.is_dropped && it.health.fault == Some(Impairment::DiskFailing) {
-                it.start_quarantine(now, Impairment::DiskFailing);
-            } else if is_slow
-                && (it.slow_ms == PERSISTENT_MS || it.is_dropped && (would_be_late || it.slow_ms >= RELAPSE_MS))
-            {
-                it.start_quarantine(now, Impairment::DiskSlow);
+            if is_slow && it.slow_ms == PERSISTENT_MS {
+                it.start_quarantine(now);
             }
         }
     }
@@ -167,14 +156,15 @@ impl HealthTable {
         self.0.get(&copy)?.health.fsync_ms
     }
 
-    /// Whether a copy's disk is persistently slow at this moment.
+    /// Whether a copy's disk is persistently slow at this moment, or it suspects its own link.
     pub fn is_slow(&self, copy: CopyId) -> bool {
-        self.0.get(&copy).is_some_and(|it| it.slow_ms == PERSISTENT_MS)
+        self.0.get(&copy).is_some_and(|it| it.slow_ms == PERSISTENT_MS || it.health.fault == Some(Impairment::Late))
     }
 
     pub fn impairment(&self, now: u64, copy: CopyId) -> Option<Impairment> {
         let it = self.0.get(&copy)?;
-        let all = [it.health.fault, it.is_silent(now).then_some(Impairment::Silent), it.quarantine_cause(now)];
+        let slow = it.quarantine.filter(|it| now < it.until).map(|_| Impairment::DiskSlow);
+        let all = [it.health.fault, it.is_silent(now).then_some(Impairment::Silent), slow];
         all.into_iter().flatten().max()
     }
 

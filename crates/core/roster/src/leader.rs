@@ -13,6 +13,7 @@ use std::str::FromStr;
 
 use crate::health::{HealthTable, Impairment};
 use crate::id::{CopyId, Reign};
+use crate::lateness::{Delay, Lateness};
 use crate::member::Moment;
 use crate::roster::{MOST_MEMBERS, Roster};
 use crate::text::{Fields, Malformed};
@@ -26,6 +27,8 @@ const MOST_MARKS: usize = 64;
 const LEAVE_GRACE_MS: u64 = 300;
 /// An acknowledgement can wait for a running fsync, for its own, and for the two of a state file.
 const FSYNCS_PER_ACK: u64 = 4;
+/// So much more of an incomplete operation restarts a replica's timeout.
+pub const PROGRESS_BYTES: u64 = 1 << 20;
 
 /// A replica's statement that its copy holds the stream of a reign up to an offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -71,8 +74,10 @@ struct Progress {
     heard: Option<u64>,
     /// The oldest moment whose bytes it has not acknowledged.
     owes: Option<Moment>,
-    /// It was late, and is not added again before this time.
-    barred_until: u64,
+    /// The shortest such time.
+    best_delay: Option<u64>,
+    /// How much of the stream had arrived there when its timeout was last restarted.
+    arrived: u64,
     /// How long it took to acknowledge what it last owed.
     delay: Option<u64>,
     /// This primary has kept it from acknowledging since the last tick.
@@ -86,6 +91,12 @@ struct Progress {
     is_successor: bool,
     /// It runs a release that resigns when asked.
     can_resign: bool,
+}
+
+impl Progress {
+    fn is_overdue(&self, now: u64, timeout: u64) -> bool {
+        self.owes.is_some_and(|owed| now.saturating_sub(owed.now) >= timeout + self.allowance_ms)
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -114,6 +125,7 @@ pub(crate) struct Leader {
     /// The copies whose resignation that still needs.
     pub asked_to_resign: BTreeSet<CopyId>,
     pub health: HealthTable,
+    pub lateness: Lateness,
     /// This leader is shutting down.
     pub is_stopping: bool,
     /// The copies without whose answer this reign has begun (rule 22), until they acknowledge.
@@ -164,6 +176,7 @@ impl Leader {
             reseat_at: None,
             asked_to_resign: BTreeSet::new(),
             health: HealthTable::default(),
+            lateness: Lateness::default(),
             is_stopping: false,
             uncompared: BTreeSet::new(),
             leases,
@@ -259,6 +272,7 @@ impl Leader {
         // A distant replica is never level. It is as near as it gets when its delay has stopped falling.
         let is_steady = progress.owes.take_if(|owed| owed.end <= progress.offset).is_some_and(|owed| {
             let delay = at.now.saturating_sub(owed.now);
+            progress.best_delay = Some(progress.best_delay.map_or(delay, |best| best.min(delay)));
             progress.delay.replace(delay).is_some_and(|before| before <= delay)
                 && delay <= terms.timeout() / 4 * 3 + progress.allowance_ms
         });
@@ -266,13 +280,27 @@ impl Leader {
             return;
         }
         let is_level = progress.offset >= self.last_tick.end || is_steady;
-        let is_barred = at.now < progress.barred_until
+        let is_barred = self.lateness.is_barred(at.now, ack.copy, terms.timeout())
             || self.health.impairment(at.now, ack.copy).is_some_and(Impairment::delays_commits);
         let may_join = is_level && (!is_barred || self.lacks_copies(at.now, terms)) || is_weak(Rule::Add);
         let is_free = self.newcomer.is_none() && terms.proposal.is_none() && terms.roster.members.len() < MOST_MEMBERS;
         if may_join && is_free && self.is_established() && self.asked_to_resign.is_empty() {
             self.newcomer = Some(Newcomer { copy: ack.copy, target: None });
             self.wants_heartbeat = true;
+        }
+    }
+
+    /// The stream has arrived at a replica up to this offset, which is inside an operation. That restarts its timeout, unless enough
+    /// others have that operation: one slow link must not stall all commits.
+    pub fn arrived(&mut self, at: Moment, copy: CopyId, offset: u64, terms: Terms<'_>) {
+        let has_it = |it: &&CopyId| **it == terms.roster.primary || self.offset_of(**it) >= Some(offset);
+        let is_needed =
+            terms.roster.members.iter().filter(has_it).count() < terms.min_copies || is_weak(Rule::SlowLink);
+        if let Some(it) = self.copies.get_mut(&copy).filter(|_| is_needed && offset <= at.end)
+            && offset >= it.arrived.max(it.offset) + PROGRESS_BYTES
+        {
+            (it.arrived, self.progress_at) = (offset, at.now);
+            it.owes.iter_mut().for_each(|owed| owed.now = at.now);
         }
     }
 
@@ -350,7 +378,7 @@ impl Leader {
         for copy in &awaited {
             self.copies.entry(*copy).or_default();
         }
-        self.health.tick(at.now, if was_paused { 0 } else { at.now.saturating_sub(last.now) }, timeout);
+        self.health.tick(at.now, if was_paused { 0 } else { at.now.saturating_sub(last.now) });
         let (own_fsync_ms, lacks_copies) =
             (self.health.fsync_ms(terms.roster.primary), self.lacks_copies(at.now, terms));
         for (copy, progress) in &mut self.copies {
@@ -365,8 +393,19 @@ impl Leader {
             }
             if progress.offset < at.end {
                 progress.owes.get_or_insert(at);
+            } else if at.end != last.end {
+                progress.best_delay = Some(0);
             }
+            let delay = match progress.best_delay {
+                // It has yet to catch up.
+                None => Delay::None,
+                Some(_) if progress.is_overdue(at.now, timeout) => Delay::Overdue,
+                Some(best) if progress.is_overdue(at.now, best + timeout / 2) => Delay::Long,
+                Some(_) => Delay::None,
+            };
+            self.lateness.observe(at.now, *copy, delay);
         }
+        self.lateness.prune(at.now, |copy| self.copies.contains_key(copy));
         self.copies.retain(|copy, progress| {
             awaited.contains(copy) || progress.heard.is_some_and(|heard| at.now.saturating_sub(heard) < 10 * timeout)
         });
@@ -376,7 +415,7 @@ impl Leader {
             self.newcomer.filter(|it| terms.proposal.is_none() && self.is_late(at.now, it.copy, timeout))
         {
             self.newcomer = None;
-            self.bar(at.now, newcomer.copy, timeout);
+            self.bar(at.now, newcomer.copy);
         }
     }
 
@@ -386,8 +425,7 @@ impl Leader {
 
     pub fn is_late(&self, now: u64, copy: CopyId, timeout: u64) -> bool {
         self.copies.get(&copy).is_some_and(|it| {
-            let is_overdue = |owed: Moment| now.saturating_sub(owed.now) >= timeout + it.allowance_ms;
-            it.leaves_at.is_some_and(|at| now >= at) || it.has_resigned || it.owes.is_some_and(is_overdue)
+            it.leaves_at.is_some_and(|at| now >= at) || it.has_resigned || it.is_overdue(now, timeout)
         })
     }
 
@@ -414,10 +452,10 @@ impl Leader {
     }
 
     /// Keeps a slow replica from stalling the writers again at once.
-    fn bar(&mut self, now: u64, copy: CopyId, timeout: u64) {
+    fn bar(&mut self, now: u64, copy: CopyId) {
         if let Some(progress) = self.copies.get_mut(&copy).filter(|progress| progress.leaves_at.is_none()) {
-            (progress.barred_until, progress.owes) = (now + 2 * timeout, None);
-            self.health.set_dropped(copy, true);
+            progress.owes = None;
+            self.lateness.dropped(now, copy);
         }
     }
 
@@ -468,9 +506,8 @@ impl Leader {
             .take_if(|newcomer| roster.members.contains(&newcomer.copy) || roster.generation != before.generation);
         (self.reseat_at, self.asked_to_resign) = (None, BTreeSet::new());
         for copy in before.members.difference(&roster.members) {
-            self.bar(now, *copy, roster.timeout_ms.into());
+            self.bar(now, *copy);
         }
-        roster.members.iter().for_each(|copy| self.health.set_dropped(*copy, false));
     }
 }
 

@@ -20,7 +20,7 @@
 //! | Rule 11: lost witnesses | `member/reseat.rs` |
 //! | Rules 19 and 20: ranking copies, and recovering without a complete one | `rank.rs`, `history.rs`, `member/recover.rs` |
 //! | Rules 22 to 24, in a group: comparing with a majority, rolled-back directories, founding | `member/compare.rs`, `servers.rs`, `stamps.rs`, `member/recover.rs` |
-//! | Rule 27: replacing a server that cannot do its part | `health.rs`, `startup.rs`, `member/replace.rs` |
+//! | Rule 27: replacing a server that cannot do its part | `health.rs`, `lateness.rs`, `startup.rs`, `member/replace.rs` |
 //! | Rules 28 and 29: cutting and levelling | `member/tail.rs` |
 //!
 //! Times are milliseconds of a monotonic clock, and offsets are positions in the replication stream.
@@ -32,6 +32,7 @@ pub mod guesses;
 mod health;
 mod history;
 mod id;
+mod lateness;
 mod leader;
 mod member;
 mod origin;
@@ -52,7 +53,7 @@ pub use greeting::{Claim, Greeting};
 pub use health::{Health, Impairment};
 pub use history::History;
 pub use id::{CopyId, GroupId, ProcessId, Reign, WitnessId};
-pub use leader::{Ack, Duplicate};
+pub use leader::{Ack, Duplicate, PROGRESS_BYTES};
 pub use member::follow::{Refusal, Upstream};
 pub use member::status::{MinimalReign, Reason, Standing, Status};
 pub use member::tail::{TailRequest, continued_history};

@@ -181,6 +181,10 @@ pub struct Member {
     fault: Option<Impairment>,
     /// The time of the first tick.
     loaded_at: Option<u64>,
+    /// When this server last took over from a primary that handed over to it.
+    handed_over_at: Option<u64>,
+    /// When it last led replicas that were often late.
+    suspected_at: Option<u64>,
     /// See [`Member::set_wall_clock`].
     unix_ms: u64,
     log: Vec<(LogLevel, String)>,
@@ -233,6 +237,8 @@ impl Member {
             drops: 0,
             fault: None,
             loaded_at: None,
+            handed_over_at: None,
+            suspected_at: None,
             unix_ms: 0,
             log: Vec::new(),
         };
@@ -537,6 +543,15 @@ impl Member {
             }
             leader.acknowledged(at, ack, has_claim, terms);
             self.advance(at);
+        }
+    }
+
+    /// A replica has received the stream up to this offset, which is inside an operation.
+    pub fn arrived(&mut self, at: Moment, copy: CopyId, offset: u64) {
+        if let (State::Leading(leader), Some(terms)) =
+            (&mut self.state, terms(&self.stored, &self.proposer, self.settings, &self.servers))
+        {
+            leader.arrived(at, copy, offset, terms);
         }
     }
 

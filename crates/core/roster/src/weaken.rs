@@ -81,6 +81,12 @@ pub enum Rule {
     Seats,
     /// Rule 1: a group adds a seat although that stops its commits.
     AddSeat,
+    /// Rule 27: a replica that is late again returns as soon as the first time.
+    Relapse,
+    /// Rule 27: a primary that was handed its role hands it on at once.
+    Rotate,
+    /// Rule 3: a replica's timeout restarts although enough others have the operation.
+    SlowLink,
     /// A replica leads before it has applied all that it has stored.
     Apply,
     /// A rewrite labels its base with the stored offset, although less is applied.
@@ -92,7 +98,7 @@ pub enum Rule {
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number. Further ways to weaken one add a multiple of 100.
-    pub const NUMBERED: [(u8, Rule); 41] = [
+    pub const NUMBERED: [(u8, Rule); 44] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -130,9 +136,12 @@ impl Rule {
         (110, Rule::Defer),
         (113, Rule::Patience),
         (122, Rule::CountEmpty),
+        (127, Rule::Relapse),
         (128, Rule::CutForNewest),
         (201, Rule::AddSeat),
+        (203, Rule::SlowLink),
         (222, Rule::CountSurplus),
+        (227, Rule::Rotate),
         (228, Rule::CopyForks),
     ];
 }

@@ -1,6 +1,7 @@
 //! Members that cannot do their part, and members that stop.
 
-use roster::{Health, Impairment};
+use roster::weaken::{self, Rule};
+use roster::{Health, Impairment, Moment, PROGRESS_BYTES};
 
 use crate::model::{Model, TIMEOUT, Verdict};
 use crate::scenes::{commits, copies, settled};
@@ -64,7 +65,7 @@ fn equally_slow_disks_change_nothing_even_beyond_the_timeout() -> Verdict {
 
 #[test]
 fn a_disk_that_is_slow_now_and_then_does_not_flap() -> Verdict {
-    for (slow_ms, fast_ms, expected) in [(3_000, 3_000, 0), (6_000, 6_000, 1), (6_000, 20_000, 2)] {
+    for (slow_ms, fast_ms, expected) in [(3_000, 3_000, 0), (6_000, 6_000, 2), (6_000, 20_000, 2)] {
         let mut model = Model::group(1, 3)?;
         for _ in 0..5 {
             run(&mut model, slow_ms, disks([2, 2, 300]))?;
@@ -75,18 +76,138 @@ fn a_disk_that_is_slow_now_and_then_does_not_flap() -> Verdict {
     Ok(())
 }
 
-#[test]
-fn a_replica_whose_fsyncs_hang_now_and_then_stays_out() -> Verdict {
-    let mut model = Model::group(1, 3)?;
-    for _ in 0..5 {
-        model.sides[2] = 1;
-        run(&mut model, 1_500, disks([2, 2, 2]))?;
-        model.sides[2] = 0;
-        run(&mut model, 100, disks([2, 2, 1_500]))?;
-        run(&mut model, 5_000, disks([2, 2, 2]))?;
-    }
-    assert_eq!(drops(&model), 1);
+/// A replica stalls for this long, and then acknowledges again.
+fn stall(model: &mut Model, n: usize, ms: u64) -> Verdict {
+    model.servers[n].is_stalled = true;
+    run(model, ms, disks([2; 3]))?;
+    model.servers[n].is_stalled = false;
     Ok(())
+}
+
+/// For how many seconds a replica stays out after each of five stalls.
+fn bars(restarts: bool) -> Result<Vec<u64>, String> {
+    let (mut model, mut bars) = (Model::group(1, 3)?, Vec::new());
+    for _ in 0..5 {
+        stall(&mut model, 2, 1_300)?;
+        if restarts {
+            model.crash(2);
+            model.restart(2)?;
+        }
+        let began = model.now;
+        while copies(&model, 0) == 2 {
+            run(&mut model, 100, disks([2; 3]))?;
+        }
+        bars.push((model.now - began + 500) / 1000);
+    }
+    Ok(bars)
+}
+
+#[test]
+fn a_replica_that_is_late_again_stays_out_for_longer() {
+    assert_eq!(bars(false), Ok(vec![2, 10, 50, 250, 270]));
+    assert_eq!(bars(true), Ok(vec![2; 5]));
+    weaken::set(Some(Rule::Relapse));
+    assert_eq!(bars(false), Ok(vec![2; 5]));
+}
+
+#[test]
+fn a_late_replica_is_named_and_returns_when_commits_need_it() -> Verdict {
+    let mut model = Model::group(1, 3)?;
+    for expected in [None, Some(Impairment::Late)] {
+        run(&mut model, 3_000, disks([2; 3]))?;
+        stall(&mut model, 2, 1_500)?;
+        assert_eq!(model.servers[0].member.impairment_of(model.now, model.servers[2].member.stored().copy), expected);
+    }
+    model.crash(1);
+    assert!(commits(&mut model, 0, 2 * TIMEOUT)?);
+    Ok(())
+}
+
+/// Whether the leader wants to hand over after these replicas have been late, one after the other.
+fn hands_over(late: &[usize], was_handed_over: bool) -> Result<bool, String> {
+    let mut model = Model::group(1, 3)?;
+    for to in [1, 0].into_iter().filter(|_| was_handed_over) {
+        model.promote(to, true)?;
+        (0..3).try_for_each(|n| model.follow(n, to))?;
+        model.run(4_000)?;
+    }
+    for n in late {
+        stall(&mut model, *n, 1_500)?;
+        run(&mut model, 3_000, disks([2; 3]))?;
+    }
+    Ok(model.servers[0].member.should_hand_over(model.now))
+}
+
+#[test]
+fn a_leader_hands_over_if_all_its_replicas_are_often_late() {
+    assert_eq!(hands_over(&[1, 2, 1, 2], false), Ok(true));
+    assert_eq!(hands_over(&[1, 2, 1, 1], false), Ok(false));
+    assert_eq!(hands_over(&[1, 2, 1, 2], true), Ok(false));
+    weaken::set(Some(Rule::Rotate));
+    assert_eq!(hands_over(&[1, 2, 1, 2], true), Ok(true));
+}
+
+#[test]
+fn a_leader_with_a_lossy_link_hands_over_before_a_drop_and_stays_out() -> Verdict {
+    let (mut model, good) = (Model::group(1, 3)?, disks([2; 3]));
+    for round in 1..=12 {
+        model.write(0)?;
+        stall(&mut model, 1 + round % 2, 800)?;
+        run(&mut model, 500, good)?;
+        assert_eq!((model.servers[0].member.should_hand_over(model.now), drops(&model)), (round == 12, 0));
+    }
+    model.promote(1, true)?;
+    (0..3).try_for_each(|n| model.follow(n, 1))?;
+    for (seconds, expected) in [(55, 2), (10, 3)] {
+        for _ in 0..seconds {
+            let former = &model.servers[0].member;
+            let (copy, health) = (former.stored().copy, former.health(model.now, good[0]).to_string().parse().unwrap());
+            model.call(1, |member, at| member.health_reported(at.now, copy, health))?;
+            model.run(1_000)?;
+        }
+        assert_eq!(copies(&model, 1), expected);
+    }
+    Ok(())
+}
+
+#[test]
+fn distant_replicas_are_not_late() -> Verdict {
+    let mut model = Model::group(1, 3)?;
+    model.acks_in_flight = 6;
+    // The next reign has not seen them nearby.
+    model.crash(0);
+    model.restart(0)?;
+    run(&mut model, 30_000, disks([2; 3]))?;
+    assert_eq!((model.servers[0].member.impairment(model.now), copies(&model, 0)), (None, 3));
+    Ok(())
+}
+
+/// The members after a large operation has taken each replica so many seconds to arrive, or four at most.
+fn members_after_large_write(seconds: [u64; 2]) -> Result<usize, String> {
+    let mut model = Model::group(1, 3)?;
+    let end = 100 * PROGRESS_BYTES;
+    let (now, roster) = (model.now, model.servers[0].member.roster().cloned().expect("it leads"));
+    let replicas = [1, 2].map(|n| model.servers[n].member.stored().copy);
+    let leader = &mut model.servers[0].member;
+    for step in 1..=40 {
+        let at = Moment { now: now + 100 * step, end };
+        leader.tick(at);
+        for (copy, seconds) in replicas.into_iter().zip(seconds) {
+            match end * step / (10 * seconds) {
+                offset if offset < end => leader.arrived(at, copy, offset),
+                _ => leader.acknowledged(at, format!("{copy}/{}/{end}", roster.reign).parse().unwrap(), true),
+            }
+        }
+    }
+    Ok(3 - leader.stored().marks.dropping.len())
+}
+
+#[test]
+fn a_large_operation_drops_only_a_replica_behind_a_slow_link() {
+    assert_eq!(members_after_large_write([3, 3]), Ok(3));
+    assert_eq!(members_after_large_write([2, 10]), Ok(2));
+    weaken::set(Some(Rule::SlowLink));
+    assert_eq!(members_after_large_write([2, 10]), Ok(3));
 }
 
 #[test]

@@ -51,6 +51,8 @@ pub struct Server {
     acks: VecDeque<Ack>,
     /// The primary still has the connection of its previous process, which had this copy ID.
     pub stale_link: Option<CopyId>,
+    /// It reads nothing from its primary, while its witness goes on.
+    pub is_stalled: bool,
 }
 
 /// A copy of a server's disk.
@@ -159,6 +161,7 @@ impl Model {
                 held: Vec::new(),
                 acks: VecDeque::new(),
                 stale_link: None,
+                is_stalled: false,
             };
             model.servers.push(server);
         }
@@ -475,6 +478,9 @@ impl Model {
     /// A replica connects, or applies up to `most` entries and acknowledges them.
     pub fn replicate(&mut self, n: usize, most: usize) -> Verdict {
         let Some(primary) = self.servers[n].follows.filter(|primary| self.reaches(n, *primary)) else { return Ok(()) };
+        if self.servers[n].is_stalled {
+            return Ok(());
+        }
         if !self.servers[n].is_linked {
             return self.connect(n, primary);
         }

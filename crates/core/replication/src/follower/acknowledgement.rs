@@ -11,6 +11,8 @@ pub(super) struct Acknowledgement {
     pub declines: bool,
     /// This replica makes progress, but stores only as fast as it applies. The primary waits for it.
     pub is_limited: bool,
+    /// The stream has arrived up to here, inside a large operation.
+    pub arrived: Option<u64>,
 }
 
 impl Acknowledgement {
@@ -19,7 +21,8 @@ impl Acknowledgement {
         let fsynced = store.durable_offset().map(|offset| offset.to_string());
         let ack = store.roster_ack(self.offset).map(|ack| ack.to_string());
         let health = store.health().map(|health| health.to_string());
-        let mut args = Vec::with_capacity(16);
+        let arrived = self.arrived.map(|offset| offset.to_string());
+        let mut args = Vec::with_capacity(18);
         args.extend([&b"REPLCONF"[..], b"ACK", end.as_bytes()]);
         args.extend(fsynced.iter().flat_map(|offset| [&b"FACK"[..], offset.as_bytes()]));
         if self.declines {
@@ -28,6 +31,7 @@ impl Acknowledgement {
         if self.is_limited {
             args.extend([&b"APPLYING"[..], b"1"]);
         }
+        args.extend(arrived.iter().flat_map(|offset| [&b"ARRIVED"[..], offset.as_bytes()]));
         // The primary would take a member that the list omits for a standby.
         if store.is_unlisted_member() {
             args.extend([&b"MEMBER"[..], b"1"]);

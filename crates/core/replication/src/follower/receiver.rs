@@ -111,7 +111,7 @@ impl<'s, S: Store> Receiver<'s, S> {
         if next != Next::Idle && (has_news || now.saturating_sub(self.acked.since_ms) >= ACK_MS) {
             let offset = self.store.flush();
             let declines = is_blocked || self.store.declines_promotion();
-            let ack = Acknowledgement { offset, declines, is_limited: has_news && offset >= ceiling };
+            let ack = Acknowledgement { offset, declines, is_limited: has_news && offset >= ceiling, arrived: None };
             let bytes = ack.encode(&*self.store);
             self.acked = Seen { value: offset, since_ms: now };
             // After the loan, the link's thread sends a newer one.

@@ -43,6 +43,7 @@ impl Member {
                 self.wants_announcement = true;
             }
             State::Candidate(it) if it.reign == roster.reign => {
+                self.handed_over_at = it.is_planned.then_some(at.now);
                 let failed = it.replaces.filter(|primary| *primary != me && !it.is_planned);
                 let won = State::Won { reign: it.reign, is_forced: false, failed };
                 self.enter(at.now, won);

@@ -5,9 +5,14 @@ use std::collections::BTreeSet;
 use super::{Member, State};
 use crate::health::{Health, Impairment};
 use crate::id::CopyId;
+use crate::weaken::{Rule, is_weak};
 
 /// How long a copy that has restarted too waits for its primary to load. Taking over without it needs the wait of rule 22.
 const RESTARTED_MS: u64 = 5_000;
+/// How long a primary that was handed its role does not blame itself for late replicas. An overloaded group would rotate for ever.
+const HANDED_OVER_MS: u64 = 600_000;
+/// How long a primary that has handed over because of late replicas stays out. As a replica it would delay commits again.
+const SUSPECT_MS: u64 = 60_000;
 
 impl Member {
     /// This server's own measurements, before each tick.
@@ -16,7 +21,17 @@ impl Member {
         self.health_reported(now, self.stored.copy, health);
         if let State::Leading(leader) = &mut self.state {
             leader.is_stopping = is_stopping;
+            self.suspected_at = self.are_replicas_late(now).then_some(now);
         }
+    }
+
+    /// What this server reports as a replica, given its measurements.
+    pub fn health(&self, now: u64, measured: Health) -> Health {
+        Health { fault: measured.fault.max(self.suspicion(now)), ..measured }
+    }
+
+    fn suspicion(&self, now: u64) -> Option<Impairment> {
+        self.suspected_at.filter(|at| !self.is_primary && now < at + SUSPECT_MS).map(|_| Impairment::Late)
     }
 
     /// A replica has sent its measurements.
@@ -28,13 +43,35 @@ impl Member {
 
     /// This server's own impairment.
     pub fn impairment(&self, now: u64) -> Option<Impairment> {
-        self.fault.max(self.impairment_of(now, self.stored.copy))
+        self.fault.max(self.suspicion(now)).max(self.impairment_of(now, self.stored.copy))
     }
 
     /// On the leader, that of any copy.
     pub fn impairment_of(&self, now: u64, copy: CopyId) -> Option<Impairment> {
         let State::Leading(leader) = &self.state else { return None };
-        leader.health.impairment(now, copy)
+        let late = match copy == self.stored.copy {
+            true => self.are_replicas_late(now).then_some(Impairment::ReplicasLate),
+            false => {
+                let is_out = self.roster().is_some_and(|it| !it.members.contains(&copy));
+                let is_barred =
+                    leader.lateness.has_relapsed(copy) && leader.lateness.is_barred(now, copy, self.timeout());
+                (is_out && is_barred).then_some(Impairment::Late)
+            }
+        };
+        leader.health.impairment(now, copy).max(late)
+    }
+
+    /// Whether so many replicas are often late that the rest cannot commit, although they could all do so without this leader.
+    fn are_replicas_late(&self, now: u64) -> bool {
+        let State::Leading(leader) = &self.state else { return false };
+        let is_fit = |copy: &&CopyId| {
+            **copy != self.stored.copy && !leader.health.impairment(now, **copy).is_some_and(Impairment::delays_commits)
+        };
+        let replicas = || leader.health.copies().filter(is_fit);
+        let punctual = replicas().filter(|copy| !leader.lateness.is_often_late(now, **copy)).count();
+        1 + punctual < self.min_copies()
+            && replicas().count() >= self.min_copies()
+            && (self.handed_over_at.is_none_or(|at| now >= at + HANDED_OVER_MS) || is_weak(Rule::Rotate))
     }
 
     /// On the leader, the duration of a copy's last fsync.
@@ -51,7 +88,7 @@ impl Member {
         };
         let is_healthy = |copy: &&CopyId| {
             **copy != self.stored.copy
-                && !leader.is_late(now, **copy, self.timeout())
+                && (own == Impairment::ReplicasLate || !leader.is_late(now, **copy, self.timeout()))
                 && leader.health.impairment(now, **copy) < Some(own.min(Impairment::DiskFailing))
         };
         let needed = if own.delays_commits() { self.min_copies() } else { 1 };

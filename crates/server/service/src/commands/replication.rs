@@ -164,6 +164,11 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                             if before.zip(ack).is_some_and(|(before, ack)| before.offset < ack.offset) {
                                 state.excuse(client);
                             }
+                            let arrived =
+                                position(b"arrived").and_then(|at| super::durability::parse(args.get(at + 1)?).ok());
+                            if let Some((ack, offset)) = ack.zip(arrived) {
+                                state.member.arrived(at, ack.copy, offset);
+                            }
                             state.acknowledged(at, client, ack);
                         });
                     }

@@ -95,7 +95,7 @@ impl World<'_> {
     /// Whether all hosts have been healthy and had the data for a while.
     pub(super) fn is_rested(&self) -> bool {
         let (watch, now) = (&self.availability, self.u.now);
-        now >= watch.disturbed_at + REST
+        now >= watch.disturbed_at.max(self.durable.as_ref().map_or(0, |it| it.barred_at)) + REST
             && watch.hosts.are_settled()
             && !watch.disk_faults.keys().any(|pid| watch.is_quarantined(*pid, now))
     }

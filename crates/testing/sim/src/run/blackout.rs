@@ -56,13 +56,13 @@ impl World<'_> {
 
     /// Waits until all nodes have been in sync for this long.
     fn await_health(&mut self, duration: Micros) -> Result<(), String> {
-        let (mut since, limit) = (self.u.now, self.u.now + self.scenario.heal_ms * 1000);
+        let (mut since, began) = (self.u.now, self.u.now);
         while self.u.now < since + duration {
             self.step(self.u.now + SLICE)?;
             if !self.is_healthy() {
                 since = self.u.now;
             }
-            if since > limit {
+            if since > self.heal_limit(began) {
                 let why = self.roster_disagreement().unwrap_or_default();
                 return Err(format!("the cluster does not heal without an operator: {why}"));
             }

@@ -20,7 +20,7 @@ use std::rc::Rc;
 use ::cluster::Slot;
 use config::directives::replication::DurabilityRecovery;
 use resp::value::{Decoder, Limits};
-use roster::{CopyId, GroupId, Roster, Standing};
+use roster::{CopyId, GroupId, Impairment, Member, Roster, Standing};
 
 use super::World;
 use super::cluster::view_of;
@@ -28,9 +28,11 @@ use crate::fault::Name;
 use crate::process::Program;
 use crate::process::appender::{Appender, Record, list_key, queue_key, strings};
 use crate::process::script::ScriptProgram;
-use crate::world::Pid;
+use crate::world::{Micros, Pid};
 
 const RECKLESS: u64 = 5;
+/// How long a leader may keep out a replica that was late again and again (rule 27).
+const LONGEST_BAR: Micros = 270_000_000;
 
 /// See the head of this file.
 pub(super) struct Watch {
@@ -50,6 +52,8 @@ pub(super) struct Watch {
     pub is_unprotected: bool,
     /// Faults that would do so are not skipped.
     is_reckless: bool,
+    /// When a leader last kept a replica out as late.
+    pub barred_at: Micros,
 }
 
 impl Watch {
@@ -64,6 +68,7 @@ impl Watch {
             outdated: BTreeSet::new(),
             is_unprotected: false,
             is_reckless: seed.is_multiple_of(RECKLESS),
+            barred_at: 0,
         }
     }
 
@@ -149,6 +154,22 @@ impl World<'_> {
             }
         }
         Ok(())
+    }
+
+    pub(super) fn note_late_replicas(&mut self) {
+        let Some(watch) = &mut self.durable else { return };
+        let copies = || watch.copies.values().map(|(_, copy, _)| *copy);
+        let mut leaders = self.processes[..self.servers].iter().filter_map(|it| it.server()).filter(|it| it.leads());
+        let bars = |member: &Member, now| copies().any(|it| member.impairment_of(now, it) == Some(Impairment::Late));
+        if leaders.any(|it| it.server.durability.with(|state, at| bars(&state.member, at.now)) == Some(true)) {
+            watch.barred_at = self.u.now;
+        }
+    }
+
+    /// When all servers must have rejoined. The time in which one is kept out as late does not count. Writes go on meanwhile.
+    pub(super) fn heal_limit(&self, began: Micros) -> Micros {
+        let barred_at = self.durable.as_ref().map_or(0, |watch| watch.barred_at);
+        barred_at.clamp(began, began + LONGEST_BAR) + self.scenario.heal_ms * 1000
     }
 
     fn is_outdated(&self, pid: Pid) -> bool {

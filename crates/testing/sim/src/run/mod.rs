@@ -403,6 +403,7 @@ impl<'s> World<'s> {
     /// Lets time pass, and then does the periodic work of a cluster's checks or of a group's operator.
     fn step(&mut self, until: Micros) -> Result<(), String> {
         self.pass(until)?;
+        self.note_late_replicas();
         self.check_availability()?;
         if self.cluster.is_some() {
             self.watch_writers()
@@ -592,8 +593,7 @@ impl<'s> World<'s> {
     /// Returns false if a group has stopped, as it must, because its last complete copy is gone.
     fn converge(&mut self) -> Result<bool, String> {
         let began = self.u.now;
-        let limit = began + self.scenario.heal_ms * 1000;
-        while self.u.now < limit {
+        while self.u.now < self.heal_limit(began) {
             // Out of step with the servers' ticks, just after which a heartbeat is always on its way.
             self.step(self.u.now + SLICE + SLICE / 14)?;
             let Some(why) = self.roster_disagreement().or_else(|| self.disagreement()) else {

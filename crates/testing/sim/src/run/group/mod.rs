@@ -368,7 +368,7 @@ impl World<'_> {
             let position = |pid: &Pid| self.processes[pid.index()].server().map(ServerProgram::position);
             let is_level = self.group.listed.windows(2).all(|pair| position(&pair[0]) == position(&pair[1]));
             let Some(why) = why.or_else(|| (!is_level).then(|| "the offsets differ".to_owned())) else { break };
-            if self.u.now - began >= self.scenario.heal_ms * 1000 {
+            if self.u.now >= self.heal_limit(began) {
                 return Err(format!("no agreement {} ms after service has returned: {why}", self.scenario.heal_ms));
             }
             self.u.trace.say(self.u.now, || format!("not yet: {why}"));

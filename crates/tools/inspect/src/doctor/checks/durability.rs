@@ -95,6 +95,10 @@ fn impaired(server: &Server) -> Option<Case> {
             "Compare durability_fsync_ms of the servers, and look for other users of its disk or an exhausted I/O \
              quota. It rejoins automatically."
         }
+        "late" => {
+            "Check its host for swapping or a stalling disk, and its network for lost packets. It rejoins automatically."
+        }
+        "replicas-late" => "Check its network for lost packets, and the replicas for overload.",
         "wrong-clock" => "Correct the time on its host, and check NTP.",
         "disputed-clock" => "It expires no keys until most witnesses agree with its clock. Check NTP on all hosts.",
         _ => "Check its process, its disk and its network.",
