@@ -115,6 +115,8 @@ pub enum Name {
     WipeMajority,
     /// All hosts of a group lose power. Half of the time one of them is lost.
     Blackout,
+    /// The hosts of a group lose power one after another. Then a bare majority returns, and the others are lost.
+    RollingBlackout,
     /// A host of a group loses power, and returns only after the others have served without it.
     HostLoss,
     /// A member gets `SIGTERM`, and is started again.
@@ -213,6 +215,7 @@ const NAMES: &[(Name, &str)] = &[
     (Name::Wipe, "wipe"),
     (Name::WipeMajority, "wipe-majority"),
     (Name::Blackout, "blackout"),
+    (Name::RollingBlackout, "rolling-blackout"),
     (Name::HostLoss, "host-loss"),
     (Name::Terminate, "terminate"),
     (Name::RollBackUnseen, "roll-back-unseen"),
@@ -406,6 +409,7 @@ pub fn plan(settings: &Settings, targets: u64, random: &mut Random) -> Vec<Fault
                 _ if matches!(name, Name::Outage | Name::OneWayOutage | Name::MemoryPressure | Name::BitRot) => {
                     random.between(8_000_000, 16_000_000)
                 }
+                _ if *name == Name::RollingBlackout => random.between(2_000_000, 16_000_000),
                 _ if *name == Name::HangDisk => random.between(1_000_000, 16_000_000),
                 _ if matches!(name, Name::Kill | Name::SilentLink) => 1,
                 _ if *name == Name::FullDisks => random.between(200_000, 6_000_000),

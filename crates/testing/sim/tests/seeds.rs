@@ -53,6 +53,7 @@ scenarios! {
     group_five: "group-five.txt" => "long",
     group_founding: "group-founding.txt" => "long",
     group_log: "group-log.txt",
+    group_majority: "group-majority.txt" => "long",
     group_sick: "group-sick.txt" => "long",
     group_three: "group-three.txt",
     planned: "planned.txt",
@@ -200,6 +201,15 @@ fn founding_by_a_majority_and_the_vote_of_a_restored_member_are_caught() {
         let scenario = Scenario { weakened: Some(rule), ..scenario };
         assert_caught(&scenario, 20, "lacks acknowledged");
     }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_member_that_loses_its_seat_by_silence_is_caught() {
+    let lines = include_str!("../scenarios/group-majority.txt").lines().filter(|line| !line.starts_with("fault"));
+    let text = Vec::from_iter(lines.chain(["members 5", "load-ms 1", "fault rolling-blackout 1"])).join("\n");
+    let scenario = Scenario::parse("rolling-blackout", &text).expect("it is valid");
+    assert_caught(&Scenario { weakened: Some(Rule::Seats), ..scenario }, 100, "writes stop");
 }
 
 #[test]

@@ -9,11 +9,9 @@ pub enum Excuse {
     FullSync,
     /// The same, but they are all new, wiped or restored.
     Refill,
-    /// Too many of the majority are new, wiped or restored, or have been away for long enough to lose their votes.
+    /// Too many of the majority are new, wiped or restored, or have been removed from the list.
     LostVotes,
-    /// Its in-sync copies have all restarted and are no majority, so they cannot rule out that a missing member has more.
-    UnprovenCopy,
-    /// They have all restarted and are a majority. They wait ten seconds for a missing member.
+    /// Its in-sync copies have all restarted. They wait ten seconds for a missing member.
     Comparison,
 }
 
@@ -22,14 +20,8 @@ pub type PerExcuse = [usize; Excuse::ALL.len()];
 
 impl Excuse {
     /// In the order of their declaration.
-    pub const ALL: [Excuse; 6] = [
-        Excuse::Founding,
-        Excuse::FullSync,
-        Excuse::Refill,
-        Excuse::LostVotes,
-        Excuse::UnprovenCopy,
-        Excuse::Comparison,
-    ];
+    pub const ALL: [Excuse; 5] =
+        [Excuse::Founding, Excuse::FullSync, Excuse::Refill, Excuse::LostVotes, Excuse::Comparison];
 
     /// Its name in scenarios and in a campaign's output.
     pub fn name(self) -> &'static str {
@@ -38,7 +30,6 @@ impl Excuse {
             Excuse::FullSync => "full-sync",
             Excuse::Refill => "refill",
             Excuse::LostVotes => "lost-votes",
-            Excuse::UnprovenCopy => "unproven-copy",
             Excuse::Comparison => "comparison",
         }
     }

@@ -1,7 +1,7 @@
 //! Whether a group must acknowledge writes, from what has happened to its hosts.
 //!
-//! The simulator does not read the roster. It keeps a lower bound of it instead: a host that has been healthy for a while in a
-//! serving group must be in sync and have a vote, and keeps both until it has been away for the product's timeouts.
+//! It must whenever most of its hosts run with the disks that they had. A new, wiped or restored host counts once it has been healthy
+//! for a while in a serving group. The roster plays no part in that.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,8 @@ use crate::world::{Micros, Pid};
 const JOIN: Micros = 4_000_000;
 /// After so long away it may be out of sync: `durability-timeout`, less one sample.
 const DROP: Micros = 900_000;
-/// After so long away it may have lost its vote: three seconds from its last answer.
-const UNSEAT: Micros = 1_900_000;
-/// A roster keeps at least so many votes.
-const MIN_VOTES: usize = 3;
+/// After so long in a whole group, a removed host has neither.
+const RETIRE: Micros = 5_900_000;
 /// How long restarted copies wait for a missing member (rule 22).
 const COMPARISON: Micros = 10_000_000;
 
@@ -34,7 +32,7 @@ pub struct Facts {
     pub receives_snapshot: bool,
     /// It is sending one.
     pub sends_snapshot: bool,
-    /// Its disk has recently had a fault, so the leader may keep it out of the roster.
+    /// It has recently had faults for which the leader may keep it out of the roster.
     pub is_quarantined: bool,
     /// The list no longer has it.
     pub is_removed: bool,
@@ -61,7 +59,6 @@ struct Host {
     serves_since: Option<Micros>,
     /// The process in which it was last known to be in sync, unless it may have been dropped since.
     in_sync: Option<u32>,
-    has_vote: bool,
     /// It has not joined since it was added, wiped or restored.
     is_new: bool,
 }
@@ -103,11 +100,10 @@ impl Hosts {
             let away = if may_change_roster && !facts.is_in_majority { now - host.changed_at } else { 0 };
             let is_behind = facts.has_data == Some(false) || facts.receives_snapshot;
             host.in_sync.take_if(|_| is_behind || away >= DROP || facts.is_removed);
-            host.has_vote &= away < UNSEAT && !facts.is_removed;
             if is_behind || !facts.is_in_majority || facts.is_removed || before.life != facts.life {
                 host.serves_since = None;
             } else if has_written && now - *host.serves_since.get_or_insert(now) >= JOIN {
-                (host.has_vote, host.is_new) = (true, false);
+                host.is_new = false;
                 if !facts.is_quarantined || host.in_sync.is_some() {
                     host.in_sync = Some(facts.life);
                 }
@@ -116,7 +112,7 @@ impl Hosts {
         let has_joined = |it: &Host| it.facts.is_in_majority && it.in_sync.is_some();
         if has_written && self.hosts.values().all(|it| it.facts.is_removed || has_joined(it)) {
             self.is_founded = true;
-            self.hosts.retain(|_, it| !it.facts.is_removed || now - it.changed_at < JOIN + UNSEAT);
+            self.hosts.retain(|_, it| !it.facts.is_removed || now - it.changed_at < RETIRE);
         }
         if has_written {
             self.compares_since = None;
@@ -126,14 +122,13 @@ impl Hosts {
     /// What the last sample demands.
     pub fn demand(&mut self, now: Micros) -> Demand {
         let majority = || self.hosts.values().filter(|it| it.facts.is_in_majority);
-        if !majority().any(|it| it.facts.has_data == Some(true)) {
-            return Demand::Impossible;
-        }
         let all = self.hosts.len();
         let missing = all - majority().filter(|it| !it.is_new).count();
-        // At worst the roster lists every missing host, and as few others as it may.
-        let votes = majority().filter(|it| it.has_vote).count().max(MIN_VOTES.saturating_sub(missing));
-        let copies = majority().filter(|it| it.in_sync.is_some()).count();
+        // At worst a removed host has its seat while it is missing, and none while it runs.
+        let votes = majority().filter(|it| !it.is_new && !it.facts.is_removed).count();
+        if (votes <= missing || !self.is_founded) && !majority().any(|it| it.facts.has_data == Some(true)) {
+            return Demand::Impossible;
+        }
         let must_compare = missing > 0 && !majority().any(|it| it.in_sync == Some(it.facts.life));
         let is_syncing = self.hosts.values().any(|it| it.facts.sends_snapshot);
         Demand::Excused(if is_syncing && !majority().any(|it| it.facts.streams) {
@@ -142,8 +137,6 @@ impl Hosts {
             Excuse::Founding
         } else if votes <= missing {
             Excuse::LostVotes
-        } else if must_compare && copies <= missing {
-            Excuse::UnprovenCopy
         } else if must_compare && now - *self.compares_since.get_or_insert(now) < COMPARISON {
             Excuse::Comparison
         } else {
@@ -195,7 +188,7 @@ mod tests {
     fn one_missing_host_excuses_nothing() {
         assert_eq!(Group::of(3).pass(60, &[DOWN, UP, UP], false), Demand::Writes);
         assert_eq!(Group::of(3).pass(60, &[DOWN, UP, BEHIND], false), Demand::Writes);
-        assert_eq!(Group::of(3).pass(60, &[DOWN, BEHIND, BEHIND], false), Demand::Impossible);
+        assert_ne!(Group::of(3).pass(60, &[DOWN, BEHIND, BEHIND], false), Demand::Impossible);
     }
 
     #[test]
@@ -207,22 +200,22 @@ mod tests {
     }
 
     #[test]
-    fn one_restarted_copy_may_wait_for_the_other() {
+    fn one_restarted_copy_waits_only_ten_seconds_for_the_other() {
         let mut group = Group::of(3);
         group.pass(5, &[UP, UP, DOWN], true);
-        assert_eq!(group.pass(60, &[DOWN, RESTARTED, BEHIND], false), Demand::Excused(Excuse::UnprovenCopy));
-        assert_eq!(group.pass(1, &[RESTARTED, RESTARTED, BEHIND], false), Demand::Writes);
+        assert_eq!(group.pass(1, &[DOWN, RESTARTED, BEHIND], false), Demand::Excused(Excuse::Comparison));
+        assert_eq!(group.pass(10, &[DOWN, RESTARTED, BEHIND], false), Demand::Writes);
     }
 
     #[test]
-    fn a_wiped_or_long_absent_host_has_no_vote() {
+    fn a_wiped_host_has_no_vote_and_a_long_absent_one_has() {
         let mut three = Group::of(3);
         three.0.lose_directory(Pid(2));
         assert_eq!(three.pass(1, &[UP, UP, BEHIND], false), Demand::Writes);
         assert_eq!(three.pass(1, &[DOWN, UP, BEHIND], false), Demand::Excused(Excuse::LostVotes));
         let mut five = Group::of(5);
         assert_eq!(five.pass(5, &[UP, UP, UP, DOWN, DOWN], true), Demand::Writes);
-        assert_eq!(five.pass(1, &[DOWN, DOWN, UP, BEHIND, BEHIND], false), Demand::Excused(Excuse::LostVotes));
+        assert_eq!(five.pass(1, &[DOWN, DOWN, UP, BEHIND, BEHIND], false), Demand::Writes);
     }
 
     #[test]

@@ -19,6 +19,8 @@ use crate::world::{Micros, Pid};
 const CLOCK_ERROR_MS: i64 = 2_000;
 /// How long a leader may distrust a disk after its first fault (rule 27). Each further fault triples that.
 const QUARANTINE: Micros = 11_000_000;
+/// How long it may keep out a replica that was late once. Each further time multiplies that by five.
+const BAR: Micros = 2_000_000;
 /// How long a reply from before a fault may be on its way.
 const IN_FLIGHT: Micros = 300_000;
 /// How long a deployment must have been healthy for the next fault to count as its only one.
@@ -38,6 +40,10 @@ pub(super) struct Watch {
     disturbed_at: Micros,
     /// For each host: how many faults of its disk have ended, and when the last did.
     disk_faults: BTreeMap<Pid, (u32, Micros)>,
+    /// The hosts that were in the healthy majority with the data at the last sample.
+    current: BTreeSet<Pid>,
+    /// For each host: its process, how often that has ceased to be one of those, and when it last did.
+    absences: BTreeMap<Pid, (u32, u32, Micros)>,
     /// When a process crashed in a rested deployment, unless another fault has begun since.
     lone_crash: Option<Micros>,
     /// No directory has been added, lost or damaged since the deployment was last rested.
@@ -69,6 +75,11 @@ impl Watch {
 
     fn is_quarantined(&self, pid: Pid, now: Micros) -> bool {
         self.disk_faults.get(&pid).is_some_and(|(count, ended)| now < ended + QUARANTINE * 3u64.pow(count - 1))
+    }
+
+    fn may_be_barred(&self, pid: Pid, life: u32, now: Micros) -> bool {
+        let absences = self.absences.get(&pid).filter(|(of, ..)| *of == life);
+        absences.is_some_and(|(_, count, at)| now < at + 2 * BAR * 5u64.pow(count.min(&4) - 1))
     }
 
     /// Partitions do not affect a probe.
@@ -204,13 +215,24 @@ impl World<'_> {
             }
         }
         let watch = &mut self.availability;
+        for (pid, facts) in &sample {
+            if facts.is_in_majority && facts.has_data == Some(true) {
+                watch.current.insert(*pid);
+            } else if watch.current.remove(pid) {
+                let before = watch.absences.get(pid).filter(|(life, ..)| *life == facts.life).map_or(0, |it| it.1);
+                watch.absences.insert(*pid, (facts.life, before + 1, self.u.now));
+            }
+        }
         watch.hosts.observe(self.u.now, &sample, last_write > watch.last_write);
         (watch.hosts.demand(self.u.now), majority)
     }
 
     fn facts(&mut self, pid: Pid) -> Facts {
+        // The roster can show that a host is not kept out, and so reject an excuse.
+        let is_barred = self.availability.may_be_barred(pid, self.processes[pid.index()].life, self.u.now)
+            && !self.is_in_roster(pid);
         let process = &mut self.processes[pid.index()];
-        let is_quarantined = self.availability.is_quarantined(pid, self.u.now);
+        let is_quarantined = is_barred || self.availability.is_quarantined(pid, self.u.now);
         let facts = Facts { life: process.life, is_quarantined, ..Facts::default() };
         let server = process.server_mut().filter(|it| !it.is_loading());
         let Some((server, durable)) = server.zip(self.durable.as_ref()) else { return facts };

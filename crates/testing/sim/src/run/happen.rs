@@ -172,7 +172,9 @@ impl World<'_> {
             Name::Host | Name::Zone | Name::ShortOutage | Name::Sickness => {
                 unreachable!("the plan has its parts instead")
             }
-            Name::Wipe | Name::WipeMajority | Name::Blackout | Name::HostLoss => unreachable!("it needs a group"),
+            Name::Wipe | Name::WipeMajority | Name::Blackout | Name::RollingBlackout | Name::HostLoss => {
+                unreachable!("it needs a group")
+            }
             Name::StopAll
             | Name::Terminate
             | Name::RollBackUnseen

@@ -32,6 +32,8 @@ impl World<'_> {
             (Name::Wipe, false) => self.revive(who),
             (Name::WipeMajority, true) => self.wipe_majority(number, &fault),
             (Name::Blackout, true) => self.black_out(&fault),
+            (Name::RollingBlackout, true) => self.begin_rolling_blackout(&fault),
+            (Name::RollingBlackout, false) => self.end_rolling_blackout(&fault),
             (Name::HostLoss, true) => self.lose_host(if fault.side & 1 == 1 { self.chosen.0 } else { member }),
             (Name::Terminate, true) => self.terminate(if fault.side & 1 == 1 { self.chosen.0 } else { member }),
             (Name::StopAll, true) => {
@@ -184,6 +186,41 @@ impl World<'_> {
             self.processes[pid.index()].stop(false, &mut self.u);
             let outage = self.u.random.between(1, (fault.until - fault.at).max(2));
             self.u.later(outage, Event::Start { pid });
+        }
+    }
+
+    /// Half of the time the primary is the last to fail, so that the roster shrinks as far as it can. Two hosts may be spared.
+    fn begin_rolling_blackout(&mut self, fault: &Fault) {
+        let (mut hosts, last) = (self.group.listed.clone(), self.leader().filter(|_| fault.side & 1 == 1));
+        hosts.sort_by_cached_key(|pid| (Some(*pid) == last, self.u.random.bits()));
+        let (step, count) =
+            ((fault.until - fault.at) / hosts.len() as u64, hosts.len() - (fault.side >> 2) as usize % 3);
+        if self.group.rolling.is_empty() {
+            self.group.rolling = hosts.into_iter().take(count).zip((0..).map(|n| fault.at + n * step)).collect();
+        }
+    }
+
+    pub(super) fn continue_blackout(&mut self) {
+        for (pid, at) in self.group.rolling.clone() {
+            if at <= self.u.now && self.group.stopped.insert(pid) {
+                self.u.trace.say(self.u.now, || format!("host {} loses power", pid.0));
+                self.processes[pid.index()].stop(false, &mut self.u);
+            }
+        }
+    }
+
+    /// Half of the time the lost hosts are those that were in sync for the longest.
+    fn end_rolling_blackout(&mut self, fault: &Fault) {
+        let mut hosts = Vec::from_iter(std::mem::take(&mut self.group.rolling).into_iter().map(|(pid, _)| pid));
+        hosts.extend(Vec::from_iter(self.group.listed.iter().filter(|pid| !hosts.contains(pid))));
+        if fault.side & 2 == 2 {
+            hosts.sort_by_cached_key(|_| self.u.random.bits());
+        }
+        for pid in hosts.into_iter().rev() {
+            self.lose_host(pid);
+            self.group.stopped.remove(&pid);
+            let delay = self.u.random.between(1, 2_000_000);
+            self.u.later(delay, Event::Start { pid });
         }
     }
 

@@ -59,6 +59,8 @@ pub(super) struct Group {
     absent: BTreeSet<Pid>,
     /// Hosts whose supervisor does not start a server, until a fault ends.
     stopped: BTreeSet<Pid>,
+    /// The hosts of a rolling blackout, in the order in which they lose power, each with its time.
+    rolling: Vec<(Pid, Micros)>,
     /// The host of each copy ID. After a full sync, it still answers for its former one (rule 13).
     copy_hosts: BTreeMap<CopyId, Pid>,
     /// The IDs that a host answered for when its directory was wiped or restored.
@@ -271,6 +273,7 @@ impl World<'_> {
             // The next process has the list in its file.
             self.group.requests.borrow_mut().entry = None;
         }
+        self.continue_blackout();
         self.continue_change();
         self.correct_lists();
         Ok(())
@@ -292,6 +295,10 @@ impl World<'_> {
         let watch = self.durable.as_ref()?;
         let mut known = watch.copies.values().filter(|(_, copy, _)| !self.group.lost_copies.contains(copy));
         watch.rosters.get(&self.group.id.or_else(|| known.next().map(|(.., group)| *group))?).cloned()
+    }
+
+    pub(super) fn is_in_roster(&self, pid: Pid) -> bool {
+        self.copy_id(pid).zip(self.newest_roster()).is_some_and(|(copy, roster)| roster.members.contains(&copy))
     }
 
     fn leader(&self) -> Option<Pid> {
