@@ -214,7 +214,8 @@ impl Member {
             comparison.greeted.extend(address);
         }
         let Some(copy) = names.find(|copy| comparison.awaited.contains(copy)) else { return };
-        if has_more && is_ignored {
+        // A copy that has lost its ID is ranked by rule 25, which waits if it cannot.
+        if has_more && is_ignored && copy == claim.copy {
             return;
         }
         let is_intact = copy == claim.copy && roster.members.contains(&copy);
