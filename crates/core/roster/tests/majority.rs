@@ -116,6 +116,21 @@ fn a_copy_with_an_uncommitted_write_that_does_not_take_over_only_delays_the_othe
 }
 
 #[test]
+fn a_restored_copy_does_not_lead_past_one_that_has_more_data_but_no_id() -> Verdict {
+    let mut model = Model::group(1, 3)?;
+    drop_third(&mut model)?;
+    let image = model.image(0);
+    assert!(commits(&mut model, 0, 200)?);
+    model.call(1, |member, at| member.discard_copy(at.now))?;
+    model.servers[1].settings.is_electable = false;
+    power_failure(&mut model, &[1, 2])?;
+    model.start_from(0, image)?;
+    model.run(100 * TIMEOUT)?;
+    assert_eq!(leader(&model), None);
+    Ok(())
+}
+
+#[test]
 fn a_recovery_without_loss_keeps_the_intact_member_in_the_roster() -> Verdict {
     let mut model = Model::group(1, 3)?;
     drop_third(&mut model)?;
