@@ -163,11 +163,14 @@ fn free_space_is_that_of_the_file_system_of_the_aof() {
     if !crate::support::is_rubellite("disk_total_bytes") {
         return;
     }
-    let elsewhere = tempfile::tempdir_in("/dev/shm").unwrap();
     let total = |server: &Server| server.info("disk_total_bytes");
-    let there = total(&Server::start(&["--dir", elsewhere.path().to_str().unwrap()]));
     let mut server = Server::start(&[]);
-    assert_ne!(total(&server), there, "the test needs two file systems");
+    // The tests' own directories may be in memory.
+    let mut candidates = ["/dev/shm", env!("CARGO_TARGET_TMPDIR")].into_iter().map(|parent| {
+        let directory = tempfile::tempdir_in(parent).unwrap();
+        (total(&Server::start(&["--dir", directory.path().to_str().unwrap()])), directory)
+    });
+    let (there, elsewhere) = candidates.find(|(there, _)| *there != total(&server)).expect("a second file system");
     server.kill();
     std::os::unix::fs::symlink(elsewhere.path(), server.file("appendonlydir")).unwrap();
     server.add_arguments(&["--appendonly", "yes"]);
