@@ -91,10 +91,13 @@ fn a_copy_keeps_its_files_when_force_has_given_up_its_writes() {
     [primary, other].iter().for_each(|n| group.servers[*n].kill());
     group.servers[forced].boot();
     group.servers[forced].connect().expect("DURABILITY FORCE", "OK");
-    [primary, other].iter().for_each(|n| group.servers[*n].boot());
+    // In the other order, the replica may first ask its former primary for a full sync.
+    for member in [other, primary] {
+        group.servers[member].boot();
+        group.servers[member].wait_for_log("discards writes that may have been acknowledged");
+    }
     assert_all_have(&group, "committed");
     for member in [primary, other].map(|n| &group.servers[n]) {
-        member.wait_for_log("discards writes that may have been acknowledged");
         assert_eq!(member.info("full_sync_reasons"), "below-commit=1");
         assert!(fs::read_to_string(member.file("diverged-files/aof-tail.cut")).unwrap().contains("acknowledged"));
         assert!(aof(member, "diverged-files").matches("acknowledged\r\n").count() > 1);
