@@ -76,10 +76,10 @@ pub const CHECKS: &[Check] = &[
     },
 ];
 
-/// A node accepts the passwords that it offers as `_member`.
+/// A node accepts the passwords that it offers as `_member`. A Sentinel's second one is only a former `auth-pass`.
 fn two_member_passwords(picture: &Picture) -> Option<Case> {
     let has_two = |login: &Login| login.user == MEMBER && login.passwords.as_ref().is_some_and(|all| all.len() > 1);
-    let servers = picture.servers.iter().filter(|server| server.logins.iter().any(has_two));
+    let servers = picture.data().filter(|server| server.logins.iter().any(has_two));
     let names = Vec::from_iter(servers.map(|server| server.address.to_string()));
     (!names.is_empty()).then(|| {
         Case::new(format!("member-password has two words on {}", listed(&names)))

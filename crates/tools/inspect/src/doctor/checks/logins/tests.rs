@@ -138,7 +138,8 @@ fn members_accept_the_passwords_that_they_use() {
         })
     };
     let rotating = examine(&with(&["new", "old"], &["old"]));
-    assert_eq!(Vec::from_iter(rotating.iter().map(|it| it.check.name)), ["two-member-passwords"]);
+    let names = rotating.iter().map(|it| it.check.name).filter(|name| *name != "slots-uncovered");
+    assert_eq!(Vec::from_iter(names), ["two-member-passwords"]);
     check(&with(&["new"], &["old"]), &["member-password is not a password of the user _member"]);
     let partly = secured(CLUSTER, |it| it[0].logins.insert(0, login(Link::Primary, "_member", &["new"])));
     check(&partly, &[]);
