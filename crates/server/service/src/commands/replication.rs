@@ -1,10 +1,12 @@
 //! REPLICAOF, FAILOVER, PSYNC, REPLCONF, ROLE, WAIT.
 
+mod catch_up;
+
 use std::sync::Arc;
 
 use journal::watermark::Reached;
 use journal::{ReplId, ReplOffset};
-use keyspace::{Account, UnixMillis};
+use keyspace::UnixMillis;
 use node::control::{Control, Role};
 use node::replication::role::change_role;
 use node::replication::{failover, primary, wait, watched};
@@ -383,7 +385,7 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
         state.announce(client.id()).assume_modules(&config);
         wish.filter(|(_, from)| !state.would_be_withheld(client.id(), history, *from))
     });
-    let wish = wish.filter(|wish| !prefers_full_sync(server, client.id(), *wish));
+    let wish = wish.filter(|wish| !catch_up::prefers_full_sync(server, client.id(), *wish));
     let resync = wish.and_then(|wish| Resync::find(&server.journal, &server.persistence.aof, &config, wish));
     let (resumes_at, mailbox) =
         (resync.as_ref().map(|it| it.held_from()), server.clients.mailboxes[client.info.thread].clone());
@@ -435,21 +437,6 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     call.executor.pending.feeds.add(replica, None, mailbox);
     primary::begin_sync(call.executor);
     Ok(())
-}
-
-/// Bounds the time and the disk space that a member of a group or named cluster needs to catch up.
-fn prefers_full_sync(server: &Server, client: u64, (id, from): (ReplId, ReplOffset)) -> bool {
-    let missing = server.journal.end().0.saturating_sub(from.0);
-    let dataset = server.engine.ledger.bytes(Account::Keyspace);
-    let prefers = Resync::is_too_long(missing, dataset)
-        && server.journal.history().covers(&id, from)
-        && server.durability.with(|state, _| state.may_force_full_sync(client)) == Some(true);
-    if prefers {
-        let text =
-            format!("A replica lacks {missing} bytes of the stream, so a full sync of {dataset} bytes is faster");
-        server.host.log(LogLevel::Notice, &text);
-    }
-    prefers
 }
 
 /// Logs why a replica needs a full sync.
