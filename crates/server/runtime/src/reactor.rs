@@ -325,12 +325,13 @@ impl Core {
     /// Serves the poll's events up to the first of another loop. The turn that follows does the rest.
     fn serve_first<H: Handler + ?Sized>(&mut self, handler: &mut H) {
         let (unfinished, events) = (self.ready.len(), &mut lent(&mut self.poller).ready);
-        let count = events.iter().take_while(|event| event.socket.event_loop == self.index).count();
-        for event in events.drain(..count) {
-            mark(&mut self.conns, &mut self.ready, &mut self.flush, self.running, event);
+        while events.first().is_some_and(|event| event.socket.event_loop == self.index) {
+            mark(&mut self.conns, &mut self.ready, &mut self.flush, self.running, events.remove(0));
         }
-        // Connections that have had their share wait for that turn.
-        self.ready.rotate_left(unfinished);
+        if unfinished > 0 {
+            // Connections that have had their share wait for that turn.
+            self.ready.rotate_left(unfinished);
+        }
         for _ in unfinished..self.ready.len() {
             let Some(token) = self.ready.pop_front() else { break };
             self.serve(handler, token, |handler, token, core| handler.received(token, core));
