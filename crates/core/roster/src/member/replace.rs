@@ -9,7 +9,7 @@ use crate::weaken::{Rule, is_weak};
 
 /// How long a copy that has restarted too waits for its primary to load. Taking over without it needs the wait of rule 22.
 const RESTARTED_MS: u64 = 5_000;
-/// How long a primary that was handed its role does not blame itself for late replicas. An overloaded group would rotate for ever.
+/// How long a primary that was handed its role does not blame itself for late replicas. An overloaded group would keep rotating.
 const HANDED_OVER_MS: u64 = 600_000;
 /// How long a primary that has handed over because of late replicas stays out. As a replica it would delay commits again.
 const SUSPECT_MS: u64 = 60_000;

@@ -50,7 +50,7 @@ pub trait Connections {
     /// Whether input may be read and looked at. While false, the peer's bytes stay in the socket, and its close does
     /// not end the connection: a client that waits for long should go on wanting input and only not look at it. When it
     /// becomes true again the handler reports the token as touched, and `received` is called. (A handler that wants
-    /// input without looking at it looks again by itself.)
+    /// input without looking at it has to look again later.)
     fn wants_input(&self, token: usize) -> bool;
     /// Whether input that has arrived is still delivered after an error has ended the connection. Output is discarded meanwhile.
     fn drains_input(&self, _token: usize) -> bool {
@@ -71,7 +71,7 @@ pub trait Connections {
 pub trait Handler: Connections {
     /// Bytes were appended to the input, or input that was there already may go on.
     fn received(&mut self, token: usize, io: &mut dyn Reenter);
-    /// Somebody has called the waker.
+    /// The waker has been notified.
     fn woken(&mut self, io: &mut dyn Reenter);
     /// Other loops of a [`Pool`](super::Pool) run on this thread before the turn continues, so no lock may stay held.
     fn pause(&mut self) {}
