@@ -47,7 +47,7 @@ mod tests {
             ("features/site/src/driver/mod.rs", &[2, 3]),
             ("features/search-driver/src/commands/read.rs", &[2, 3]),
             ("features/site/src/merge.rs", &[2]),
-            ("server/service/src/takeover.rs", &[]),
+            ("server/service/src/durability/takeover.rs", &[]),
         ] {
             let mut findings = Vec::new();
             check_file(&Source::new(format!("crates/{path}").into(), text.to_owned()), &mut findings);

@@ -5,17 +5,12 @@
 //! | Module | Responsibility |
 //! |---|---|
 //! | [`features`] | What is attached to the core |
-//! | [`sync_guard`] | What `repl-sync-guard` checks at both ends of a replication link |
-//! | [`sync_checks`] | What a cluster node checks there |
 //! | [`compression`] | Background compression of values: when it runs, and for how long |
 //! | [`defrag`] | Active defragmentation: when it runs, and for how long |
-//! | [`health`] | What impairs this server or its replicas |
-//! | [`levelling`] | The winner of a takeover fetches what other members have beyond its log |
-//! | [`takeover`] | Timers and promotions of `durability replicated` |
+//! | [`durability`] | What protects the data across a sync or a change of the primary |
 //! | [`reconfigure`] | Puts another configuration or other users into effect |
 //! | [`shared`] | Users and directives that belong to the deployment |
-//! | [`group_port`] | Where the connections of the group port go |
-//! | [`group`] | A member of a group: its start, and the steps that its state machine decides |
+//! | [`group`] | A member of a group: its start, its group port, and the steps that its state machine decides |
 //! | [`named_cluster`] | The start of a node with `cluster NAME` |
 //! | [`replica`] | Applies what the primary sends |
 //! | [`shutdown`] | The steps of a shutdown |
@@ -30,20 +25,15 @@ pub mod commands;
 pub mod compression;
 pub mod defrag;
 pub mod drive;
+pub mod durability;
 pub mod features;
 pub mod group;
-pub mod group_port;
-pub mod health;
 pub mod info;
-pub mod levelling;
 pub mod named_cluster;
 pub mod reconfigure;
 pub mod replica;
 pub mod shared;
 pub mod shutdown;
-pub mod sync_checks;
-pub mod sync_guard;
-pub mod takeover;
 pub mod testing;
 #[cfg(test)]
 mod tests;

@@ -14,9 +14,9 @@ use session::{Client, ClientKind};
 /// Publishes a configuration that the process has already followed ([`platform::Process::config_changed`]).
 pub(crate) fn publish(executor: &mut Executor<'_>, update: Update) {
     let (server, control, config) = (executor.server, executor.control(), Arc::new(update.config));
-    crate::takeover::configure(executor, &config);
+    crate::durability::takeover::configure(executor, &config);
     executor.publish_control(|control| *control = control.with_config(config.clone()));
-    crate::takeover::apply(executor);
+    crate::durability::takeover::apply(executor);
     for directive in update.changed {
         take(executor, directive.effect, &config);
     }

@@ -285,7 +285,7 @@ fn build(config: &str, threads: usize, shards: usize, disk: MemoryDisk) -> (Serv
         Server::new(control, threads, threads + 1, shards, platform.clone(), registry, &crate::commands::ALL)
     });
     server.features.attach(Arc::new(shared));
-    server.features.attach(Arc::new(crate::group_port::GroupPort::default()));
+    server.features.attach(Arc::new(crate::group::port::GroupPort::default()));
     server.cluster = member;
     server.files.monitor = monitor;
     *server.files.stored.get_mut() = stored;

@@ -56,7 +56,7 @@ pub fn group_report(bytes: &[u8]) {
 
 /// The first line of a relayed connection. It reads back as it was signed, and verifies only with its key.
 pub fn relay_header(bytes: &[u8]) {
-    use service::group_port::header::Header;
+    use service::group::port::header::Header;
     let Some(header) = Header::parse(bytes) else { return };
     let line = header.sign("key");
     assert_eq!(Header::parse(&line), Some(header));

@@ -27,9 +27,9 @@ use runtime::preamble::{self, Arrival, Preambles};
 use runtime::reactor::Incoming;
 use runtime::relay::{Failure, Greeting, Relay, RelayWaker, Target};
 use runtime::{crash, errno, log};
-use service::group_port::header::{CONFIRMATION, HEARTBEAT_MS, PREFIX};
-use service::group_port::primary::{self, Announced};
-use service::group_port::{self, Action, Address, Leader, Route};
+use service::group::port::header::{CONFIRMATION, HEARTBEAT_MS, PREFIX};
+use service::group::port::primary::{self, Announced};
+use service::group::port::{self, Action, Address, Leader, Route};
 
 use super::group_probe;
 use super::tls::keys;
@@ -125,7 +125,7 @@ pub fn open<'a>(server: &'static Server, acceptor: &'a Acceptor) -> Option<Group
         cannot_relay: Complaint::default(),
     };
     if !server.is_sentinel() {
-        group_port::watch(server, move || mailbox.post(Event::Changed));
+        port::watch(server, move || mailbox.post(Event::Changed));
         thread.update_route();
         thread.listen().map_err(log::warning).ok()?;
     }
@@ -159,7 +159,7 @@ impl GroupPortThread<'_> {
             let (before, report) = (relay.clients(), relay.turn(timeout)?);
             // Before new connections are taken: they may come from the clients that have just been disconnected.
             if report.server_has_closed && self.route.action == Action::Relay {
-                group_port::doubt_leader(self.server);
+                port::doubt_leader(self.server);
             }
             has_news |= report.server_has_closed || relay.clients() != before;
             // A leader that still confirms heartbeats has refused them.
@@ -226,13 +226,13 @@ impl GroupPortThread<'_> {
                     Ok((target, heartbeats)) => {
                         self.server.relieve(&self.cannot_connect, "Group: the leader's group port is reachable again");
                         (self.target, self.heartbeats, self.failed_probes) = (Some(target), Some(heartbeats), 0);
-                        group_port::set_reached(self.server, Some(leader));
+                        port::set_reached(self.server, Some(leader));
                     }
                     Err(error) => self.probe_failed(&leader, &error),
                 }
             }
             Event::HeartbeatFailed(route) if self.route.has_leader_of(&route) => {
-                group_port::doubt_leader(self.server);
+                port::doubt_leader(self.server);
                 self.forget_target();
             }
             Event::Probed(..) | Event::HeartbeatFailed(_) => {}
@@ -259,11 +259,11 @@ impl GroupPortThread<'_> {
     }
 
     fn count(&self) {
-        group_port::set_counts(self.server, self.relay.as_ref().map_or(0, Relay::clients), self.undecided());
+        port::set_counts(self.server, self.relay.as_ref().map_or(0, Relay::clients), self.undecided());
     }
 
     fn update_route(&mut self) {
-        let route = group_port::route(self.server);
+        let route = port::route(self.server);
         if !route.has_leader_of(&self.route) || route.action == Action::Closed {
             self.waiting.extend(self.relay.iter_mut().flat_map(Relay::clear));
             self.waiting.extend(self.headers.iter_mut().flat_map(Preambles::clear));
@@ -277,7 +277,7 @@ impl GroupPortThread<'_> {
 
     fn forget_target(&mut self) {
         self.target = None;
-        group_port::set_reached(self.server, None);
+        port::set_reached(self.server, None);
     }
 
     fn connection_failed(&mut self, client: Incoming) {
@@ -309,7 +309,7 @@ impl GroupPortThread<'_> {
         }
         let mailbox = self.mailbox.clone();
         let detour: Detour = Arc::new(move |client| {
-            if group_port::serves_here(server) && preamble::is_absent(&client.stream, PREFIX) {
+            if port::serves_here(server) && preamble::is_absent(&client.stream, PREFIX) {
                 return Some(client);
             }
             mailbox.post(Event::Accepted(client));
@@ -346,8 +346,7 @@ impl GroupPortThread<'_> {
                         self.acceptor.refuse(client, &self.transport, &PROTECTED_MODE);
                         continue;
                     }
-                    let header =
-                        self.route.ticket.as_ref().map(|it| group_port::sign(self.server, it, client.info.peer));
+                    let header = self.route.ticket.as_ref().map(|it| port::sign(self.server, it, client.info.peer));
                     let greeting = header.map(|preamble| Greeting { preamble, confirmation: CONFIRMATION });
                     match relay.add(client, target, greeting.unwrap_or_default(), keepalive) {
                         None => {}
@@ -387,9 +386,9 @@ impl GroupPortThread<'_> {
     }
 
     fn probe_failed(&mut self, (host, port): &Address, error: &io::Error) {
-        group_port::set_unreached(self.server, (host.clone(), *port));
+        port::set_unreached(self.server, (host.clone(), *port));
         // It may have another group port by now.
-        group_port::doubt_leader(self.server);
+        port::doubt_leader(self.server);
         self.failed_probes = self.failed_probes.saturating_add(1);
         // A new leader may open its port a moment after its replicas have synced.
         if self.failed_probes > 4 {

@@ -8,8 +8,8 @@ use node::server::Server;
 use runtime::Stream;
 use runtime::dial::{Dial, Source};
 use runtime::relay::Target;
-use service::group_port::header::{CONFIRMATION, HEARTBEAT_MS};
-use service::group_port::{self, Address, Ticket};
+use service::group::port::header::{CONFIRMATION, HEARTBEAT_MS};
+use service::group::port::{self, Address, Ticket};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -37,7 +37,7 @@ pub fn send_heartbeats(server: &Server, mut stream: Stream, ticket: &Ticket, sto
 }
 
 fn heartbeat(server: &Server, stream: &mut Stream, ticket: &Ticket) -> io::Result<()> {
-    stream.write_all(&group_port::sign(server, ticket, None))?;
+    stream.write_all(&port::sign(server, ticket, None))?;
     let mut reply = [0; CONFIRMATION.len()];
     match stream.read_exact(&mut reply) {
         Ok(()) if reply == CONFIRMATION => Ok(()),

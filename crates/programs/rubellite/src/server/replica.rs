@@ -172,7 +172,9 @@ impl Wire<'_> {
         if buffer.len() < READ / 32 {
             return;
         }
-        let fsync_ms = service::health::sample(self.server, &self.server.control.load()).fsync_ms.unwrap_or(0) as usize;
+        let fsync_ms = service::durability::health::sample(self.server, &self.server.control.load())
+            .fsync_ms
+            .unwrap_or(0) as usize;
         let limit = if has_receiver { DRAIN_BYTES } else { (fsync_ms / 4).saturating_mul(READ).min(DRAIN_BYTES) };
         // The next read reports an error again.
         while buffer.len() < limit

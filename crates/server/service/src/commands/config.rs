@@ -111,7 +111,11 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     }
     let switches_off = update.config.replication.durability == Durability::Async
         && pairs.iter().any(|(name, _)| name.eq_ignore_ascii_case(b"durability"));
-    let wait_ms = if switches_off { crate::takeover::check_switch_off(server, call.executor.in_exec())? } else { None };
+    let wait_ms = if switches_off {
+        crate::durability::takeover::check_switch_off(server, call.executor.in_exec())?
+    } else {
+        None
+    };
     let checked = call.file_input().map(drop).map_err(|why| Reason::new(String::from_utf8_lossy(&why).into_owned()));
     let _blocking = update.touches("dir").then(|| moves::leave_directory(server));
     let mut changed = server.host.config_changed(&control.config, &mut update.config, &update.changed);
@@ -148,7 +152,7 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     match wait_ms {
         Some(ms) => {
             let deadline = Some(UnixMillis(server.engine.now().0 + ms));
-            call.client.suspend(node::replication::wait::until(deadline, crate::takeover::poll_switch_off));
+            call.client.suspend(node::replication::wait::until(deadline, crate::durability::takeover::poll_switch_off));
         }
         None if enters_group => call.reply_after(crate::group::save_entry),
         None => call.client.out.ok(),

@@ -9,7 +9,7 @@ use resp::error::{self, Error};
 use roster::{Greeting, Record, TailRequest};
 
 use super::{Call, ControlBinding, Done, free, global};
-use crate::{levelling, takeover};
+use crate::durability::{levelling, takeover};
 
 pub(super) const TABLE: &[ControlBinding] = &[
     global("durability|force", force),

@@ -22,8 +22,8 @@ use stats::add;
 use structures::number;
 
 use super::{Call, ControlBinding, Done, free, global};
+use crate::durability::takeover;
 use crate::shared::{self, SharedConfig};
-use crate::takeover;
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("wait", wait),
@@ -58,7 +58,7 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
         return super::durability::history(call);
     }
     if args.len() == 5 && args.at(1).eq_ignore_ascii_case(b"relay") {
-        return crate::group_port::primary::answer(server, call.client, args.at(2), args.at(4));
+        return crate::group::port::primary::answer(server, call.client, args.at(2), args.at(4));
     }
     if is_option(b"standby") || is_option(b"forget-standby") {
         return crate::group::standbys::serve(call, is_option(b"forget-standby"));
@@ -365,8 +365,8 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     {
         return Err(error::replication::SYNC_WHILE_STALE);
     }
-    crate::sync_checks::may_serve_replica(server, &client.info, &announced)?;
-    crate::sync_guard::may_serve_replica(server, &announced, wish)?;
+    crate::durability::sync_checks::may_serve_replica(server, &client.info, &announced)?;
+    crate::durability::sync_guard::may_serve_replica(server, &announced, wish)?;
     if !client.out.is_empty() {
         return Err(error::replication::SYNC_PENDING_OUTPUT);
     }

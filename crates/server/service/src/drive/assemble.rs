@@ -19,7 +19,7 @@ use platform::disk_monitor::DiskMonitor;
 use super::recover;
 use crate::group::Opening;
 use crate::shared::SharedConfig;
-use crate::{commands, group_port, named_cluster};
+use crate::{commands, named_cluster};
 
 /// Executors of threads without clients, by their place behind the I/O threads. The control thread has the first two.
 pub const LINK: usize = 2;
@@ -125,12 +125,12 @@ pub(super) fn build(
     let mut server = crate::features::attach(control, shards, platform, |control| {
         Server::new(control, threads, executors, shards, platform.clone(), registry, &commands::ALL)
     });
-    server.features.attach(Arc::new(group_port::GroupPort::default()));
-    server.features.attach(Arc::new(crate::levelling::Levelling::default()));
+    server.features.attach(Arc::new(crate::group::port::GroupPort::default()));
+    server.features.attach(Arc::new(crate::durability::levelling::Levelling::default()));
     server.cluster = member;
     server.clock = clock;
     server.files.monitor = monitor;
-    group_port::set_listed(&server, config.membership.is_some());
+    crate::group::port::set_listed(&server, config.membership.is_some());
     Ok(server)
 }
 

@@ -127,7 +127,7 @@ impl<'s> ServerCron<'s> {
         self.disk.tick(&mut self.executor);
         self.stall.tick(&mut self.executor);
         self.impairment.tick(&mut self.executor);
-        crate::group_port::work(&mut self.executor);
+        crate::group::port::work(&mut self.executor);
         self.compression.tick();
         self.defragmenter.tick();
         self.builder.run_slice();
@@ -174,7 +174,7 @@ impl<'s> ServerCron<'s> {
             self.expire_missed();
         }
         self.executor.evict_in_background();
-        crate::takeover::work(&mut self.executor, &mut self.attempts.takeover);
+        crate::durability::takeover::work(&mut self.executor, &mut self.attempts.takeover);
         self.attempts.group.work(&mut self.executor, false);
         self.attempts.shared.work(&mut self.executor);
         failover::tick(&mut self.executor, &mut self.attempts.failover);
@@ -183,7 +183,7 @@ impl<'s> ServerCron<'s> {
         saving::tick(&mut self.executor, &mut self.attempts.save, may_rewrite(self.server));
         self.replicas.tick(&mut self.executor);
         self.executor.lease.release();
-        crate::group_port::work(&mut self.executor);
+        crate::group::port::work(&mut self.executor);
     }
 
     /// A signal asks for the end, which is to be like this.

@@ -43,7 +43,7 @@ pub fn tick(executor: &mut Executor<'_>, attempts: &mut Attempts, now: UnixMilli
     crate::drive::pause::end_guard_if_due(executor);
     node::replication::watched::tick(executor, now);
     attempts.group.work(executor, true);
-    crate::takeover::tick(executor, &mut attempts.takeover);
+    crate::durability::takeover::tick(executor, &mut attempts.takeover);
     attempts.shared.work(executor);
     node::replication::failover::tick(executor, &mut attempts.failover);
     crate::shutdown::tick(executor, &mut attempts.shutdown);

@@ -17,7 +17,7 @@ use platform::sockets::PeerReply;
 use resp::Value;
 use roster::{Greeting, Member, Moment, Upstream};
 
-use crate::levelling::request_to_copy;
+use crate::durability::levelling::request_to_copy;
 use crate::replica::cut;
 
 /// How long one round of questions waits for its replies.

@@ -62,7 +62,7 @@ impl ImpairmentCron {
     }
 
     fn log_changes(&mut self, server: &Server, own: Option<Impairment>) {
-        let replicas = crate::health::impaired_replicas(server).into_iter();
+        let replicas = crate::durability::health::impaired_replicas(server).into_iter();
         let replicas = replicas.map(|(replica, impairment)| (format!("replica {}", replica.name()), impairment));
         let current = Vec::from_iter(replicas.chain(own.map(|it| ("this server".to_owned(), it))));
         for (subject, impairment) in current.iter().filter(|it| !self.logged.contains(it)) {

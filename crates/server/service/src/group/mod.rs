@@ -5,6 +5,7 @@ mod damage;
 mod housekeeping;
 mod open;
 mod own;
+pub mod port;
 mod restored;
 pub(crate) mod standbys;
 mod steps;
@@ -28,8 +29,8 @@ pub(crate) use self::damage::Damage;
 pub(crate) use self::open::Opening;
 pub use self::restored::{is_restored, note_restore};
 pub(crate) use self::steps::{enter, warn_of_weak_values};
+use crate::reconfigure;
 use crate::shared::SharedConfig;
-use crate::{group_port, reconfigure};
 
 /// Whether the program is to run this server's Sentinel. See [`crate::drive::member_sentinel`].
 pub fn wants_sentinel(server: &Server) -> bool {
@@ -159,7 +160,7 @@ fn decide(executor: &mut Executor<'_>, group: &Group) -> Option<Decision> {
         state.is_retiring = decision.is_retiring;
         state.member.set_list(listed, scales_copies);
     });
-    group_port::set_listed(server, is_member && !decision.is_excluded);
+    port::set_listed(server, is_member && !decision.is_excluded);
     housekeeping::set_turn(server, &decision);
     Some(decision)
 }

@@ -97,7 +97,7 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         is_in_sync,
         seats,
         impaired: impaired(server, control),
-        cannot_relay: crate::group_port::cannot_relay(server),
+        cannot_relay: crate::group::port::cannot_relay(server),
         is_replicated: config.replication.durability == Durability::Replicated,
         is_switched_off,
     })
@@ -117,7 +117,7 @@ pub(super) fn listed(group: &Group, decision: &Decision) -> Vec<Listed> {
 /// This member if it is impaired, and on the leader its impaired replicas.
 fn impaired(server: &Server, control: &Control) -> Vec<Endpoint> {
     let own = server.durability.with(|state, at| state.member.impairment(at.now)).flatten();
-    let replicas = crate::health::impaired_replicas(server).into_iter();
+    let replicas = crate::durability::health::impaired_replicas(server).into_iter();
     let replicas = replicas.map(|(it, _)| Endpoint { host: it.ip().into_bytes(), port: it.announced().port });
     replicas.chain(own.and(control.config.member_address()).cloned()).collect()
 }

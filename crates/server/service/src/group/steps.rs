@@ -15,8 +15,9 @@ use node::run::Executor;
 use node::server::LogLevel;
 use session::ClientKind;
 
+use super::port;
+use crate::reconfigure;
 use crate::shared::{SharedConfig, stock};
-use crate::{group_port, reconfigure};
 
 /// Whether a decision changes the address that the configuration has. The stored one stands until it is refuted.
 pub(super) fn moves(config: &Config, decision: &Decision) -> bool {
@@ -69,7 +70,7 @@ pub(super) fn apply(executor: &mut Executor<'_>, group: &Group, decision: Decisi
             group.with(|member| member.leave());
             group.clear();
             server.persistence.set_turn(Default::default());
-            group_port::set_listed(server, false);
+            port::set_listed(server, false);
             configure(executor, |config| {
                 (config.membership, config.replication.durability) = (None, Durability::Async)
             });

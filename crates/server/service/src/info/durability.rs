@@ -68,12 +68,15 @@ fn write_health(page: &mut Page<'_>) {
         (state.member.impairment(at.now), state.wants_failover, state.member.can_replace_primary(at.now))
     });
     let (impairment, wants_failover, can_replace) = state.unwrap_or_default();
-    page.field("durability_fsync_ms", u64::from(crate::health::sample(server, &page.control).fsync_ms.unwrap_or(0)));
+    page.field(
+        "durability_fsync_ms",
+        u64::from(crate::durability::health::sample(server, &page.control).fsync_ms.unwrap_or(0)),
+    );
     page.flag("durability_expiry_held", page.control.holds_expiry);
     page.field("durability_impairment", impairment.map_or("none", Impairment::name));
     page.flag("durability_wants_failover", wants_failover);
     page.flag("durability_can_take_over", can_replace);
-    for (n, (replica, impairment)) in crate::health::impaired_replicas(server).into_iter().enumerate() {
+    for (n, (replica, impairment)) in crate::durability::health::impaired_replicas(server).into_iter().enumerate() {
         let text = format!("ip={},port={},reason={}", replica.ip(), replica.announced().port, impairment.name());
         page.field(&format!("durability_impaired{n}"), text);
     }

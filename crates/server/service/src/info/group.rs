@@ -41,7 +41,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     let weakened = config.membership.as_ref().map(|_| crate::group::weakened(server, &page.control));
     page.field("group_weakened", weakened.unwrap_or_default().join(","));
     page.field("group_damaged_files", crate::group::Damage::of(server).map(|it| it.files()).unwrap_or_default());
-    page.field("group_relayed_clients", crate::group_port::relayed_clients(server));
+    page.field("group_relayed_clients", crate::group::port::relayed_clients(server));
     page.field("group_sentinel_id", group.sentinel().map(|sentinel| sentinel.id).unwrap_or_default());
     page.field("group_report", report.map(|report| report.to_string()).unwrap_or_default());
 }

@@ -25,7 +25,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     put("master_repl_data_offset", data_offset.map_or(end, |offset| offset.0).to_string());
     let has_limit = control.config.clients.client_output_buffer_limit.replica_given;
     put("repl_output_limit_set", u8::from(has_limit).to_string());
-    if let Some(status) = crate::sync_guard::status(server) {
+    if let Some(status) = crate::durability::sync_guard::status(server) {
         put("repl_sync_guard", status.to_owned());
     }
     put("serving_state", verdict.name().to_owned());

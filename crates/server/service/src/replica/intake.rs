@@ -187,7 +187,8 @@ impl Store for Intake<'_> {
     }
 
     fn health(&self) -> Option<roster::Health> {
-        let measured = self.has_greeted.then(|| crate::health::sample(self.server, &self.server.control.load()))?;
+        let measured =
+            self.has_greeted.then(|| crate::durability::health::sample(self.server, &self.server.control.load()))?;
         Some(self.server.durability.health(measured))
     }
 

@@ -14,8 +14,8 @@ use node::server::Server;
 use replication::follower::LinkError;
 use roster::{Greeting, Report, Upstream};
 
-use crate::sync_checks;
-use crate::sync_guard::{self, own};
+use crate::durability::sync_checks;
+use crate::durability::sync_guard::{self, own};
 
 /// The rules that apply to one connection to a primary.
 pub(super) enum Check {

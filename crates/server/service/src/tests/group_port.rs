@@ -5,16 +5,16 @@ use node::control::Change;
 use roster::{Reason, Standing};
 use session::Flag;
 
-use crate::group_port::header::Header;
-use crate::group_port::primary::{self, Announced};
-use crate::group_port::{self, Action};
+use crate::group::port::header::Header;
+use crate::group::port::primary::{self, Announced};
+use crate::group::port::{self, Action};
 use crate::testing::{Node, Peer};
 
 const GROUP: &str = "group shop a:1 b:1 c:1";
 
 fn leader(config: &str) -> Node<'static> {
     let node = Node::start(&format!("{GROUP}\n{config}"));
-    assert_eq!(group_port::route(node.server).action, Action::Serve);
+    assert_eq!(port::route(node.server).action, Action::Serve);
     node
 }
 
@@ -71,16 +71,16 @@ fn commands_wait_while_a_group_is_founded_and_a_cut_off_leader_disconnects() {
 fn a_server_that_is_no_longer_listed_or_has_no_leader_closes_its_port() {
     let mut node = leader("");
     let client = connect(&mut node);
-    group_port::set_listed(node.server, false);
+    port::set_listed(node.server, false);
     node.settle();
-    assert!(node.is_closing(client) && !group_port::serves_here(node.server));
-    group_port::set_listed(node.server, true);
+    assert!(node.is_closing(client) && !port::serves_here(node.server));
+    port::set_listed(node.server, true);
     let client = connect(&mut node);
     set_standing(&mut node, Standing::TakingOver);
-    assert_eq!(group_port::route(node.server).action, Action::Wait);
+    assert_eq!(port::route(node.server).action, Action::Wait);
     assert!(!node.is_closing(client));
     node.pass_idle(10_000);
-    assert_eq!(group_port::route(node.server).action, Action::Closed);
+    assert_eq!(port::route(node.server).action, Action::Closed);
     node.settle();
     assert!(node.is_closing(client));
 }

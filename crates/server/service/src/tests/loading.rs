@@ -213,7 +213,7 @@ fn a_replica_without_persistence_does_not_protect_a_snapshot_of_an_earlier_relea
         let client = node.connect();
         assert_eq!(node.say(client, "REPLICAOF 127.0.0.1 1"), "+OK\r\n");
         crate::drive::assemble::recover(node.server, 1).expect("a good file");
-        assert_eq!(crate::sync_guard::own(node.server).keys, protected, "{config}");
+        assert_eq!(crate::durability::sync_guard::own(node.server).keys, protected, "{config}");
     }
 }
 

@@ -29,8 +29,8 @@ pub fn verify_primary(server: &Server, replies: &[Option<Vec<u8>>], leads: bool)
         return Ok(());
     }
     // Expiries may have taken the offset of a restarted primary past writes that it lacks.
-    let is_behind =
-        primary.fork.is_some() && primary.lacks(&crate::sync_guard::dataset(server)) == Some(compare::Loss::Behind);
+    let is_behind = primary.fork.is_some()
+        && primary.lacks(&crate::durability::sync_guard::dataset(server)) == Some(compare::Loss::Behind);
     let end = primary.data_end.filter(|_| is_behind).unwrap_or(primary.end);
     // With the uptime, an outdated replica may replace a primary that has just started.
     check_offset(server, compare::position(end, primary.keys > 0), primary.comparable_uptime_ms())

@@ -22,7 +22,7 @@ use roster::weaken::{Rule, is_weak};
 use roster::{Promotion, Reason, Standing};
 use session::{Flag, Message};
 
-use crate::levelling;
+use crate::durability::levelling;
 
 /// How long the witnesses get to record that the mode is off.
 const SWITCH_OFF_MS: i64 = 5_000;
@@ -55,7 +55,8 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
     }
     if is_on {
         server.describe_data();
-        let (health, is_stopping) = (crate::health::sample(server, &control), server.life.shutdown.is_under_way());
+        let (health, is_stopping) =
+            (crate::durability::health::sample(server, &control), server.life.shutdown.is_under_way());
         let unix_ms = u64::try_from(server.engine.now().0).unwrap_or(0);
         server.durability.with(|state, at| {
             state.member.set_wall_clock(unix_ms);
