@@ -416,17 +416,22 @@ impl Cluster {
         if self.nodes.myself().is_replica() {
             return;
         }
-        let mut foreign: BTreeMap<Key, SlotSet> = BTreeMap::new();
-        for slot in self.stray_slots(held).iter() {
-            if let Some(owner) = self.slots.owner(slot) {
-                foreign.entry(owner).or_default().insert(slot);
-                continue;
-            }
+        let stray = self.stray_slots(held);
+        self.set_aside_foreign(t, &stray);
+        for slot in stray.iter().filter(|slot| self.slots.owner(*slot).is_none()).collect::<Vec<_>>() {
             t.notice(|| format!("I have keys for unassigned slot {slot}. Taking responsibility for it."));
             let me = self.nodes.me;
             self.slots.give(&mut self.nodes, slot, me);
             self.todo.save_and_judge();
             self.todo.fsync = true;
+        }
+    }
+
+    /// Sets aside the keys of those of these slots that have an owner, which must be another node.
+    pub(crate) fn set_aside_foreign(&mut self, t: &mut Turn<'_>, slots: &SlotSet) {
+        let mut foreign: BTreeMap<Key, SlotSet> = BTreeMap::new();
+        for (slot, owner) in slots.iter().filter_map(|slot| Some((slot, self.slots.owner(slot)?))) {
+            foreign.entry(owner).or_default().insert(slot);
         }
         for (owner, slots) in foreign {
             self.set_aside(t, slots, owner);

@@ -300,6 +300,26 @@ fn a_promoted_replica_that_missed_the_claim_keeps_what_the_source_has_deleted() 
 }
 
 #[test]
+fn a_promoted_replica_sets_aside_the_keys_of_a_received_slot_that_a_third_shard_has_taken() {
+    let mut net = granted();
+    reach(&mut net, TARGET_REPLICA, JobState::Success);
+    net.until(1000, "the claim", |net| (0..5).all(|at| net.owner(at, SLOT) == Some(TARGET)));
+    let (slot, third) = (Slot::new(SLOT).unwrap(), net.id(THIRD));
+    net.ask(THIRD, |cluster, now, out| {
+        cluster.bump_epoch(now, out);
+        cluster.set_slot(now, slot, SetSlot::Node(third), &Data::default(), false, out).unwrap();
+    });
+    net.until(1000, "the forced claim", |net| net.owner(TARGET_REPLICA, SLOT) == Some(THIRD));
+    // A durable primary keeps the keys of a lost slot, and so does its replica.
+    net.nodes[TARGET_REPLICA].server.keys.insert(SLOT, 1);
+    net.ask(TARGET_REPLICA, |cluster, now, out| cluster.failover(now, FailoverMode::Takeover, None, false, out))
+        .unwrap();
+    net.run(200);
+    assert_eq!(net.nodes[TARGET_REPLICA].set_aside, [slot].into_iter().collect());
+    assert_eq!([5, 9].map(|slot| net.owner(THIRD, slot)), [Some(TARGET_REPLICA); 2]);
+}
+
+#[test]
 fn a_restarted_target_keeps_its_slots_against_a_source_with_a_greater_epoch() {
     let mut net = granted();
     net.nodes[SOURCE].frozen = true;

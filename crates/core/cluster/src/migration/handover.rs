@@ -100,6 +100,10 @@ impl Handovers {
         self.grants.iter().find(|grant| grant.name == name)
     }
 
+    pub(super) fn has_receipt(&self, name: JobName) -> bool {
+        self.receipts.iter().any(|receipt| receipt.handover.name == name)
+    }
+
     pub(super) fn received_slots(&self) -> SlotSet {
         let mut slots = SlotSet::new();
         self.receipts.iter().filter(|receipt| !receipt.was_owner).for_each(|r| slots.unite(r.handover.ranges.slots()));

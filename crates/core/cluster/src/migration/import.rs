@@ -13,7 +13,7 @@ use newtypes::SlotSet;
 
 use super::inquiry::{Answer, Inquiry};
 use super::job::{self, Common, FLUSHED, REPLICAS_LAG, Side, TIMED_OUT, UNEXPECTED, UNKNOWN_WORD};
-use super::ranges::{is_subset, overlap};
+use super::ranges::{common, is_subset, overlap};
 use super::{JobState, Record, Report, Task};
 use crate::action::Action;
 use crate::cluster::Cluster;
@@ -223,7 +223,11 @@ impl Cluster {
         let elsewhere = self.slots_of_others(|owner| self.nodes.same_shard(owner, me));
         let at_third = self
             .slots_of_others(|owner| [Some(me), source].iter().flatten().any(|end| self.nodes.same_shard(owner, *end)));
-        if overlap(slots, &at_third) {
+        let taken = common(slots, &at_third);
+        if !taken.is_empty() && self.migrations.handovers.has_receipt(job.name) {
+            return self.lose_received(t, job, import, &taken);
+        }
+        if !taken.is_empty() {
             return import.fail(t, job, NOT_SOURCES);
         }
         let is_released = !overlap(slots, &elsewhere);
@@ -235,6 +239,16 @@ impl Cluster {
             None if is_released && self.may_claim(t.now) => self.claim_import(t, job, import),
             None => {}
         }
+    }
+
+    /// A third shard has taken slots that this node's predecessor had already claimed. Clients may have written to them here,
+    /// so their keys are not deleted like those of a failed import. The rest of the receipt gets a new job.
+    fn lose_received(&mut self, t: &mut Turn<'_>, job: &mut Common, import: &mut Import, taken: &SlotSet) {
+        self.forget_receipts(taken);
+        self.set_aside_foreign(t, taken);
+        import.disconnect(t);
+        job.finish(t, JobState::Failed, NOT_SOURCES);
+        t.task(Task::Propagate(Record::Finish { name: job.name, success: false, message: NOT_SOURCES.to_owned() }));
     }
 
     /// The slots of all nodes but those that `is_excepted` selects.

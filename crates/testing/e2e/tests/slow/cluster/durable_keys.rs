@@ -103,11 +103,26 @@ fn a_former_primary_that_receives_a_claim_while_it_loads_keeps_its_keys() {
 fn a_slot_that_was_taken_by_force_returns_with_its_keys_after_a_failover() {
     let cluster = cluster();
     let [owner, other] = ["a", "b"].map(|key| &cluster.nodes[cluster.owner(key)]);
+    lose_slot_and_fail_over(&cluster, owner, other);
+}
+
+#[test]
+fn a_slot_that_was_taken_just_after_its_import_returns_with_its_keys_after_a_failover() {
+    let cluster = cluster();
+    let [source, owner, third] = ["a", "b", "c"].map(|key| &cluster.nodes[cluster.owner(key)]);
+    ask(source, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE {0} {0} NODE {1}", slot(b"a"), owner.cluster_id()), "OK");
+    assert_eq!(outcome(source), Ok(()));
+    e2e::cluster::wait_for_agreement(&cluster.nodes);
+    lose_slot_and_fail_over(&cluster, owner, third);
+}
+
+/// `other` takes the slot of `a` from `owner`, whose replica then succeeds it and takes the slot back.
+fn lose_slot_and_fail_over(cluster: &Cluster, owner: &Server, other: &Server) {
     let replica = &cluster.nodes[cluster.replica_of(owner)];
     take("a", other, &cluster.nodes);
     owner.wait_for_log("stay in the dataset");
     e2e::cluster::take_over(replica, &cluster.nodes);
-    ask(replica, "SET foo 2", "OK");
+    replica.wait_for_info("durability_state", "leading");
     take("a", replica, &cluster.nodes);
     ask(replica, "SET {a}later 1", "OK");
     assert_eq!(replica.run("EXISTS a").integer(), 1);
