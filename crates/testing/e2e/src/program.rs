@@ -102,6 +102,11 @@ impl Program {
         Program::named_by(&released().join("target/debug/rubellite"))
     }
 
+    /// Rubellite 0.6.0, the last release that ignores edits of shared items in files, and never folds a site's JSON documents.
+    pub fn rubellite_0_6() -> Program {
+        Program::named_by(&build_commit("3d68b4cd", "-p rubellite").join("target/debug/rubellite"))
+    }
+
     /// Rubellite 0.5.0, the last release with protocol 2 between sites and without shared configuration.
     pub fn rubellite_0_5() -> Program {
         Program::named_by(&build_commit("4f008190", "-p rubellite").join("target/debug/rubellite"))
@@ -188,11 +193,11 @@ pub fn absent(why: &str) {
     let _ = writeln!(std::io::stderr(), "{test}: skipped: {why}");
 }
 
-/// The source of 0.6.0 with its programs in `target/debug`: `RUBELLITE_RELEASED`, or an unoptimised build from git history.
+/// The source of 0.7.0 with its programs in `target/debug`: `RUBELLITE_RELEASED`, or an unoptimised build from git history.
 pub fn released() -> &'static Path {
     static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
     DIRECTORY.get_or_init(|| {
-        let build = || build_commit("3d68b4cd", "-p rubellite -p operator");
+        let build = || build_commit("ad9b5443", "-p rubellite -p operator");
         std::env::var_os("RUBELLITE_RELEASED").map_or_else(build, PathBuf::from)
     })
 }

@@ -5,8 +5,11 @@ mod sites;
 
 use std::process::Command;
 
+use e2e::cluster::Cluster;
 use e2e::load::{Endpoint, Job, Load, keys};
 use e2e::{Builder, Group, Output, Program, Server, wait};
+
+const PASSWORD: &str = "between";
 
 /// Servers of the last release. The failure timeout is long, so that every failover is a planned one.
 fn released() -> Builder {
@@ -39,9 +42,11 @@ fn switch_to<'s>(program: &Program, processes: impl IntoIterator<Item = &'s mut 
     const RESTART: &str = r#"touch "$RUBELLITE_PORT"; while [ -e "$RUBELLITE_PORT" ]; do sleep 0.05; done"#;
     let (mut waiting, requests) = (Vec::from_iter(processes), tempfile::tempdir().unwrap());
     let seed = waiting[0].address().to_string();
+    let is_shared = waiting[0].run("CONFIG GET member-password").items().iter().any(|it| it.text() == PASSWORD);
+    let login = if is_shared { vec!["--user", "_member", "-a", PASSWORD] } else { Vec::new() };
     let tool = |words: &[&str]| -> Command {
         let mut command = program.by_own_name();
-        command.args(["upgrade", &seed]).args(words).current_dir(&requests);
+        command.args(["upgrade", &seed]).args(&login).args(words).current_dir(&requests);
         command
     };
     let plan = Output::of(tool(&[])).success();
@@ -78,20 +83,40 @@ fn upgrade_group(group: &mut Group, loads: &[&Load]) {
 /// `.ci/verify` runs this first, so that no other test runs beside these builds.
 #[test]
 fn the_earlier_releases_build() {
-    for (program, version) in [(Program::released(), "0.6.0"), (Program::rubellite_0_5(), "0.5.0")] {
+    let releases =
+        [(Program::released(), "0.7.0"), (Program::rubellite_0_6(), "0.6.0"), (Program::rubellite_0_5(), "0.5.0")];
+    for (program, version) in releases {
         assert_eq!(Server::start_program(&program, &[]).info("rubellite_version"), version);
     }
 }
 
 #[test]
-fn a_group_loses_no_write() {
-    let mut group = Builder::of(&Program::released()).members(3);
-    group.settle();
+fn a_group_of_three_that_is_rolled_back_halfway_loses_no_write() {
+    roll_group_back_and_upgrade(3);
+}
+
+#[test]
+fn a_group_of_five_that_is_rolled_back_halfway_loses_no_write() {
+    roll_group_back_and_upgrade(5);
+}
+
+fn roll_group_back_and_upgrade(size: usize) {
+    let mut group = Builder::of(&Program::released()).members(size);
     let mut load = start_load(Endpoint::servers(&group.servers), "key");
+    // A majority is upgraded, the primary last.
+    let first = group.settle();
+    let ours = Server::start(&[]).info("rubellite_source_id");
+    for at in (0..size).filter(|at| *at != first).take(size / 2).chain([first]) {
+        restart_with(&mut group.servers[at], &Program::ours());
+        group.servers[group.settle()].wait_for_info("durability_copies", &size.to_string());
+        load.wait_for_every_key();
+    }
+    let upgraded = group.servers.iter_mut().filter(|it| it.info("rubellite_source_id") == ours);
+    switch_to(&Program::released(), upgraded, &[&load]);
     upgrade(&mut group.servers, &[&load]);
-    // The group still survives a crash.
+    // The group still survives the loss of a minority with its primary.
     let primary = group.settle();
-    group.servers[primary].kill();
+    (primary..).take(size / 2).for_each(|at| group.servers[at % size].kill());
     load.finish();
 }
 
@@ -122,10 +147,18 @@ fn a_durable_cluster_loses_no_write() {
 
 #[test]
 fn a_durable_cluster_that_is_rolled_back_halfway_loses_no_write() {
-    let mut cluster = released().durable().cluster(3, 1);
+    roll_cluster_back_and_upgrade(released().durable().cluster(3, 1));
+}
+
+#[test]
+fn a_named_cluster_that_is_rolled_back_halfway_loses_no_write() {
+    roll_cluster_back_and_upgrade(released().durable().config("cluster shop").shared(PASSWORD).cluster(3, 2));
+}
+
+fn roll_cluster_back_and_upgrade(mut cluster: Cluster) {
     let mut load = start_load(Endpoint::servers(&cluster.nodes), "key");
     load.wait_for_every_key();
-    // Each shard stops at another stage: both nodes are upgraded, only the primary is, or only the replica.
+    // Each shard stops at another stage: the primary and a replica are upgraded, only the primary is, or only a replica.
     let replicas = [0, 1, 2].map(|primary| cluster.replica_of(&cluster.nodes[primary]));
     for (node, takes_over) in [(replicas[0], true), (0, false), (replicas[1], true), (replicas[2], false)] {
         restart_with(&mut cluster.nodes[node], &Program::ours());

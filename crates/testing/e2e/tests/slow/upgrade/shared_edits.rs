@@ -1,4 +1,4 @@
-//! Edited files and new directives in a group that also has members of the last release.
+//! Edited files and new directives in a group that also has members of 0.6.0.
 
 use e2e::{Builder, Program, Server};
 
@@ -7,7 +7,7 @@ use crate::support::edits::{assert_password, include, restart, start, stop, writ
 
 #[test]
 fn an_edit_reaches_released_members_and_survives_a_rollback() {
-    let mut group = Builder::of(&Program::released()).shared("between").plan_members(3);
+    let mut group = Builder::of(&Program::rubellite_0_6()).shared("between").plan_members(3);
     group.servers.iter_mut().for_each(|it| include(it, "requirepass first"));
     group.servers.iter_mut().for_each(Server::boot);
     let primary = group.settle();
@@ -25,7 +25,7 @@ fn an_edit_reaches_released_members_and_survives_a_rollback() {
     write(&group.servers[1], "requirepass second; user app on >a");
     assert_eq!(start(&mut group.servers[1]), "user app=deleted-user");
 
-    group.servers[1].set_program(&Program::released());
+    group.servers[1].set_program(&Program::rubellite_0_6());
     restart(&mut group.servers[1], "requirepass first");
     group.settle();
     assert_password(&group.servers, "default", "second", &["first"]);
@@ -34,7 +34,7 @@ fn an_edit_reaches_released_members_and_survives_a_rollback() {
 
 #[test]
 fn released_members_keep_a_directive_that_they_lack() {
-    let mut group = Builder::of(&Program::released()).shared("between").plan_members(3);
+    let mut group = Builder::of(&Program::rubellite_0_6()).shared("between").plan_members(3);
     group.servers[0].set_program(&Program::ours());
     group.servers.iter_mut().for_each(|it| include(it, ""));
     group.servers.iter_mut().for_each(Server::boot);
@@ -47,7 +47,7 @@ fn released_members_keep_a_directive_that_they_lack() {
     group.servers[1].connect().expect("ACL SETUSER app <first >second", "OK");
     assert_password(&group.servers, "app", "second", &["first"]);
 
-    for (at, program) in [(0, Program::released()), (1, Program::ours())] {
+    for (at, program) in [(0, Program::rubellite_0_6()), (1, Program::ours())] {
         group.servers[at].set_program(&program);
         restart(&mut group.servers[at], "");
         group.servers[group.settle()].wait_for_info("durability_copies", "3");

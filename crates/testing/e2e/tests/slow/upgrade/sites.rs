@@ -190,7 +190,7 @@ fn upgrade_under_writes(old: &Program, has_protocol_2: bool) {
 /// Each site is restarted while the other edits the same document.
 #[test]
 fn documents_are_folded_after_an_upgrade_and_unfolded_for_a_downgrade() {
-    let (old, new) = (Program::released(), Program::ours());
+    let (old, new) = (Program::rubellite_0_6(), Program::ours());
     let mut servers = start(&old).map(|site| site.server.into_inner().unwrap());
     let edit = |server: &Server| {
         for line in ["NUMINCRBY d .n 1", "ARRINSERT d .l 1 []", r#"STRAPPEND d .s '"x"'"#] {
@@ -279,8 +279,8 @@ fn a_replica_that_is_not_upgraded_yet_can_still_be_promoted() {
 }
 
 #[test]
-fn a_promoted_replica_of_the_last_release_keeps_concurrent_edits() {
-    let us = promote_old_replica(Program::released(), "protocol=3");
+fn a_promoted_replica_without_folding_keeps_concurrent_edits() {
+    let us = promote_old_replica(Program::rubellite_0_6(), "protocol=3");
     assert_eq!(words(&us, "JSON.GET shared .late"), "1");
 }
 
