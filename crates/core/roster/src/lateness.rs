@@ -22,7 +22,7 @@ const WINDOW_MS: u64 = 60_000;
 const OFTEN: usize = 6;
 
 /// How long a copy has owed an acknowledgement, as the number of delays that this counts for.
-#[derive(Clone, Copy, Default, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
 pub(crate) enum Delay {
     #[default]
     None = 0,
@@ -34,7 +34,8 @@ pub(crate) enum Delay {
 #[derive(Default, Debug)]
 struct Entry {
     process: Option<ProcessId>,
-    /// At the last tick.
+    /// Its acknowledged offset at the last tick, and its longest delay since it has reached that.
+    acknowledged: u64,
     delay: Delay,
     /// The times of its last delays, the oldest first.
     late_at: [Option<u64>; OFTEN],
@@ -64,9 +65,11 @@ impl Lateness {
         });
     }
 
-    /// To be called at each tick.
-    pub fn observe(&mut self, now: u64, copy: CopyId, delay: Delay) {
+    /// To be called at each tick. The pauses within one large operation count as one delay.
+    pub fn observe(&mut self, now: u64, copy: CopyId, acknowledged: u64, delay: Delay) {
         self.change(copy, |it| {
+            let has_advanced = std::mem::replace(&mut it.acknowledged, acknowledged) != acknowledged;
+            let delay = if has_advanced { delay } else { delay.max(it.delay) };
             for _ in std::mem::replace(&mut it.delay, delay) as usize..delay as usize {
                 it.late_at[0] = Some(now);
                 it.late_at.rotate_left(1);

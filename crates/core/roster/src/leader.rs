@@ -403,7 +403,7 @@ impl Leader {
                 Some(best) if progress.is_overdue(at.now, best + timeout / 2) => Delay::Long,
                 Some(_) => Delay::None,
             };
-            self.lateness.observe(at.now, *copy, delay);
+            self.lateness.observe(at.now, *copy, progress.offset, delay);
         }
         self.lateness.prune(at.now, |copy| self.copies.contains_key(copy));
         self.copies.retain(|copy, progress| {

@@ -211,6 +211,26 @@ fn a_large_operation_drops_only_a_replica_behind_a_slow_link() {
 }
 
 #[test]
+fn pauses_within_one_large_operation_are_no_reason_to_hand_over() -> Verdict {
+    let mut model = Model::group(1, 3)?;
+    run(&mut model, 3_000, disks([2; 3]))?;
+    let (now, end) = (model.now, 100 * PROGRESS_BYTES);
+    let replicas = [1, 2].map(|n| model.servers[n].member.stored().copy);
+    let leader = &mut model.servers[0].member;
+    for step in 1..=80 {
+        let at = Moment { now: now + 100 * step, end };
+        leader.set_health(at.now, disks([2; 3])[0], false);
+        leader.tick(at);
+        for copy in replicas {
+            leader.health_reported(at.now, copy, disks([2; 3])[0].to_string().parse().unwrap());
+            leader.arrived(at, copy, step / 8 * 2 * PROGRESS_BYTES);
+        }
+        assert_eq!(leader.impairment(at.now), None, "after {step} ticks");
+    }
+    Ok(())
+}
+
+#[test]
 fn an_impaired_leader_hands_over_only_if_the_others_can_go_on() -> Verdict {
     let [good, slow, _] = disks([2, 200, 0]);
     let [full, clock] = [Impairment::DiskFailing, Impairment::WrongClock].map(|it| Health { fault: Some(it), ..good });
