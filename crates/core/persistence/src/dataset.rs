@@ -37,6 +37,8 @@ pub struct Dataset<'a> {
     pub times_put_back: u64,
     /// The atomic slot migrations whose keys are among the data.
     pub slot_imports: SlotImports,
+    /// The ID of a named cluster's node.
+    pub node_id: Option<String>,
     /// The note with what an active-active site knows of its peers.
     pub site_state: Option<Vec<u8>>,
     /// The definitions of indexes.

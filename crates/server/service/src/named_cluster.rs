@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use acl::Users;
+use cluster::View;
 use config::Config;
 use node::control::Control;
 use persistence::load::peek;
@@ -15,7 +16,11 @@ pub(crate) fn check_start(control: &Control, platform: &Platform) -> Result<(), 
     let config = &control.config;
     check_login(config, &control.users)?;
     let begins_aof = config.aof.appendonly && !config.sources.names("appendonly") && !was_durable(config, platform);
-    if begins_aof && peek::hides_later_snapshot(&*platform.disk, config) {
+    let is_own = |view: &Arc<View>| peek::is_snapshot_in_aof(&*platform.disk, config, view.me().id.as_bytes());
+    if begins_aof
+        && peek::hides_later_snapshot(&*platform.disk, config)
+        && !control.cluster.as_ref().is_some_and(is_own)
+    {
         return Err("the directory has an AOF and a later snapshot. cluster sets appendonly yes, which would ignore \
                     the snapshot. If the AOF is current, add appendonly yes. Otherwise move the AOF away");
     }

@@ -124,6 +124,8 @@ pub struct Aof {
 /// The auxiliary field of a base that is written while [`Aof::is_unshared`]. It tells such a log from one of Redis or of an
 /// earlier release, which have no position file even if they were replicated.
 pub(crate) const BEGAN_EMPTY: &str = "aof-began-empty";
+/// The auxiliary field of a snapshot that a named cluster's node writes while its AOF has the same data: that node's ID.
+pub(crate) const OF_NODE: &str = "aof-of-node";
 
 struct Offline {
     dir: PathBuf,

@@ -8,7 +8,9 @@ use journal::{ReplId, ReplOffset};
 use platform::disk::{self, Disk};
 use rdb::{Decoder, Event};
 
-/// The replication ID and offset are among the first auxiliary fields.
+use crate::aof::OF_NODE;
+
+/// The auxiliary fields that are read here are among the first.
 const HEAD: usize = 4096;
 
 /// Whether a start would load an AOF.
@@ -37,20 +39,29 @@ pub fn hides_later_snapshot(disk: &dyn Disk, config: &Config) -> bool {
     config.aof.appendonly && !disk.written_after(snapshot, aof).is_zero()
 }
 
+/// Whether the snapshot file is from this cluster node, and its AOF had the same data.
+pub fn is_snapshot_in_aof(disk: &dyn Disk, config: &Config, node_id: &[u8]) -> bool {
+    snapshot_fields(disk, config, [OF_NODE]).is_some_and(|[id]| id == node_id)
+}
+
 /// The position that the snapshot file records, if there is one.
 pub fn snapshot_position(disk: &dyn Disk, config: &Config) -> Option<(ReplId, ReplOffset)> {
+    let [id, offset] = snapshot_fields(disk, config, ["repl-id", "repl-offset"])?;
+    Some((ReplId::parse(&id)?, ReplOffset(str::from_utf8(&offset).ok()?.parse().ok()?)))
+}
+
+/// The values of these auxiliary fields, if the snapshot file begins with them in this order.
+fn snapshot_fields<const N: usize>(disk: &dyn Disk, config: &Config, names: [&str; N]) -> Option<[Vec<u8>; N]> {
     let mut head = [0; HEAD];
     let len = disk.open(disk::path(&config.snapshot.dbfilename)).ok()??.read_at(0, &mut head).ok()?;
-    let (mut decoder, mut id) = (Decoder::new(rdb::decode::Options::default()), None);
+    let (mut decoder, mut values) = (Decoder::new(rdb::decode::Options::default()), Vec::new());
     decoder.feed(&head[..len]);
-    loop {
+    while let Some(wanted) = names.get(values.len()) {
         match decoder.next().ok()?? {
-            Event::Aux { name: b"repl-id", value } => id = ReplId::parse(value),
-            Event::Aux { name: b"repl-offset", value } => {
-                return Some((id?, ReplOffset(str::from_utf8(value).ok()?.parse().ok()?)));
-            }
+            Event::Aux { name, value } if name == wanted.as_bytes() => values.push(value.to_vec()),
             Event::Header(_) | Event::Aux { .. } => {}
             _ => return None,
         }
     }
+    values.try_into().ok()
 }

@@ -160,6 +160,9 @@ impl Persistence {
         if is_aof_base && self.aof.is_unshared() {
             fields.push((crate::aof::BEGAN_EMPTY, "1".to_owned()));
         }
+        if !is_aof_base && self.aof.is_on() && !self.aof.is_incomplete() {
+            fields.extend(data.node_id.clone().map(|id| (crate::aof::OF_NODE, id)));
+        }
         fields.push(("aof-base", u8::from(is_aof_base).to_string()));
         fields.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
     }

@@ -77,10 +77,10 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     if has_data {
         platform.disk.keep_reserve(control.config.aof.appendonly && outlasts_failures(&control.config));
     }
-    if is_named_cluster {
-        named_cluster::check_start(&control, &platform).map_err(|why| format!("Cluster: {why}"))?;
-    }
     let mut server = build(control, registry, (threads, shards), &platform, monitor)?;
+    if is_named_cluster {
+        named_cluster::check_start(&server.control.load(), &platform).map_err(|why| format!("Cluster: {why}"))?;
+    }
     let is_alone = named_cluster::is_alone(&server.control.load());
     if is_alone && is_lost {
         // It fails, and says how to replace the file.

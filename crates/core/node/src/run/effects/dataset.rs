@@ -18,6 +18,8 @@ impl Executor<'_> {
             self.lease.pin_journal() || Server::skips_pin("bgrewriteaof"),
             "a snapshot starts with all stored writes applied"
         );
+        let control = self.control();
+        let named_view = control.cluster.as_ref().filter(|_| control.config.cluster.name.is_some());
         Dataset {
             map: server.engine.map,
             config: self.control().config.clone(),
@@ -30,6 +32,7 @@ impl Executor<'_> {
             has_local_writes: server.replication.has_local_writes(),
             times_put_back: server.cluster.as_ref().map_or(0, |node| node.aside.times_put_back()),
             slot_imports: self.control().cluster.as_deref().map(encode_imports).unwrap_or_default(),
+            node_id: named_view.map(|view| view.me().id.to_string()),
             site_state: server.features.shadows.as_ref().map(|owner| owner.save()),
             catalog: server.features.catalog.as_ref().map(|owner| owner.save()).unwrap_or_default(),
             shards: self.lease.all_shards().collect(),

@@ -1,5 +1,7 @@
 //! The directive `cluster`: its start, host names, the proxy from the same file, and damaged or removed nodes.
 
+use std::time::{Duration, SystemTime};
+
 use e2e::cluster::{Cluster, wait_for_agreement};
 use e2e::{Builder, Connection, Program, Server, wait};
 
@@ -24,6 +26,30 @@ fn shared_users_with_a_password_need_a_member_password() {
     node.boot();
     assert_eq!([node.info("cluster_name"), node.info("cluster_weakened")], ["shop", "appendfsync"]);
     assert!(node.run("CONFIG SET member-password ''").to_string().contains("needs member-password"));
+}
+
+#[test]
+fn a_new_node_starts_beside_its_own_snapshot_but_not_beside_a_later_one_of_other_data() {
+    let [mut node, mut other] = [(); 2].map(|()| Builder::ours().config("cluster shop").node());
+    let refuses = |node: &mut Server| {
+        node.spawn();
+        node.wait_for_log("a later snapshot");
+        assert!(!node.wait_for_end().success());
+    };
+    let stop = |node: &mut Server| {
+        node.shut_down("SAVE");
+        let snapshot = std::fs::File::open(node.file("dump.rdb")).unwrap();
+        snapshot.set_modified(SystemTime::now() + Duration::from_secs(60)).unwrap();
+    };
+    stop(&mut node);
+    node.boot();
+    write(&node, "CONFIG SET appendonly no");
+    stop(&mut node);
+    refuses(&mut node);
+
+    stop(&mut other);
+    std::fs::rename(other.file("dump.rdb"), node.file("dump.rdb")).unwrap();
+    refuses(&mut node);
 }
 
 #[test]
