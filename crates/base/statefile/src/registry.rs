@@ -120,7 +120,7 @@ registry! {
         contents: "The users, with password hashes, and the shared directives that this node's own files and flags had last. Its mode is 0600",
         format: Format::Sealed(Envelope { name: "rubellite-shared-baseline", version: 1 }),
         on_damage: OnDamage::Warn,
-        if_lost: "An edit of the files since the last start does not change the shared configuration",
+        if_lost: "The node takes over what the others have recorded, and forgets its own retired member passwords",
         identity: Identity::Directory,
     }
     SHARED_REPLACED {

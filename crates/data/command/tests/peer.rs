@@ -324,7 +324,8 @@ fn compare_rows(mode: Mode) {
     let ours: BTreeSet<String> = Registry::new(mode)
         .iter()
         .filter(|(_, row)| !OWN.contains(&row.fullname) && !is_of_redis(row))
-        .map(|(_, row)| info_line(row))
+        // Only here does it take an argument.
+        .map(|(_, row)| info_line(row).replace("acl|load -2 ", "acl|load 2 "))
         .collect();
     let differences: Vec<_> = ours.symmetric_difference(&theirs).collect();
     assert!(differences.is_empty(), "{differences:#?}");
@@ -413,7 +414,7 @@ fn collect_docs(registry: &Registry, docs: &Value, ours: &mut BTreeSet<String>, 
 }
 
 /// What takes more words than with the peers.
-const WITH_WORDS_OF_OUR_OWN: &[&str] = &["sentinel|failover"];
+const WITH_WORDS_OF_OUR_OWN: &[&str] = &["acl|load", "sentinel|failover"];
 
 fn compare_grammars(mode: Mode) {
     let mut peer = Peer::start_as(mode);

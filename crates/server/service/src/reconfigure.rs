@@ -62,6 +62,8 @@ fn take(executor: &mut Executor<'_>, effect: Effect, config: &Config) {
             executor.publish_control(|control| {
                 control.users = Arc::new(node::users::with_member(&control.users, config));
             });
+            // The baseline records a retired one.
+            executor.await_files(server.files.thread.request());
             config.member_password_warning().into_iter().for_each(|text| server.host.log(LogLevel::Warning, text));
         }
         // What a smaller backlog does not hold is gone for replicas that come from now on.

@@ -42,7 +42,7 @@ pub fn shared_config(bytes: &[u8]) {
     assert!(again.changed.is_empty() && acl::lines(&same) == acl::lines(&users));
 }
 
-/// The body of `shared.baseline`.
+/// The body of `shared.baseline`, and each part of a node's answer about its files.
 pub fn shared_baseline(bytes: &[u8]) {
     let Some(baseline) = service::shared::Baseline::decode(&String::from_utf8_lossy(bytes)) else { return };
     assert_eq!(service::shared::Baseline::decode(&baseline.encode()), Some(baseline));

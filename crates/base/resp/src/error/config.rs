@@ -46,6 +46,10 @@ pub mod shared {
         "ERR The users are not shared yet, and those of this node differ from those of the primary (in a cluster, the \
          owner of the lowest slot). Send the first change to that node",
     );
+    pub const USERS_ARE_SHARED: Error = Error::fixed(
+        "ERR The users are shared. Load them on all nodes with ACL LOAD, or run CONFIG UNSHARE users first",
+    );
+    pub const OTHER_NODE: Error = Error::fixed("ERR This node has another node ID");
     pub const OTHER_HISTORY: Error = Error::fixed("ERR This node has another replication ID");
     pub const CONTENDED: Error = Error::fixed("TRYAGAIN other changes have come first");
 
@@ -64,6 +68,16 @@ pub mod shared {
     pub fn stale_acl_file(user: &[u8]) -> Error {
         let rest = "'. Overwrite the file with ACL SAVE on this node, then edit it and load it";
         naming("ERR This node's ACL file is outdated, and would undo a change to the shared user '", user, rest)
+    }
+
+    pub fn retired_password(user: &[u8]) -> Error {
+        let rest = "' a password that was or may have been removed. To restore it on purpose, use ACL SETUSER";
+        naming("ERR The ACL file would give the user '", user, rest)
+    }
+
+    pub fn deleted_user(user: &[u8]) -> Error {
+        let rest = "' without a new password. To restore it on purpose, use ACL SETUSER";
+        naming("ERR The ACL file would bring back the deleted user '", user, rest)
     }
 
     pub fn unknown_rule(user: &[u8]) -> Error {

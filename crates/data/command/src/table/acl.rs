@@ -47,10 +47,11 @@ pub static ROWS: &[Row] = &[
         .summary("Show all users as lines of an ACL file")
         .complexity("O(N), N = configured users.")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL]),
-    Row::new("acl|load", Group::Server, "6.0.0", 2)
+    Row::new("acl|load", Group::Server, "6.0.0", -2)
         .summary("Reload the ACL file")
         .complexity("O(N), N = configured users.")
-        .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL]),
+        .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
+        .args(&[word("local", "LOCAL").optional()]),
     Row::new("acl|log", Group::Server, "6.0.0", -2)
         .summary("Show recent ACL denials and failed logins")
         .complexity("O(N), N = entries shown.")

@@ -28,6 +28,7 @@ pub mod page;
 mod peers;
 mod pulse;
 mod replica;
+mod reread;
 mod sentinel;
 pub mod settings;
 mod site;

@@ -31,7 +31,7 @@ use super::disk::SystemDisk;
 use super::first_load::FirstLoad;
 use super::host::{ProcessHost, STACK, SystemClock};
 use super::settings::{self, Outside, Title};
-use super::{console, control, group_port, member_sentinel, page, replica, sentinel, site, thread, traces};
+use super::{console, control, group_port, member_sentinel, page, replica, reread, sentinel, site, thread, traces};
 
 /// Our version.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -101,6 +101,7 @@ struct Texts {
     users: Vec<Declared>,
     file: Option<PathBuf>,
     flags: service::info::Arguments,
+    reader: service::shared::ConfigReader,
     /// In a Sentinel, what its lines say.
     machine: Option<::sentinel::Sentinel>,
     /// What there is to say about the file.
@@ -125,6 +126,7 @@ fn load(name: &str, line: &CommandLine, mode: CommandMode) -> Result<Texts, Stri
         file = Some(std::path::absolute(path).unwrap_or_else(|_| path.to_owned()));
     }
     let stdin = if line.stdin { source::read_stdin().map_err(|e| e.to_string())? } else { Vec::new() };
+    let reader = reread::reader(name, line, &text, &stdin);
     let refused = |e: config::LineError| e.message(VERSION);
     let read_as = if is_sentinel { Mode::Sentinel } else { Mode::Server };
     let mut loaded = config::load_all(&line.texts(&text, &stdin), read_as, &mut Files).map_err(refused)?;
@@ -148,7 +150,7 @@ fn load(name: &str, line: &CommandLine, mode: CommandMode) -> Result<Texts, Stri
         warning = Some(format!("Cannot remove a superseded password from {}: {}", path.display(), why.text));
     }
     let flags = service::info::Arguments::of(line.texts(b"", &stdin).iter().map(|(_, text)| *text));
-    Ok(Texts { loaded, registry, users, file, flags, machine, warning })
+    Ok(Texts { loaded, registry, users, file, flags, reader, machine, warning })
 }
 
 /// A Sentinel must be able to keep what it learns.
@@ -164,7 +166,7 @@ pub fn during(step: &'static str) -> impl Fn(io::Error) -> String {
 }
 
 fn run(name: &str, texts: Texts) -> Result<u8, String> {
-    let Texts { loaded, registry, users: declared, file, flags, machine, warning } = texts;
+    let Texts { loaded, registry, users: declared, file, flags, reader, machine, warning } = texts;
     let mut config = loaded.config;
     if machine.is_some() {
         log::set_role(log::Role::Sentinel);
@@ -278,6 +280,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         server.features.attach(Arc::new(watch));
     }
     server.features.attach(Arc::new(flags));
+    server.features.attach(Arc::new(reader));
     // It lives as long as the process: a crash report may need it at any time, and freeing the data at the end helps nobody.
     let server: &'static Server = Box::leak(Box::new(server));
     let _ = reported.set(server);

@@ -64,7 +64,11 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
         return crate::group::standbys::serve(call, is_option(b"forget-standby"));
     }
     if let Some(state) = shared::is_question(&args).then(|| SharedConfig::of(server)).flatten() {
-        return shared::serve_question(call, state);
+        return if shared::is_about_files(&args) {
+            shared::serve_report(call)
+        } else {
+            shared::serve_question(call, state)
+        };
     }
     let mut announced = server.replication.with(|state| state.announced(client));
     for i in (1..args.len()).step_by(2) {

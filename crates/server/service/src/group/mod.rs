@@ -14,21 +14,19 @@ use std::sync::Arc;
 use ::group::driver::{Embedded, Group};
 use ::group::{Decision, Step};
 use authority::Evidence;
-use cluster_driver::fanout::peers;
 use config::Config;
 use config::directives::group::MIN_COPIES;
 use engine::lease::{Attempt, Taken};
 use node::control::Control;
 use node::run::{Executor, OwnTask};
 use node::server::Server;
-use platform::sockets::Peer;
 use resp::Error;
 
 pub(crate) use self::damage::Damage;
 pub(crate) use self::open::Opening;
 pub use self::restored::{is_restored, note_restore};
 pub(crate) use self::steps::{enter, warn_of_weak_values};
-use crate::shared::SharedConfig;
+use crate::shared::{self, SharedConfig};
 use crate::{group_port, reconfigure};
 
 /// Whether the program is to run this server's Sentinel. See [`crate::drive::member_sentinel`].
@@ -64,7 +62,7 @@ pub(crate) fn check_not_embedded(server: &Server) -> Result<(), Error> {
 
 /// Writes the `group.state` of a new member. It waits for the disk.
 pub(crate) fn save_entry(server: &Server) -> Result<(), Error> {
-    crate::shared::stock::save_entry(server).map_err(|why| resp::error::group::not_entered(&why))?;
+    shared::stock::save_entry(server).map_err(|why| resp::error::group::not_entered(&why))?;
     let saved = server.features.get::<Group>().map_or(Ok(()), |group| group.save(&*server.disk));
     saved.map_err(|why| resp::error::group::not_entered(&format!("cannot write {}: {why}", statefile::GROUP.name)))
 }
@@ -114,7 +112,7 @@ impl GroupCron {
             server.host.wake_control();
         }
         let config = executor.control().config.clone();
-        group.poll(server.monotonic_ms(), &server.host, &config, |address| peer(&config, address));
+        group.poll(server.monotonic_ms(), &server.host, &config, |address| shared::member(&config, address));
     }
 
     fn follow_server(&mut self, executor: &mut Executor<'_>, embedded: &Embedded) {
@@ -175,9 +173,4 @@ fn is_in_effect(executor: &mut Executor<'_>, decision: &Decision) -> bool {
 /// Why a running server cannot become a member with this configuration.
 fn obstacle(server: &Server, control: &Control, config: &Config) -> Option<String> {
     ::group::driver::check_member(config, &control.users, &server.registry).err()
-}
-
-fn peer(config: &Config, address: &config::Endpoint) -> Peer {
-    let (host, source) = (String::from_utf8_lossy(&address.host).into_owned(), config.network.bind_source_addr.clone());
-    Peer { host, port: address.port, is_upstream: true, source, logins: peers::logins(config) }
 }

@@ -6,6 +6,7 @@
 //!   read user "default" "on" "#9f86…" "~*" "&*" "+@all"
 //!   written set "maxmemory" "2147483648"
 //!   read set "stock-lines" "appendonly"  no directive, so 0.7.0 skips it
+//!   read set "provisional"               the same
 //! ```
 
 use std::collections::BTreeMap;
@@ -23,6 +24,8 @@ use super::value::{self, Value, has_revoked_password, table};
 
 /// The name of the `set` line for [`Baseline::stock_lines`].
 const STOCK: &[u8] = b"stock-lines";
+/// The same for [`Baseline::is_provisional`].
+const PROVISIONAL: &[u8] = b"provisional";
 
 /// The unit of an edit.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -92,6 +95,13 @@ impl Items {
         Items(settings.chain(users).collect())
     }
 
+    /// The items that a value shares, other than `group`.
+    pub fn shared_by(value: &Value) -> Items {
+        let settings = editable().map(|it| Item::Setting(it.name));
+        let all = settings.chain(value.users.iter().map(|user| Item::User(user.name.clone())));
+        Items(all.filter_map(|item| item.shared(value).map(|words| (item, words))).collect())
+    }
+
     pub fn get(&self, item: &Item) -> &[Vec<u8>] {
         self.0.get(item).map_or(&[], Vec::as_slice)
     }
@@ -138,6 +148,8 @@ pub struct Baseline {
     pub(super) uses_requirepass: bool,
     /// The directives whose stock lines are ignored. `None` unless the node has joined with all four.
     pub(super) stock_lines: Option<Vec<&'static str>>,
+    /// It was made of the files at the node's first start, and has yet to be compared with those of the other nodes.
+    pub(super) is_provisional: bool,
 }
 
 impl Baseline {
@@ -178,6 +190,9 @@ impl Baseline {
         if let Some(names) = &self.stock_lines {
             value::line(&mut text, "read set", STOCK, &Vec::from_iter(names.iter().map(|it| it.as_bytes().to_vec())));
         }
+        if self.is_provisional {
+            value::line(&mut text, "read set", PROVISIONAL, &[]);
+        }
         String::from_utf8_lossy(&text).into_owned()
     }
 
@@ -196,6 +211,7 @@ impl Baseline {
                 baseline.stock_lines =
                     Some(known.filter(|it| words.iter().any(|word| word == it.as_bytes())).collect());
             }
+            baseline.is_provisional |= kind == b"set" && name == PROVISIONAL;
             let items = match &state[..] {
                 b"read" => &mut baseline.read,
                 b"written" => &mut baseline.written,

@@ -13,6 +13,7 @@ use resp::args::Args;
 use resp::error::config::shared as error;
 use session::Client;
 
+use super::state::SharedConfig;
 use super::value::{self, USERS, Value, table};
 use super::{guards, retired};
 
@@ -90,6 +91,9 @@ impl Edit {
                     let stored = server.files.stored.lock().users.clone();
                     guards::check_load(&stored, &loaded, &old)?;
                 }
+                let mut known = SharedConfig::of(server).ok_or(error::OFF)?.edits.lock().baseline.retired.clone();
+                known.add(base.retired.iter().copied());
+                guards::check_revival(&known, &loaded, &old)?;
                 Some(loaded)
             }
             Edit::Set => {

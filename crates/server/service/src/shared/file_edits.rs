@@ -1,8 +1,11 @@
 //! Which edits of a node's files become shared changes: a three-way merge of its baseline, its files and the value.
 //!
 //! Invariants
-//! 1. Only a start finds edits. An edit enters the baseline once the deployment has committed it, or does not share its item.
-//! 2. A refused edit stays refused until the next start, so that it cannot undo a later command.
+//! 1. Only a start finds edits, with the node's own baseline or with one that it takes over. An edit enters the baseline
+//!    once the deployment has committed it, or does not share its item.
+//! 2. A refused edit stays refused until the next start, so that it cannot undo a later command. Only a missing
+//!    majority can still arrive, from voters that had not answered.
+//! 3. An edit changes the value only if the files of a majority have it.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +16,7 @@ use node::server::files::Stored;
 use super::baseline::{self, Baseline, Item, Items, Words};
 use super::retired;
 use super::value::Value;
+use super::votes::Votes;
 
 /// Why an edit is not applied.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -24,6 +28,7 @@ pub(super) enum Conflict {
     OldFile,
     LockOut,
     Invalid,
+    NoMajority,
 }
 
 impl Conflict {
@@ -36,6 +41,7 @@ impl Conflict {
             Conflict::OldFile => "old-file",
             Conflict::LockOut => "needs-member-password",
             Conflict::Invalid => "invalid",
+            Conflict::NoMajority => "no-majority",
         }
     }
 }
@@ -45,6 +51,14 @@ struct FileEdit {
     written: Words,
     new: Words,
     conflict: Option<Conflict>,
+    /// Whether the files of a majority have it. `None` until that is known, or every voter has been asked.
+    has_majority: Option<bool>,
+}
+
+impl FileEdit {
+    fn new([read, written, new]: [Words; 3]) -> FileEdit {
+        FileEdit { read, written, new, conflict: None, has_majority: None }
+    }
 }
 
 pub(super) struct FileEdits {
@@ -52,32 +66,38 @@ pub(super) struct FileEdits {
     /// The files at the start or the last `ACL LOAD`, and after the last rewrite.
     loaded: Items,
     current: Items,
+    /// What a directive without a line stands for.
+    defaults: Config,
     edits: BTreeMap<Item, FileEdit>,
+    /// Every voter has been asked for its baseline.
+    has_asked_all: bool,
     /// The conflicts that have yet to be logged.
     pub refused: Vec<(Item, Conflict)>,
 }
 
 impl FileEdits {
-    /// Without a `baseline`, or with one that has only the record of stock lines, nothing counts as edited.
+    /// Without a `baseline`, or with one that has only the record of stock lines, nothing counts as edited until
+    /// [`FileEdits::take_over`].
     pub fn new(baseline: Option<Baseline>, own: &Stored, value: &Value) -> FileEdits {
         let (files, defaults) = (Items::of(own), baseline::defaults(&own.config));
         let mut baseline = baseline.unwrap_or_default();
         // Any files have the default user.
         if baseline.read.0.is_empty() {
-            (baseline.read, baseline.written) = (files.clone(), files.clone());
+            (baseline.read, baseline.written, baseline.is_provisional) = (files.clone(), files.clone(), true);
         }
         let loaded = baseline.interpret(own);
         let changed = [loaded.differences(&baseline.read), loaded.differences(&baseline.written)].concat();
-        let mut this = FileEdits { baseline, loaded, current: files, edits: BTreeMap::new(), refused: Vec::new() };
+        let (edits, refused) = Default::default();
+        let mut this = FileEdits { baseline, loaded, current: files, defaults, edits, has_asked_all: false, refused };
         for item in changed {
             let [read, written, new] = [&this.baseline.read, &this.baseline.written, &this.loaded]
-                .map(|it| it.get_or_default(&item, &defaults));
+                .map(|it| it.get_or_default(&item, &this.defaults));
             // A user whose saved change is gone from the file gets a conflict, since that may be meant as a revocation.
             // A rewrite never enters `read`, so that the original file is still recognised after several restarts.
             if new == read && (new == written || matches!(item, Item::Setting(_))) {
                 this.settle(&item);
             } else if new != written {
-                this.edits.insert(item, FileEdit { read, written, new, conflict: None });
+                this.edits.insert(item, FileEdit::new([read, written, new]));
             }
         }
         this.observe(value, value);
@@ -99,6 +119,58 @@ impl FileEdits {
         }
         known.add(next.retired.iter().rev().copied().chain(retired::between(&last.users, next)));
         *seen = next.version.number;
+    }
+
+    /// Whether a provisional baseline may still hide edits that the voters are about to show.
+    pub fn awaits_baselines(&self) -> bool {
+        self.baseline.is_provisional && !self.has_asked_all
+    }
+
+    /// Completes a provisional baseline from those of the voters, and finds the edits that follow from it.
+    ///
+    /// It takes only items that a majority's baselines have as the value has them. For any other, the files cannot be
+    /// told from ones that are older than a command, or from those of a new member.
+    pub fn take_over(&mut self, votes: &Votes, value: &Value) {
+        if !votes.has_asked_all() {
+            return;
+        }
+        self.baseline.retired.add(votes.baselines().flat_map(|other| other.retired.0.iter().copied()));
+        for item in self.loaded.differences(&Items::shared_by(value)) {
+            let words = |items: &Items| items.get_or_default(&item, &self.defaults);
+            let new = words(&self.loaded);
+            let is_untouched = words(&self.baseline.read) == new && words(&self.baseline.written) == new;
+            let Some(shared) = item.shared(value).filter(|shared| is_untouched && *shared != new) else { continue };
+            let matching = votes.matching_baselines(&item, &shared, &self.defaults);
+            // If they have read the same, the difference is from a command that they have saved.
+            if let Some(other) = matching.first().filter(|_| matching.iter().all(|it| words(&it.read) != new)) {
+                let edit = FileEdit::new([words(&other.read), words(&other.written), new]);
+                self.baseline.read.copy(&item, &other.read);
+                self.baseline.written.copy(&item, &other.written);
+                self.edits.insert(item, edit);
+            }
+        }
+        (self.has_asked_all, self.baseline.is_provisional) = (true, !votes.is_complete());
+    }
+
+    /// Whether the voters have yet to be asked about an edit that would change this value.
+    pub fn awaits_votes(&self, value: &Value) -> bool {
+        let mut open = self.edits.iter().filter(|(_, edit)| edit.conflict.is_none() && edit.has_majority.is_none());
+        open.any(|(item, edit)| item.shared(value).is_some_and(|shared| shared != edit.new))
+    }
+
+    /// Decides which edits have a majority. Returns whether further answers could allow one.
+    pub fn count(&mut self, votes: &Votes) -> bool {
+        let mut lacks_votes = false;
+        for (item, edit) in &mut self.edits {
+            if votes.has_majority(item, &edit.new, &self.defaults) {
+                edit.has_majority = Some(true);
+                edit.conflict.take_if(|why| *why == Conflict::NoMajority);
+            } else if edit.has_majority != Some(true) {
+                edit.has_majority = votes.has_asked_all().then_some(false);
+                lacks_votes |= edit.conflict.is_none_or(|why| why == Conflict::NoMajority);
+            }
+        }
+        lacks_votes && !votes.is_complete()
     }
 
     /// The node may have rewritten its files.
@@ -168,6 +240,7 @@ impl FileEdits {
                 // That is how `CONFIG REWRITE` cancels a user of an included file.
                 Some((_, Some(Conflict::DeletedUser))) if has(&edit.new, b"off") => self.settle(&item),
                 Some((_, Some(why))) => self.refuse(&item, why),
+                Some((_, None)) if edit.has_majority.is_none() => {}
                 Some((_, None)) => {
                     item.store(&mut next, &edit.new);
                     items.push(item);
@@ -188,13 +261,14 @@ impl FileEdits {
     }
 
     fn check(&self, item: &Item, shared: &Words, is_old_file: bool) -> Option<Conflict> {
-        let FileEdit { read, written, new, conflict } = &self.edits[item];
+        let FileEdit { read, written, new, conflict, has_majority } = &self.edits[item];
         // A password that was never seen is not from an old file, and may replace a leaked one.
         let is_fresh = matches!(item, Item::User(name) if !retired::extra_passwords(name, new, shared).is_empty());
         conflict
             .or_else(|| self.revives(item, new, shared))
             .or((shared != read && shared != written).then_some(Conflict::Changed))
             .or((new == read || is_old_file && !is_fresh).then_some(Conflict::OldFile))
+            .or((*has_majority == Some(false)).then_some(Conflict::NoMajority))
     }
 
     fn revives(&self, item: &Item, new: &Words, shared: &Words) -> Option<Conflict> {
@@ -212,3 +286,6 @@ impl FileEdits {
 fn has(rules: &Words, flag: &[u8]) -> bool {
     rules.iter().any(|rule| rule == flag)
 }
+
+#[cfg(test)]
+mod tests;

@@ -10,6 +10,7 @@ use resp::Error;
 use resp::error::config::shared as error;
 use statefile::SHARED;
 
+use super::retired::{self, Retired};
 use super::value::{Value, table};
 
 /// Fails if a first change would drop an in-sync copy from the roster, because that copy does not share.
@@ -59,6 +60,22 @@ pub(super) fn check_load(stored: &Users, loaded: &Users, shared: &Users) -> Resu
     };
     let stale = loaded.iter().chain(shared.iter()).find(|user| is_stale(&user.name));
     stale.map_or(Ok(()), |user| Err(error::stale_acl_file(&user.name)))
+}
+
+/// Fails if the `loaded` users of an `ACL LOAD` have a retired password that the `current` ones lack, or a deleted user
+/// without a new password.
+pub(super) fn check_revival(retired: &Retired, loaded: &Users, current: &Users) -> Result<(), Error> {
+    for Declared { name, rules } in table(loaded) {
+        let before = current.named(&name).map(Declared::of);
+        let added = retired::extra_passwords(&name, &rules, before.as_ref().map_or(&[], |it| &it.rules));
+        if added.iter().any(|tag| retired.has(*tag)) {
+            return Err(error::retired_password(&name));
+        }
+        if before.is_none() && added.is_empty() && retired.has(retired::user_tag(&name)) {
+            return Err(error::deleted_user(&name));
+        }
+    }
+    Ok(())
 }
 
 /// Fails unless a node without `shared-config yes` has, in its `own` files, the users of the state `file` that it is

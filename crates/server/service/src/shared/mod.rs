@@ -23,13 +23,17 @@ mod files;
 mod group_list;
 mod guards;
 mod local;
+pub(crate) mod member_password;
 mod proposer;
 mod protocol;
+mod report;
 mod retired;
 mod startup;
 mod state;
 pub(crate) mod stock;
+mod survey;
 mod value;
+mod votes;
 
 pub(crate) use self::accept::{serve_offer, serve_question};
 pub use self::baseline::Baseline;
@@ -38,7 +42,11 @@ pub(crate) use self::edit::{Edit, check_reserved, concerns, is_shared};
 pub(crate) use self::files::loss;
 pub(crate) use self::group_list::check_entry;
 pub(crate) use self::local::set_local;
-pub(crate) use self::protocol::{Answer, Purpose, is_question, question, restoration, send, upstream};
+pub(crate) use self::protocol::{
+    Answer, Purpose, is_about_files, is_question, member, question, restoration, send, upstream,
+};
+pub use self::report::ConfigReader;
+pub(crate) use self::report::serve_report;
 pub use self::startup::Startup;
 pub use self::state::SharedConfig;
 pub(crate) use self::value::has_revoked_password;

@@ -3,6 +3,7 @@
 //! | Command | Reply |
 //! |---|---|
 //! | `REPLCONF shared-config <stamp> for <purpose>` | The value, or an empty string if it has that stamp |
+//! | `REPLCONF shared-config <node ID> for files` | A [`Report`](super::votes::Report). The ID is empty outside a cluster |
 //! | `SYNCCONFIG <value> [<base>]` | The value's stamp once it is confirmed, or the node's own if it is refused |
 //! | `SYNCCONFIG <value> restore` | The same. A replica returns a value to the primary that has lost it |
 //!
@@ -12,6 +13,7 @@ use std::time::Duration;
 
 use cluster_driver::agreement::{Stamp, Words};
 use cluster_driver::fanout::peers;
+use config::{Config, Endpoint};
 use journal::ReplId;
 use node::control::{Control, Role};
 use node::server::Server;
@@ -25,6 +27,8 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
 const OPTION: &[u8] = b"shared-config";
 /// In place of a base: any ancestor of the offered value.
 pub(super) const RESTORE: &[u8] = b"restore";
+/// In place of a purpose.
+const FILES: &[u8] = b"files";
 
 /// Why a node asks for the value.
 #[derive(Clone, Copy)]
@@ -59,6 +63,16 @@ pub(crate) fn question(known: Option<Version>, purpose: Purpose) -> Words {
 /// Whether these are the arguments of such a `REPLCONF`.
 pub(crate) fn is_question(args: &Args<'_>) -> bool {
     args.len() == 5 && args.at(1).eq_ignore_ascii_case(OPTION)
+}
+
+/// Asks the node with this ID what its files say.
+pub(super) fn files_question(node_id: &[u8]) -> Words {
+    [&b"REPLCONF"[..], OPTION, node_id, b"for", FILES].map(<[u8]>::to_vec).into()
+}
+
+/// Whether a question is that one.
+pub(crate) fn is_about_files(args: &Args<'_>) -> bool {
+    args.at(4) == FILES
 }
 
 pub(crate) fn offer(value: &Value, base: Option<&Stamp>) -> Words {
@@ -112,6 +126,12 @@ pub(crate) fn upstream(control: &Control) -> Option<Peer> {
     // The primary may need no password although this node has one.
     logins.push(Vec::new());
     Some(Peer { host: host.clone(), port: *port, is_upstream: true, source, logins })
+}
+
+/// A member of this node's group.
+pub(crate) fn member(config: &Config, address: &Endpoint) -> Peer {
+    let (host, source) = (String::from_utf8_lossy(&address.host).into_owned(), config.network.bind_source_addr.clone());
+    Peer { host, port: address.port, is_upstream: true, source, logins: peers::logins(config) }
 }
 
 /// Sends a command in the background.

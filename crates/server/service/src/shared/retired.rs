@@ -2,6 +2,8 @@
 //!
 //! The value carries the latest [`REMEMBERED`] tags, for nodes that were down. Each node collects more in its baseline.
 
+use std::collections::BTreeSet;
+
 use acl::Declared;
 use structures::crc64::crc64;
 
@@ -54,12 +56,13 @@ impl Retired {
     }
 
     pub fn add(&mut self, tags: impl IntoIterator<Item = u64>) {
-        for tag in tags {
-            if !self.has(tag) {
-                self.0.push(tag);
-            }
-        }
+        let mut known = BTreeSet::from_iter(self.0.iter().copied());
+        self.0.extend(tags.into_iter().filter(|tag| known.insert(*tag)));
         self.0.drain(..self.0.len().saturating_sub(KEPT));
+    }
+
+    pub fn remove(&mut self, tag: u64) {
+        self.0.retain(|known| *known != tag);
     }
 
     /// Whether a value still lists all that its last `changes` have retired.

@@ -17,6 +17,7 @@ use super::accept;
 use super::proposer::Proposer;
 use super::protocol::{self, Answer, Purpose};
 use super::state::SharedConfig;
+use super::survey::Survey;
 use super::value::{Value, Version};
 
 /// How many owners are asked at a time.
@@ -31,7 +32,8 @@ pub struct Startup {
     /// How many requests it has sent, and when the next are due.
     asked: usize,
     due_ms: u64,
-    /// Takes over once the value is current.
+    /// These take over once the value is current.
+    survey: Survey,
     proposer: Proposer,
 }
 
@@ -68,6 +70,7 @@ impl Startup {
             replies: Arc::default(),
             asked: 0,
             due_ms: 0,
+            survey: Survey::default(),
             proposer: Proposer::default(),
         }
     }
@@ -84,8 +87,9 @@ impl Startup {
     /// Does what is due.
     pub(crate) fn work(&mut self, executor: &mut Executor<'_>) {
         let server = executor.server;
-        if let Some(shared) = SharedConfig::of(server).filter(|it| it.is_current() && self.proposer.is_due(server, it))
-        {
+        let current = SharedConfig::of(server).filter(|it| it.is_current());
+        current.into_iter().for_each(|shared| self.survey.work(server, &executor.control(), shared));
+        if let Some(shared) = current.filter(|it| self.proposer.is_due(server, it)) {
             if executor.lease.take_global_lock(&mut self.attempt) == Taken::Yes {
                 self.proposer.work(executor, shared);
                 executor.lease.release();

@@ -23,13 +23,14 @@ use super::baseline::Baseline;
 use super::file_edits::FileEdits;
 use super::files::{self, Receipt, message, unusable};
 use super::value::{Value, Version, has_revoked_password, table};
-use super::{guards, local, protocol};
+use super::{guards, local, member_password, protocol};
 use crate::reconfigure;
 
 /// A write that has failed is repeated after this time.
 const RETRY_MS: u64 = 1000;
 const CONFLICT: &str = "another primary has an unrelated value without users; run ACL SETUSER default on this node";
 const PENDING: &str = "an edit of this node's files has not been committed yet";
+const COMPARING: &str = "this node has not compared its files with those of the others yet";
 
 /// The feature. Every server has it, and [`SharedConfig::of`] finds it if it is on.
 pub struct SharedConfig {
@@ -99,6 +100,7 @@ impl SharedConfig {
             platform.notice(summary(&value, own));
         }
         let mut edits = FileEdits::new(is_on.then(|| files::read_baseline(platform)).flatten(), own, &value);
+        member_password::keep_current(&mut edits.baseline.retired, config);
         if !is_on && config.cluster.name.is_some() {
             edits.baseline.stock_lines = files::peek_baseline(&*platform.disk).and_then(|it| it.stock_lines);
         }
@@ -187,6 +189,20 @@ impl SharedConfig {
         SharedConfig::of(server).is_some_and(|shared| !shared.value().is_empty())
     }
 
+    /// Whether the users are among that.
+    pub(crate) fn has_users(server: &Server) -> bool {
+        SharedConfig::of(server).is_some_and(|shared| !shared.value().users.is_empty())
+    }
+
+    /// A node that belongs to its deployment before anything is shared has no baseline to take over.
+    pub(super) fn end_provisional_if_empty(&self, server: &Server, control: &Control) {
+        let is_provisional = self.edits.lock().baseline.is_provisional;
+        if is_provisional && self.is_current() && self.value().is_empty() && has_joined(control) {
+            self.edits.lock().baseline.is_provisional = false;
+            server.files.thread.request();
+        }
+    }
+
     /// The value in effect.
     pub fn value(&self) -> Arc<Value> {
         self.state.lock().value.clone()
@@ -231,6 +247,7 @@ impl SharedConfig {
         let _ = server.host.config_changed(&control.config, &mut update.config, &update.changed);
         server.host.log(LogLevel::Notice, &summary(&value, &own));
         let last = self.value();
+        self.end_provisional_if_empty(server, &control);
         self.edits.lock().note_written(&own);
         self.edits.lock().observe(&last, &value);
         let is_lost = !value.descends_from(&last);
@@ -294,7 +311,9 @@ impl SharedConfig {
 
     /// `ok`, or why this node cannot save or may lack the value.
     pub fn status(&self, control: &Control) -> String {
-        let pending = self.has_pending_edits().then_some(PENDING);
+        let awaits_baselines = self.edits.lock().awaits_baselines();
+        let is_comparing = awaits_baselines && !self.value().is_empty() && has_joined(control);
+        let pending = self.has_pending_edits().then_some(PENDING).or(is_comparing.then_some(COMPARING));
         let state = self.state.lock();
         let waiting = match control.role {
             Role::Replica { online: false, .. } => Some("the link to the primary is down"),
@@ -361,8 +380,15 @@ impl SharedConfig {
 
 impl Feature for SharedConfig {
     fn on_event(&self, server: &Handle<'_>, event: Event<'_>) {
+        if !self.is_on.load(Relaxed) {
+            return;
+        }
+        if let Event::ControlChanged { before, after } = event
+            && before.config.security.member_password != after.config.security.member_password
+        {
+            member_password::note_set(&mut self.edits.lock().baseline.retired, &before.config, &after.config);
+        }
         match event {
-            _ if !self.is_on.load(Relaxed) => {}
             Event::ControlChanged { before, after } if before.config.general.dir != after.config.general.dir => {
                 let mut state = self.state.lock();
                 (state.saved, state.receipt) = Default::default();
@@ -390,6 +416,12 @@ impl Feature for SharedConfig {
 fn upstream_address(control: &Control) -> Option<String> {
     let Role::Replica { host, port, .. } = &control.role else { return None };
     Some(format!("{}:{port}", host.escape_default()))
+}
+
+/// Whether a node whose value is current has that of its deployment. A new cluster node is current while it is alone.
+pub(super) fn has_joined(control: &Control) -> bool {
+    !matches!(control.role, Role::Replica { online: false, .. })
+        && control.cluster.as_deref().is_none_or(peers::has_slots)
 }
 
 /// Whether a primary without slots learns of the first node that has some.

@@ -30,7 +30,7 @@ pub(crate) fn at_start(config: &mut Arc<Config>, platform: &Platform) -> Result<
     let (mut lines, baseline) = (config.stock_lines(), files::peek_baseline(disk));
     let (has_all, record) = (lines.len() == STOCK_LINES.len(), baseline.as_ref().and_then(|it| it.stock_lines.clone()));
     match &record {
-        Some(ignored) => lines.retain(|name| has_all || ignored.contains(name)),
+        Some(record) => lines = ignored_with(record, config),
         None if has_all && (!has_state || baseline.is_none() && may_ignore_unrecorded(config, disk)) => {}
         None => return Ok(()),
     }
@@ -49,6 +49,14 @@ pub(crate) fn at_start(config: &mut Arc<Config>, platform: &Platform) -> Result<
         }
     }
     Ok(())
+}
+
+/// The stock lines of these files that a node with this record ignores.
+pub(super) fn ignored_with(record: &[&str], files: &Config) -> Vec<&'static str> {
+    let mut lines = files.stock_lines();
+    let has_all = lines.len() == STOCK_LINES.len();
+    lines.retain(|name| has_all || record.contains(name));
+    lines
 }
 
 /// Decides for a node that has run before, but has no baseline.

@@ -159,6 +159,8 @@ fn only_an_administrator_of_users_can_read_or_use_the_member_password() {
         "CONFIG UNSHARE users",
         "SYNCCONFIG x",
         "REPLCONF shared-config 0 for start",
+        "REPLCONF shared-config '' for files",
+        "REPLCONF shared-config other for files",
         "REPLICAOF 127.0.0.1 7000",
         "FAILOVER",
         "REPLCONF listening-port 7000",
@@ -404,9 +406,59 @@ fn an_outdated_acl_file_is_not_loaded() {
     }
     assert_eq!(info(&mut node, member, "version"), "2");
     assert_eq!(run(&mut node, member, "ACL SAVE"), OK);
-    node.disk.put("users.acl", edited.as_bytes());
-    assert_eq!(run(&mut node, member, "ACL LOAD"), OK, "now the user is added on purpose");
+    node.disk.put("users.acl", b"user new on\n");
+    assert_eq!(run(&mut node, member, "ACL LOAD"), OK);
 
     assert_eq!(run(&mut node, member, "ACL SETUSER app on"), OK);
     assert!(run(&mut node, member, "ACL LOAD").contains("'app'"), "it would be deleted");
+}
+
+#[test]
+fn an_acl_file_restores_no_retired_password_or_deleted_user() {
+    let (mut node, member) = sharing("aclfile users.acl");
+    let mut load = |text: &str| {
+        node.disk.put("users.acl", text.as_bytes());
+        run(&mut node, member, "ACL LOAD")
+    };
+    assert_eq!(load("user app on >leaked\nuser left on >old") + &load("user app on >fresh"), OK.repeat(2));
+    for (text, user) in [
+        ("user app on >leaked", "'app'"),
+        ("user app on >fresh >leaked >newer", "'app'"),
+        ("user app on >fresh\nuser left on >old", "'left'"),
+        ("user app on >fresh\nuser left on nopass", "'left'"),
+    ] {
+        let reply = load(text);
+        assert!(reply.starts_with("-ERR") && reply.contains(user) && reply.contains("ACL SETUSER"), "{reply}");
+    }
+    assert_eq!(load("user app on >fresh\nuser left on >new"), OK);
+    assert_eq!(run(&mut node, member, "ACL SETUSER app >leaked"), OK);
+    node.disk.put("users.acl", b"user app on >fresh >leaked +get\nuser left on >new");
+    assert_eq!(run(&mut node, member, "ACL LOAD"), OK, "a command has restored that password");
+}
+
+#[test]
+fn a_local_load_shares_nothing_and_is_refused_while_users_are_shared() {
+    let (mut node, member) = sharing("aclfile users.acl");
+    let other = node.connect();
+    for password in ["first", "second", "first"] {
+        node.disk.put("users.acl", format!("user app on >{password}").as_bytes());
+        assert_eq!(run(&mut node, member, "ACL LOAD local"), OK);
+        assert_eq!(node.say(other, &format!("AUTH app {password}")), OK);
+    }
+    assert_eq!(info(&mut node, member, "version"), "0");
+    assert_eq!(run(&mut node, member, "ACL SETUSER app"), OK);
+    node.disk.put("users.acl", b"user app on >third");
+    assert!(run(&mut node, member, "ACL LOAD LOCAL").contains("CONFIG UNSHARE users"));
+    assert!(node.say(other, "AUTH app third").starts_with("-WRONGPASS"));
+}
+
+#[test]
+fn the_question_about_files_needs_the_right_to_run_syncconfig() {
+    let (mut node, member) = sharing("hz 20");
+    let question = "REPLCONF shared-config '' for files";
+    assert!(run(&mut node, member, question).contains("read set \"hz\" \"20\""));
+    assert!(run(&mut node, member, "REPLCONF shared-config other for files").contains("another node ID"));
+    assert_eq!(run(&mut node, member, "ACL SETUSER ops on nopass +@all -syncconfig"), OK);
+    assert_eq!(node.say(member, "AUTH ops x"), OK);
+    assert!(run(&mut node, member, question).starts_with("-NOPERM"));
 }

@@ -162,6 +162,76 @@ fn an_edit_does_not_lock_out_the_other_nodes() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
+fn a_replicas_edit_needs_the_files_of_its_primary_as_they_are_now() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let mut primary = sharing().config_file().config("include secret.conf").plan_member(0);
+    write(&primary, "user app on >first");
+    start(&mut primary);
+    primary.connect().expect("ACL SETUSER exporter", "OK");
+    let mut replica = sharing().online_replica_of(&primary);
+    stop(&mut replica);
+    fs::remove_file(replica.file("shared.baseline")).unwrap();
+    include(&mut replica, "user app on >second");
+    assert_eq!(start(&mut replica), "user app=no-majority");
+
+    write(&primary, "user app on >second; requirepass hidden twice");
+    assert_eq!(restart(&mut replica, "user app on >second"), "user app=no-majority");
+    primary.wait_for_log("agrees with no edit");
+    assert!(!primary.log().contains("hidden"));
+    assert_password(from_ref(&primary), "app", "first", &["second"]);
+
+    write(&primary, "user app on >second");
+    assert_eq!(restart(&mut replica, "user app on >second"), "");
+    assert_password(&[primary, replica], "app", "second", &["first"]);
+}
+
+#[test]
+fn an_old_file_revives_no_member_password() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let mut it = Builder::ours().config("shared-config yes").plan_member(0);
+    include(&mut it, "member-password leaked");
+    start(&mut it);
+    let rotate = |it: &mut Server, values: &[&str]| {
+        values.iter().for_each(|value| it.connect().expect(&format!("CONFIG SET member-password '{value}'"), "OK"));
+        it.kill();
+    };
+    let valid = |it: &mut Server, words: &str| {
+        write(it, &format!("member-password {words}"));
+        start(it);
+        ["fresh", "leaked"].map(|password| admits(it, "_member", password))
+    };
+    rotate(&mut it, &["fresh leaked", "fresh"]);
+    it.spawn();
+    assert_eq!(it.wait_for_end().code(), Some(1));
+    assert!(it.log().contains("a rotation has retired") && !it.log().contains("leaked"), "{}", it.log());
+    assert_eq!(valid(&mut it, "fresh leaked"), [true, false]);
+    it.kill();
+    assert_eq!(valid(&mut it, "leaked fresh"), [true, true], "a deliberate return");
+    rotate(&mut it, &["leaked", "fresh leaked"]);
+    assert_eq!(valid(&mut it, "fresh"), [true, false], "setting it again has removed its tag");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn an_edit_applies_when_a_member_that_was_down_completes_the_majority() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let (mut group, mut absent) = group_with_absent_member("user app on >a");
+    assert_eq!(restart(&mut group.servers[1], "user app off >a"), "user app=no-majority");
+    assert!(admits(&group.servers[0], "app", "a"));
+    write(&absent, "user app off >a");
+    start(&mut absent);
+    group.servers[1].wait_for_info("shared_config_conflicts", "");
+    e2e::wait::until("the edit", || !admits(&group.servers[0], "app", "a"));
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn an_edit_outlasts_a_restart_before_its_commit() {
     if !is_rubellite("shared-config") {
         return;
@@ -171,6 +241,7 @@ fn an_edit_outlasts_a_restart_before_its_commit() {
     primary.connect().expect("CLIENT PAUSE 600000 WRITE", "OK");
     stop(&mut replica);
     replica.add_arguments(&["--requirepass", "second"]);
+    write(&primary, "requirepass second");
     replica.boot();
     replica.wait_for_log("will retry to share");
     assert_ne!(replica.info("shared_config_status"), "ok");
@@ -188,6 +259,7 @@ fn a_member_that_missed_two_rotations_brings_back_no_password() {
     }
     let (mut group, mut absent) = group_with_absent_member("requirepass first");
     for lines in ["requirepass second", "requirepass third"] {
+        write(&group.servers[0], lines);
         assert_eq!(restart(&mut group.servers[1], lines), "");
     }
     for (password, conflicts) in [("second", "user default=retired-password"), ("first", ""), ("third", "")] {
@@ -208,6 +280,7 @@ fn a_member_that_missed_a_deletion_brings_back_no_user() {
     for later_removals in [0, 70] {
         let (mut group, mut absent) = group_with_absent_member("user old on >a");
         let lines = "user old on >b; user new on >b";
+        write(&group.servers[0], lines);
         assert_eq!(restart(&mut group.servers[1], lines), "");
         let mut client = group.servers[0].connect();
         client.expect("ACL DELUSER old new", "(integer) 2");
@@ -225,18 +298,26 @@ fn a_member_that_missed_a_deletion_brings_back_no_user() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn a_changed_flag_reaches_every_shard_from_any_node() {
+fn an_edit_of_most_files_reaches_every_shard_from_any_node() {
     if !is_rubellite("shared-config") {
         return;
     }
-    let mut cluster = sharing().failure_timeout_ms(60_000).cluster(3, 1);
+    let mut cluster = sharing().config_file().failure_timeout_ms(60_000).cluster(3, 1);
     cluster.nodes[0].connect().expect("CONFIG SET hz 10 timeout 0 tcp-keepalive 300", "OK");
     cluster.nodes[0].connect().expect("ACL SETUSER exporter", "OK");
     for (at, user, name) in [(5, "a", "hz"), (1, "b", "timeout"), (0, "c", "tcp-keepalive")] {
-        let node = &mut cluster.nodes[at];
-        stop(node);
-        node.add_arguments(&["--user", user, "on", ">new", &format!("--{name}"), "99"]);
-        assert_eq!(start(node), "");
+        cluster.nodes[at].add_arguments(&["--user", user, "on", ">new", &format!("--{name}"), "99"]);
+        // With its flags, that makes three of the six nodes, and then four.
+        for (others, conflicts) in
+            [(2..4, format!("{name}=no-majority,user {user}=no-majority")), (4..5, String::new())]
+        {
+            for path in cluster.nodes[others].iter().map(|it| it.file("server.conf")) {
+                fs::write(&path, fs::read_to_string(&path).unwrap() + &format!("\nuser {user} on >new\n{name} 99\n"))
+                    .unwrap();
+            }
+            stop(&mut cluster.nodes[at]);
+            assert_eq!(start(&mut cluster.nodes[at]), conflicts);
+        }
         assert_password(&cluster.nodes, user, "new", &[]);
         assert!(cluster.nodes.iter().all(|it| setting(it, name) == "99"));
     }

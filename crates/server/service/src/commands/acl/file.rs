@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use node::server::LogLevel;
 use platform::disk;
 use resp::error;
+use session::Flag;
 
 use crate::commands::{Call, Done};
 use crate::shared::{self, Edit, SharedConfig};
@@ -15,15 +16,26 @@ pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
         // The change in progress has the text.
         return shared::change(call, Edit::LoadUsers(Vec::new(), Arc::default()));
     }
+    let is_local = match call.args.len() {
+        2 => false,
+        3 if call.args.at(2).eq_ignore_ascii_case(b"local") => true,
+        _ => return Err(error::common::wrong_arity(call.row.fullname)),
+    };
     let control = call.executor.control();
     let path = &control.config.security.aclfile;
     if path.is_empty() {
         return Err(error::acl::NO_ACL_FILE);
     }
+    if is_local && SharedConfig::has_users(call.executor.server) {
+        return Err(error::config::shared::USERS_ARE_SHARED);
+    }
+    if is_local && call.client.info.is(Flag::GroupPort) {
+        return Err(error::group::one_member_only("ACL LOAD LOCAL"));
+    }
     let words = super::words(call.executor);
     let text = call.file_input().map_err(|why| error::acl::load_failed(&why))?;
     let users = control.users.load(&text, path, words).map_err(|errors| error::acl::load_failed(&errors))?;
-    if shared::applies(call) {
+    if shared::applies(call) && !is_local {
         return shared::change(call, Edit::LoadUsers(text, Arc::new(users)));
     }
     call.executor.server.files.stored.lock().users = Arc::new(users.clone());

@@ -1,0 +1,56 @@
+//! A `member-password` that a rotation has ended stays retired, although an outdated file still has it.
+//!
+//! The directive is local, so each node keeps these tags in its own baseline.
+
+use std::sync::Arc;
+
+use acl::PasswordHash;
+use config::Config;
+use config::directives::security::MEMBER_USER;
+use platform::Platform;
+
+use super::files;
+use super::retired::{self, Retired};
+
+const ONLY_RETIRED: &str = "member-password has only a password that a rotation has retired. Put the current one in that \
+                            line. To return to the retired one on purpose, write member-password RETIRED CURRENT";
+const IGNORED: &str = "The second word of member-password is ignored, because a rotation has retired it. Remove it";
+
+fn words(config: &Config) -> Vec<&[u8]> {
+    config.security.member_password.iter().flat_map(|passwords| passwords.split(|byte| *byte == b' ')).collect()
+}
+
+fn tag(password: &[u8]) -> u64 {
+    retired::password_tag(MEMBER_USER, &PasswordHash::of(password).hex())
+}
+
+/// The directive has changed. Going from two passwords to one of them retires the other, and no valid one is retired.
+pub(super) fn note_set(retired: &mut Retired, before: &Config, after: &Config) {
+    let (old, new) = (words(before), words(after));
+    if matches!(new[..], [kept] if old.contains(&kept)) {
+        retired.add(old.into_iter().map(tag));
+    }
+    new.into_iter().for_each(|password| retired.remove(tag(password)));
+}
+
+/// The first password is valid, although this node has retired it before a deliberate return, or another node has.
+pub(super) fn keep_current(retired: &mut Retired, config: &Config) {
+    words(config).into_iter().take(1).for_each(|password| retired.remove(tag(password)));
+}
+
+/// Takes a retired second password out of the configuration of a starting server. The error is for the log.
+pub(crate) fn at_start(config: &mut Arc<Config>, platform: &Platform) -> Result<(), String> {
+    let baseline = config.security.shared_config.then(|| files::peek_baseline(&*platform.disk)).flatten();
+    let (retired, words) = (baseline.unwrap_or_default().retired, words(config));
+    match Vec::from_iter(words.iter().map(|password| retired.has(tag(password))))[..] {
+        [true] | [true, true] => return Err(format!("Shared configuration: {ONLY_RETIRED}")),
+        [false, true] => {
+            let first = words[0].to_vec();
+            Arc::make_mut(config).security.member_password = Some(first);
+            platform.warning(IGNORED);
+        }
+        // A retired first word beside a valid one is a deliberate return.
+        _ => {}
+    }
+    Ok(())
+}
