@@ -17,6 +17,7 @@
 //! | [`group_port`] | Where the connections of the group port go |
 //! | [`group`] | A member of a group: its start, and the steps that its state machine decides |
 //! | [`named_cluster`] | The start of a node with `cluster NAME` |
+//! | [`lost_slots`] | Such a node rewrites its AOF after giving slots away |
 //! | [`replica`] | Applies what the primary sends |
 //! | [`shutdown`] | The steps of a shutdown |
 //! | [`watchdog`] | Reports stalls |
@@ -36,6 +37,7 @@ pub mod group_port;
 pub mod health;
 pub mod info;
 pub mod levelling;
+pub mod lost_slots;
 pub mod named_cluster;
 pub mod reconfigure;
 pub mod replica;

@@ -6,6 +6,7 @@ use ::cluster::{Event, View, ViewNode};
 use authority::dataset::Dataset;
 use authority::{Reason, compare};
 use node::cluster_actions::standing;
+use node::control::Control;
 use node::server::Server;
 use replication::Announced;
 use resp::error::{self, Error};
@@ -60,11 +61,28 @@ pub fn may_serve_replica(server: &Server, info: &ClientInfo, announced: &Announc
     if server.control.load().authority.applies(Reason::ClusterRecovering) {
         return Err(error::cluster::SYNC_WHILE_RECOVERING);
     }
+    if is_outsider(&server.control.load(), announced) {
+        return Err(error::cluster::SYNC_OF_UNKNOWN_NODE);
+    }
     // A replica that verifies whom it has reached may know of a new primary before this node does.
     if !announced.verifies_primary && belongs_elsewhere(&view, info, announced) {
         return Err(error::cluster::SYNC_OF_OTHER_SHARD);
     }
     Ok(())
+}
+
+/// Whether this is a named cluster that does not know the node ID of a replica. Such a replica gets no data.
+fn is_outsider(control: &Control, announced: &Announced) -> bool {
+    let view = control.cluster.as_ref().filter(|_| control.config.cluster.name.is_some());
+    view.zip(announced.node_id).is_some_and(|(view, id)| view.nodes().iter().all(|node| *node.id.as_bytes() != id))
+}
+
+/// Whether this node has been a copy of its shard, and its primary now refuses it as an outsider.
+pub fn is_removed(server: &Server) -> bool {
+    let refusal = error::cluster::SYNC_OF_UNKNOWN_NODE;
+    let refusal = String::from_utf8_lossy(refusal.text());
+    server.replication.with(|state| state.link_failure().is_some_and(|why| why.contains(&*refusal)))
+        && server.durability.with(|state, _| state.member.roster().is_some()) == Some(true)
 }
 
 /// Whether a replica belongs to another cluster or shard, and has reached this node at its primary's old address.

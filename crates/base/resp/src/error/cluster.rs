@@ -14,6 +14,8 @@ pub const SYNC_OF_BLANK_NODE: Error =
     Error::fixed("NOMASTERLINK This node has no slots and knows no other node; it may have lost its files");
 pub const SYNC_OF_OTHER_SHARD: Error =
     Error::fixed("NOMASTERLINK This node is not the primary of your shard; it may have taken its address");
+pub const SYNC_OF_UNKNOWN_NODE: Error =
+    Error::fixed("NOMASTERLINK This cluster does not know your node ID; the node was removed, or has not joined yet");
 pub const NOT_SERVED: Error = Error::fixed("CLUSTERDOWN Hash slot not served");
 
 pub fn moved(slot: u16, host: &[u8], port: u16) -> Error {

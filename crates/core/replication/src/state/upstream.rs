@@ -117,6 +117,11 @@ impl State {
         was_online
     }
 
+    /// Why the last link has failed, until another is up.
+    pub fn link_failure(&self) -> Option<&str> {
+        self.upstream.failure.as_deref()
+    }
+
     /// Records why a link failed. A refusal outlasts later failures: if the primary dies next, this replica must not replace it.
     pub(crate) fn link_failed(&mut self, generation: u64, why: String, is_refusal: bool) {
         if generation == self.generation {

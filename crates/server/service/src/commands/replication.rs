@@ -141,6 +141,7 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 let has_flag = |flag: &[u8]| position(flag).is_some();
                 let declines = has_flag(b"stopping");
                 let control = call.executor.present();
+                let is_named = control.config.cluster.name.is_some();
                 let sender = server.replication.with(|state| {
                     state.set_declines_promotion(client, declines);
                     let replica = state.replica(client).filter(|it| !it.is_ending())?;
@@ -179,6 +180,11 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                         });
                     }
                     primary::acknowledged(server, call.client, offset.max(0) as u64, fsynced.max(0) as u64);
+                    // It leaves the roster first, so that no write waits for it.
+                    let is_copy = || server.durability.with(|state, _| state.member_copy(client)).flatten().is_some();
+                    if is_named && listing == Listing::Removed && !is_copy() {
+                        server.kill(&call.client.info);
+                    }
                 }
                 return Ok(());
             }
@@ -198,7 +204,7 @@ enum Listing {
     Listed,
     /// It does not join the roster.
     Unlisted,
-    /// The cluster does not know its node ID, so it also leaves the roster.
+    /// The cluster does not know its node ID, so it also leaves the roster. A named cluster disconnects it.
     Removed,
 }
 

@@ -83,6 +83,7 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     let mut server = build(control, registry, (threads, shards), &platform, monitor)?;
     if is_named_cluster {
         named_cluster::check_start(&server.control.load(), &platform).map_err(|why| format!("Cluster: {why}"))?;
+        server.features.attach(Arc::new(crate::lost_slots::LostSlots::default()));
     }
     let is_alone = named_cluster::is_alone(&server.control.load());
     if is_alone && is_lost {

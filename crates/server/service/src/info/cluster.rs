@@ -15,6 +15,7 @@ pub(super) fn write(page: &mut Page<'_>) {
         page.field("cluster_name", name.escape_ascii().to_string());
         page.field("cluster_weakened", control.config.weaker_than_group_defaults().join(","));
         page.field("cluster_damaged_files", damage.map(|it| it.files()).unwrap_or_default());
+        page.field("cluster_node_state", if crate::sync_checks::is_removed(page.server) { "removed" } else { "" });
     }
 }
 

@@ -274,9 +274,10 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
     ]),
     ("cluster", &[
         ("cluster_enabled", "1 in cluster mode. `CLUSTER INFO` has the cluster's state."),
-        ("cluster_name", "The value of `cluster`. This field and the next two appear only with that directive."),
+        ("cluster_name", "The value of `cluster`. This field and the next three appear only with that directive."),
         ("cluster_weakened", "The directives whose values protect less than the defaults of `cluster`."),
         ("cluster_damaged_files", "The files that this node could not load, until it starts to refill from its shard."),
+        ("cluster_node_state", "`removed` if the cluster has forgotten this replica, and its primary refuses it. Otherwise empty."),
     ]),
     ("aside", &[
         ("cluster_slots_set_aside cluster_keys_set_aside",

@@ -149,6 +149,43 @@ fn a_forgotten_replica_is_no_copy() {
 }
 
 #[test]
+fn a_forgotten_replica_of_a_named_cluster_gets_no_more_data_also_after_a_restart() {
+    let mut cluster = named().config("durability-min-copies 1").cluster(3, 1);
+    let at = cluster.owner("a");
+    let mut replica = cluster.nodes.remove(cluster.replica_of(&cluster.nodes[at]));
+    let primary = &cluster.nodes[at];
+    assert_eq!(replica.info("cluster_node_state"), "");
+    write(primary, &format!("CLUSTER FORGET {}", replica.cluster_id()));
+    replica.wait_for_info("cluster_node_state", "removed");
+    write(primary, "SET a 1");
+    replica.kill();
+    replica.boot();
+    replica.wait_for_info("cluster_node_state", "removed");
+    assert_eq!([primary.info("connected_slaves"), primary.info("durability_copies")], ["0", "1"]);
+    assert_eq!(replica.run("DBSIZE").integer(), 0);
+}
+
+#[test]
+fn the_aof_shrinks_after_slots_have_left_also_if_a_restart_comes_first() {
+    let mut cluster = named().config("durability-min-copies 1").cluster(3, 1);
+    let [source, target] = ["a", "b"].map(|key| cluster.owner(key));
+    let replica = cluster.replica_of(&cluster.nodes[source]);
+    let size = |node: &Server| node.info("aof_current_size").parse::<u64>().unwrap();
+    (0..16).for_each(|n| write(&cluster.nodes[source], &format!("SET {{a}}{n} {}", "v".repeat(64 << 10))));
+    assert!(size(&cluster.nodes[source]) > 1 << 20);
+    let line = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 15495 15495 NODE {}", cluster.nodes[target].cluster_id());
+    write(&cluster.nodes[source], &line);
+    assert_eq!(outcome(&cluster.nodes[source]), Ok(()));
+    wait::until("the deletion", || cluster.nodes[replica].run("DBSIZE").integer() == 0);
+    cluster.nodes[replica].shut_down("NOSAVE");
+    cluster.nodes[replica].boot();
+    for at in [source, replica] {
+        wait::until("a small AOF", || size(&cluster.nodes[at]) < 64 << 10);
+    }
+    assert_eq!(cluster.nodes[target].info("aof_rewrites"), "0");
+}
+
+#[test]
 fn a_node_without_slots_or_replicas_is_no_shard_of_the_archive() {
     let archive = tempfile::tempdir().unwrap();
     let builder = Builder::ours().config(&format!("archive-url file://{}", archive.path().display()));
