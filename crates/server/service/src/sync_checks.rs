@@ -77,6 +77,14 @@ fn is_outsider(control: &Control, announced: &Announced) -> bool {
     view.zip(announced.node_id).is_some_and(|(view, id)| view.nodes().iter().all(|node| *node.id.as_bytes() != id))
 }
 
+/// A named cluster disconnects a replica that it has forgotten. That leaves the roster first, so that no write waits for it.
+pub fn disconnect_outsider(server: &Server, replica: &ClientInfo) {
+    let is_copy = server.durability.with(|state, _| state.member_copy(replica.id)).flatten().is_some();
+    if server.control.load().config.cluster.name.is_some() && !is_copy {
+        server.kill(replica);
+    }
+}
+
 /// Whether this node has been a copy of its shard, and its primary now refuses it as an outsider.
 pub fn is_removed(server: &Server) -> bool {
     let refusal = error::cluster::SYNC_OF_UNKNOWN_NODE;

@@ -141,7 +141,6 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 let has_flag = |flag: &[u8]| position(flag).is_some();
                 let declines = has_flag(b"stopping");
                 let control = call.executor.present();
-                let is_named = control.config.cluster.name.is_some();
                 let sender = server.replication.with(|state| {
                     state.set_declines_promotion(client, declines);
                     let replica = state.replica(client).filter(|it| !it.is_ending())?;
@@ -180,10 +179,8 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                         });
                     }
                     primary::acknowledged(server, call.client, offset.max(0) as u64, fsynced.max(0) as u64);
-                    // It leaves the roster first, so that no write waits for it.
-                    let is_copy = || server.durability.with(|state, _| state.member_copy(client)).flatten().is_some();
-                    if is_named && listing == Listing::Removed && !is_copy() {
-                        server.kill(&call.client.info);
+                    if listing == Listing::Removed {
+                        crate::sync_checks::disconnect_outsider(server, &call.client.info);
                     }
                 }
                 return Ok(());
