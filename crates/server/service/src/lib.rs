@@ -11,7 +11,7 @@
 //! | [`reconfigure`] | Puts another configuration or other users into effect |
 //! | [`shared`] | Users and directives that belong to the deployment |
 //! | [`group`] | A member of a group: its start, its group port, and the steps that its state machine decides |
-//! | [`named_cluster`] | The start of a node with `cluster NAME` |
+//! | [`named_cluster`] | A node with `cluster NAME`: its start, and the rewrite of its AOF after it has given slots away |
 //! | [`replica`] | Applies what the primary sends |
 //! | [`shutdown`] | The steps of a shutdown |
 //! | [`watchdog`] | Reports stalls |

@@ -64,7 +64,11 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
         return crate::group::standbys::serve(call, is_option(b"forget-standby"));
     }
     if let Some(state) = shared::is_question(&args).then(|| SharedConfig::of(server)).flatten() {
-        return shared::serve_question(call, state);
+        return if shared::is_about_files(&args) {
+            shared::serve_report(call)
+        } else {
+            shared::serve_question(call, state)
+        };
     }
     let mut announced = server.replication.with(|state| state.announced(client));
     for i in (1..args.len()).step_by(2) {
@@ -175,6 +179,9 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                         });
                     }
                     primary::acknowledged(server, call.client, offset.max(0) as u64, fsynced.max(0) as u64);
+                    if listing == Listing::Removed {
+                        crate::durability::sync_checks::disconnect_outsider(server, &call.client.info);
+                    }
                 }
                 return Ok(());
             }
@@ -194,7 +201,7 @@ enum Listing {
     Listed,
     /// It does not join the roster.
     Unlisted,
-    /// The cluster does not know its node ID, so it also leaves the roster.
+    /// The cluster does not know its node ID, so it also leaves the roster. A named cluster disconnects it.
     Removed,
 }
 

@@ -63,6 +63,9 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     let is_shard = is_named_cluster && named_cluster::was_durable(&config, &platform);
     let opening = (registry.mode() == Mode::Server).then(|| Opening::new(&mut config, is_shard, &platform));
     let opening = opening.transpose()?;
+    if opening.is_some() {
+        crate::shared::member_password::at_start(&mut config, &platform)?;
+    }
     let users = users::at_start(&config, &declared, &registry, &platform)?;
     let stored = Stored { config, users: Arc::new(users) };
     let is_lost = opening.as_ref().is_some_and(Opening::has_lost_shared);
@@ -77,10 +80,11 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     if has_data {
         platform.disk.keep_reserve(control.config.aof.appendonly && outlasts_failures(&control.config));
     }
-    if is_named_cluster {
-        named_cluster::check_start(&control, &platform).map_err(|why| format!("Cluster: {why}"))?;
-    }
     let mut server = build(control, registry, (threads, shards), &platform, monitor)?;
+    if is_named_cluster {
+        named_cluster::check_start(&server.control.load(), &platform).map_err(|why| format!("Cluster: {why}"))?;
+        server.features.attach(Arc::new(named_cluster::lost_slots::LostSlots::default()));
+    }
     let is_alone = named_cluster::is_alone(&server.control.load());
     if is_alone && is_lost {
         // It fails, and says how to replace the file.

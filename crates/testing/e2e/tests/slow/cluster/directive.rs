@@ -1,5 +1,7 @@
 //! The directive `cluster`: its start, host names, the proxy from the same file, and damaged or removed nodes.
 
+use std::time::{Duration, SystemTime};
+
 use e2e::cluster::{Cluster, wait_for_agreement};
 use e2e::{Builder, Connection, Program, Server, wait};
 
@@ -24,6 +26,30 @@ fn shared_users_with_a_password_need_a_member_password() {
     node.boot();
     assert_eq!([node.info("cluster_name"), node.info("cluster_weakened")], ["shop", "appendfsync"]);
     assert!(node.run("CONFIG SET member-password ''").to_string().contains("needs member-password"));
+}
+
+#[test]
+fn a_new_node_starts_beside_its_own_snapshot_but_not_beside_a_later_one_of_other_data() {
+    let [mut node, mut other] = [(); 2].map(|()| Builder::ours().config("cluster shop").node());
+    let refuses = |node: &mut Server| {
+        node.spawn();
+        node.wait_for_log("a later snapshot");
+        assert!(!node.wait_for_end().success());
+    };
+    let stop = |node: &mut Server| {
+        node.shut_down("SAVE");
+        let snapshot = std::fs::File::open(node.file("dump.rdb")).unwrap();
+        snapshot.set_modified(SystemTime::now() + Duration::from_secs(60)).unwrap();
+    };
+    stop(&mut node);
+    node.boot();
+    write(&node, "CONFIG SET appendonly no");
+    stop(&mut node);
+    refuses(&mut node);
+
+    stop(&mut other);
+    std::fs::rename(other.file("dump.rdb"), node.file("dump.rdb")).unwrap();
+    refuses(&mut node);
 }
 
 #[test]
@@ -120,6 +146,43 @@ fn a_forgotten_replica_is_no_copy() {
     write(primary, &format!("CLUSTER FORGET {}", replica.cluster_id()));
     wait_for_agreement(cluster.nodes.iter().filter(|node| node.port() != replica.port()));
     primary.wait_for_info("durability_copies", "1");
+}
+
+#[test]
+fn a_forgotten_replica_of_a_named_cluster_gets_no_more_data_also_after_a_restart() {
+    let mut cluster = named().config("durability-min-copies 1").cluster(3, 1);
+    let at = cluster.owner("a");
+    let mut replica = cluster.nodes.remove(cluster.replica_of(&cluster.nodes[at]));
+    let primary = &cluster.nodes[at];
+    assert_eq!(replica.info("cluster_node_state"), "");
+    write(primary, &format!("CLUSTER FORGET {}", replica.cluster_id()));
+    replica.wait_for_info("cluster_node_state", "removed");
+    write(primary, "SET a 1");
+    replica.kill();
+    replica.boot();
+    replica.wait_for_info("cluster_node_state", "removed");
+    assert_eq!([primary.info("connected_slaves"), primary.info("durability_copies")], ["0", "1"]);
+    assert_eq!(replica.run("DBSIZE").integer(), 0);
+}
+
+#[test]
+fn the_aof_shrinks_after_slots_have_left_also_if_a_restart_comes_first() {
+    let mut cluster = named().config("durability-min-copies 1").cluster(3, 1);
+    let [source, target] = ["a", "b"].map(|key| cluster.owner(key));
+    let replica = cluster.replica_of(&cluster.nodes[source]);
+    let size = |node: &Server| node.info("aof_current_size").parse::<u64>().unwrap();
+    (0..16).for_each(|n| write(&cluster.nodes[source], &format!("SET {{a}}{n} {}", "v".repeat(64 << 10))));
+    assert!(size(&cluster.nodes[source]) > 1 << 20);
+    let line = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 15495 15495 NODE {}", cluster.nodes[target].cluster_id());
+    write(&cluster.nodes[source], &line);
+    assert_eq!(outcome(&cluster.nodes[source]), Ok(()));
+    wait::until("the deletion", || cluster.nodes[replica].run("DBSIZE").integer() == 0);
+    cluster.nodes[replica].shut_down("NOSAVE");
+    cluster.nodes[replica].boot();
+    for at in [source, replica] {
+        wait::until("a small AOF", || size(&cluster.nodes[at]) < 64 << 10);
+    }
+    assert_eq!(cluster.nodes[target].info("aof_rewrites"), "0");
 }
 
 #[test]
