@@ -47,7 +47,7 @@ use crate::usage::USAGE;
 
 const VERSION: &str = concat!("rubellite ", env!("CARGO_PKG_VERSION"), "\n");
 
-const BACKUPS: adopt::Backups = adopt::Backups {
+const BACKUPS: operate::Backups = operate::Backups {
     past_time: backup::past_time,
     restore: |url, time, directory| {
         backup::restore_shard(url, Some(time), 0, &[], directory, server::offline).map_err(|error| error.to_string())
@@ -166,9 +166,9 @@ fn main() -> ExitCode {
         Program::Status => topology::status_main(&args),
         Program::Down => topology::down_main(&args),
         Program::Adopt => adopt::main(&args),
-        Program::Upgrade => adopt::upgrade_main(&args, env!("RUBELLITE_SOURCE_ID")),
-        Program::Group => adopt::group_main(&args, BACKUPS),
-        Program::Cluster => adopt::cluster_main(&args),
+        Program::Upgrade => operate::upgrade_main(&args, env!("RUBELLITE_SOURCE_ID"), topology::open_directory),
+        Program::Group => operate::group_main(&args, BACKUPS),
+        Program::Cluster => operate::cluster_main(&args),
         Program::Restore => backup::restore_main(&args, server::offline),
         Program::Archive => backup::archive_main(&args, server::offline),
         Program::ResetIdentity => identity::main(&args),

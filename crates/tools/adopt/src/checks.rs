@@ -12,13 +12,13 @@ use discovery::Fields;
 use inspect::access::Access;
 use inspect::picture::Server;
 use inspect::text::{bytes, several, shell_word};
+use operate::finding::Finding;
+use operate::link::Link;
+use operate::settings;
 
-use crate::deployment::{Deployment, is_here};
-use crate::finding::Finding;
+use crate::deployment::Deployment;
 use crate::record::Record;
-use crate::settings;
 use crate::words::Request;
-use crate::work::Link;
 
 /// Commands that are named.
 const NAMED: usize = 8;
@@ -48,7 +48,7 @@ pub fn findings(deployment: &Deployment, request: &Request) -> Vec<Finding> {
         findings.extend(rights(server));
         findings.extend(commands(server, command::table::rows()));
         findings.extend(scripts(server));
-        if is_here(server) || deployment.grows {
+        if server.is_here() || deployment.grows {
             findings.extend(configuration(server, &request.access));
             findings.extend(unix_socket(server, request.drops_socket));
             let link = Link::open(&request.access, &server.address);
@@ -61,7 +61,7 @@ pub fn findings(deployment: &Deployment, request: &Request) -> Vec<Finding> {
     findings.extend(silent.map(|server| silent_one(deployment, server)));
     findings.extend(deployment.picture.data().filter_map(|server| adopted(server, folder)));
     let growth = &request.growth;
-    let local = old.iter().filter(|server| if deployment.grows { growth.nodes.is_empty() } else { is_here(server) });
+    let local = old.iter().filter(|server| if deployment.grows { growth.nodes.is_empty() } else { server.is_here() });
     let needed = |extra: fn(Memory) -> u64| {
         let sizes = local.clone().map(|server| server.info.number("used_memory") + extra(Memory::of(&server.info)));
         sizes.sum::<u64>() as i64 * (growth.replicas as i64 + 1)
@@ -144,7 +144,7 @@ fn scripts(server: &Server) -> Option<Finding> {
 
 /// Settings and users that are not carried over as they are. A server that does not show them is a finding of [`rights`].
 fn configuration(server: &Server, access: &Access) -> Vec<Finding> {
-    match Link::open(access, &server.address).and_then(|mut link| settings::ask(&mut link, is_here(server))) {
+    match Link::open(access, &server.address).and_then(|mut link| settings::ask(&mut link, server.is_here())) {
         Ok(told) => settings::translate(&told).findings,
         Err(_) if !rights(server).is_empty() => Vec::new(),
         Err(why) => {
@@ -230,7 +230,7 @@ fn permanence(folder: &Path) -> Option<Finding> {
 /// Ours runs as who calls us. That should be the user of the old server, who can read its certificates, say.
 fn owner(server: &Server) -> Option<Finding> {
     let process = Path::new("/proc").join(server.info.int("process_id")?.to_string());
-    let theirs = fs::metadata(process).ok().filter(|_| is_here(server))?.uid();
+    let theirs = fs::metadata(process).ok().filter(|_| server.is_here())?.uid();
     let mine = fs::metadata("/proc/self").ok()?.uid();
     let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
     let name = |id: u32| {
@@ -250,7 +250,7 @@ fn owner(server: &Server) -> Option<Finding> {
 fn adopted(server: &Server, folder: &Path) -> Option<Finding> {
     let theirs = Path::new(server.info.get("config_file")?).parent()?.parent()?;
     let is_another = fs::canonicalize(folder).map_or(true, |folder| folder != theirs);
-    (is_here(server) && is_another && Record::is_unfinished(theirs)).then(|| {
+    (server.is_here() && is_another && Record::is_unfinished(theirs)).then(|| {
         Finding::blocker(
             format!("{} belongs to an adoption that is not finished", server.address),
             "two adoptions would compete for the same address",

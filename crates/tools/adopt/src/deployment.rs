@@ -86,8 +86,3 @@ impl Deployment {
         self.picture.data().filter(is_replaced)
     }
 }
-
-/// Whether its process runs on this machine, and not in a container with ports of its own.
-pub fn is_here(server: &Server) -> bool {
-    server.process.is("here", "yes")
-}

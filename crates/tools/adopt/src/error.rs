@@ -5,18 +5,19 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use client::{Address, os_text};
-use inspect::access::Failure;
 use inspect::survey::Gap;
-use inspect::text::{several, shown};
+use inspect::text::several;
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// Each message names the server or file, and the remedy if there is one. Text from a server is escaped.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    // The command line and the survey.
-    #[error("{0}")]
-    Usage(String),
+    /// The command line, connections, waits, files and processes.
+    #[error(transparent)]
+    Common(#[from] operate::Error),
+
+    // The survey.
     #[error(transparent)]
     Survey(#[from] Gap),
     #[error("{}; nothing was changed. The first: {first}", several(*count as i64, "blocker"))]
@@ -27,38 +28,18 @@ pub enum Error {
     NoLocalServer,
 
     // Connections.
-    #[error("{address}: {}", shown(&reason.to_string()))]
-    Connect { address: Address, reason: Failure },
-    #[error("{address}: {command}: {reason}")]
-    Connection { address: Address, command: String, reason: client::Error },
-    /// An error reply. The command is named without its arguments, which may be secret.
-    #[error("{address}: {command}: {reply}")]
-    Refused { address: Address, command: String, reply: String },
-    #[error("{address}: cannot parse the reply to {command}")]
-    BadReply { address: Address, command: &'static str },
     #[error("{0} is unreachable. Start it, and rerun the command")]
     Unreachable(Address),
-    #[error("timed out {what} after {seconds} s without progress: {state}")]
-    TimedOut { what: String, seconds: u64, state: String },
 
     // This host.
-    #[error("{}: {}", path.display(), os_text(reason))]
-    File { path: PathBuf, reason: io::Error },
-    #[error("standard output: {}", os_text(.0))]
-    Output(io::Error),
     #[error("{host}: {}", os_text(reason))]
     Resolve { host: String, reason: io::Error },
     #[error("there is no free port from {0} on")]
     NoFreePort(u16),
     #[error("port {0} is in use; nothing was changed. Free it and rerun the command")]
     PortInUse(u16),
-    /// Starting, finding or stopping a process has failed.
-    #[error("{0}")]
-    Process(String),
     #[error("{name} has exited. The end of {}:\n{lines}", log.display())]
     Exited { name: String, log: PathBuf, lines: String },
-    #[error("interrupted")]
-    Interrupted,
 
     // The record.
     #[error("there is no adoption in {}; name its directory with --dir", .0.display())]
@@ -91,10 +72,6 @@ pub enum Error {
         "these keys differ between Rubellite and {old}: {keys}. There was no switchover; roll back with `rubellite adopt back`"
     )]
     KeysDiffer { old: Address, keys: String },
-    #[error("the key {0} differs between the two servers")]
-    KeyDiffers(String),
-    #[error("database {db} has {primary} keys on the primary and {replica} on the replica")]
-    KeyCountsDiffer { db: String, primary: i64, replica: i64 },
     #[error("the full syncs of the replica {0} keep failing; its log says why")]
     CannotFollow(Address),
     #[error("the replication link of {0} is down")]
@@ -177,8 +154,6 @@ pub enum Error {
     NoWayBack(String),
     #[error("the old server at {0} refuses this user or password. Change them there too, and rerun the command")]
     OldPassword(Address),
-    #[error("the proxy cannot serve this application: {0}")]
-    ProxyRefuses(String),
     #[error(
         "the node {0} was lost with its slots. Start it with its files, or run CLUSTER FAILOVER TAKEOVER on its replica"
     )]
@@ -204,14 +179,18 @@ pub enum Error {
 impl Error {
     /// For `map_err`.
     pub fn file(path: &Path) -> impl Fn(io::Error) -> Error + Copy {
-        move |reason| Error::File { path: path.to_owned(), reason }
+        move |reason| operate::Error::file(path)(reason).into()
     }
 
     pub fn process(reason: impl Display) -> Error {
-        Error::Process(reason.to_string())
+        operate::Error::process(reason).into()
     }
 
     pub fn exit_code(&self) -> i32 {
-        if matches!(self, Error::Usage(_) | Error::Survey(_)) { 2 } else { 1 }
+        match self {
+            Error::Common(error) => error.exit_code(),
+            Error::Survey(_) => 2,
+            _ => 1,
+        }
     }
 }

@@ -3,11 +3,12 @@
 
 use client::Address;
 use discovery::Fields;
+use operate::link::Link;
 
 use crate::error::{Error, Result};
 use crate::recipe::Pair;
 use crate::record::Record;
-use crate::work::{Link, Work};
+use crate::work::Work;
 
 pub const DIRECTIVE: &str = "repl-sync-guard";
 
@@ -16,7 +17,7 @@ pub fn is_refusing(info: &Fields) -> bool {
     info.is("repl_sync_guard", "refusing")
 }
 
-pub fn set(link: &mut Link, is_on: bool) -> Result<()> {
+pub fn set(link: &mut Link, is_on: bool) -> operate::Result<()> {
     link.ask(&["CONFIG", "SET", DIRECTIVE, if is_on { "yes" } else { "no" }]).map(drop)
 }
 
@@ -43,7 +44,7 @@ pub fn is_source(record: &Record, pair: &Pair, old: &Fields) -> bool {
 /// holds the files of an earlier adoption, or has restarted as a primary. The configuration file keeps the guard.
 pub fn overrule(work: &Work, pair: &Pair) -> Result<()> {
     match is_source(&work.record, pair, &work.info(&pair.old)?) {
-        true => set(&mut work.connect(&pair.ours())?, false),
+        true => Ok(set(&mut work.connect(&pair.ours())?, false)?),
         false => Err(Error::SourceLost(pair.old.clone())),
     }
 }

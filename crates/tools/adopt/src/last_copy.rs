@@ -10,6 +10,8 @@
 
 use discovery::Fields;
 use inspect::text::several;
+use operate::Error as Common;
+use operate::wait::Seen;
 
 use crate::deployment::Kind;
 use crate::error::{Error, Result};
@@ -19,7 +21,7 @@ use crate::place::seat::{self, Exchange, Seated};
 use crate::recipe::Pair;
 use crate::record::{Record, State};
 use crate::step::Step;
-use crate::work::{Seen, Work};
+use crate::work::Work;
 use crate::{grow, guard, ours};
 
 /// In the record: the new server has taken over from an old one that was not running.
@@ -129,7 +131,7 @@ fn orphan(work: &mut Work) -> Result<Option<Orphan>> {
     let old = seat::find(work, &pair, &doors, Who::Old)?;
     let is_lost = match &old {
         None if ours.is_public => true,
-        None => matches!(work.connect(&pair.old), Err(Error::Connect { reason, .. }) if reason.is_down()),
+        None => matches!(work.connect(&pair.old), Err(Common::Connect { reason, .. }) if reason.is_down()),
         // The switchover or the rollback is under way.
         Some(old) if ours.is_public || !old.is_public || !old.leads() => false,
         Some(_) if work.record.note(grow::NODE_LEADS) == Some("yes") => false,

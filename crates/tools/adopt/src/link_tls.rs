@@ -1,10 +1,11 @@
 //! With `--tls`, the replication link between an old server and its replacement uses TLS too.
 
 use client::Address;
+use operate::link::Link;
 
 use crate::error::Result;
 use crate::record::Record;
-use crate::work::{Link, Work};
+use crate::work::Work;
 
 /// The directive. In the record: its value before the adoption changed it.
 const DIRECTIVE: &str = "tls-replication";
@@ -28,5 +29,5 @@ pub fn restore(work: &Work, server: &Address) -> Result<()> {
     let Some(before) = work.record.note(DIRECTIVE) else { return Ok(()) };
     let mut link = work.connect(server)?;
     link.ask(&["CONFIG", "SET", DIRECTIVE, before])?;
-    link.try_ask(&["CONFIG", "REWRITE"]).map(drop)
+    Ok(link.try_ask(&["CONFIG", "REWRITE"]).map(drop)?)
 }

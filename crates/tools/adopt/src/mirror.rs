@@ -14,30 +14,22 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use client::{Address, Value};
 use cluster_admin::NodeId;
 use cluster_admin::capacity::{BRIM, Memory};
-use command::registry::{Mode, Registry};
 use config::Directive;
 use discovery::Fields;
-use inspect::access::Access;
 use inspect::compare::{Difference, Drift, differences};
-use inspect::picture::Server;
-use inspect::probe::{Depth, Probe};
 use inspect::text::shown_bytes;
+use operate::link::Link;
+use operate::renames::renamed_differently;
+use operate::settings::{self, read};
 
-use crate::deployment::{Kind, is_here};
+use crate::deployment::Kind;
 use crate::error::{Error, Result};
 use crate::recipe::Pair;
 use crate::record::Record;
-use crate::settings;
-use crate::work::{Link, Work};
+use crate::work::Work;
 
 /// In the record: the `run_id` of the first node, if it could not save the users and settings that it was given.
 const UNSAVED: &str = "unsaved-by";
-
-/// Reads what [`differences`] compares.
-pub fn read(access: &Access, address: &Address) -> Result<Server> {
-    let server = Probe::new(access, address.clone()).read(Depth { settings: true, ..Depth::STATUS });
-    server.failure().map_or(Ok(server), |reason| Err(Error::Connect { address: address.clone(), reason }))
-}
 
 /// Whether a node of a new cluster keeps its own value: its cluster settings, its archive, its size, its AOF, and how
 /// it is protected.
@@ -45,16 +37,6 @@ pub fn is_of_new_node(directive: &Directive) -> bool {
     directive.flags.per_host
         || matches!(directive.section(), "cluster" | "archive" | "tls")
         || matches!(directive.name, "maxmemory" | "protected-mode" | "appendonly")
-}
-
-/// The commands that have their own name on only one of two servers. Only a restart can change that.
-pub fn renamed_differently(found: &[Difference]) -> Vec<String> {
-    let registry = Registry::new(Mode::Server);
-    let name = |difference: &Difference| match difference {
-        Difference::Command { name, .. } => registry.command(name.as_bytes()).map(|_| name.to_uppercase()),
-        _ => None,
-    };
-    found.iter().filter_map(name).collect()
 }
 
 /// Before the switchover of a pair, whose servers are at these addresses now.
@@ -85,7 +67,7 @@ pub fn copy(work: &mut Work, from: &Address, to: &Address) -> Result<()> {
         return Err(Error::RenamedDifferently { address: to.clone(), name });
     }
     let mut source_link = work.connect(from)?;
-    let taken = settings::translate(&settings::ask(&mut source_link, is_here(&source))?);
+    let taken = settings::translate(&settings::ask(&mut source_link, source.is_here())?);
     let is_new_node = work.record.kind == Kind::Grow;
     found.retain(|it| !matches!(it, Difference::Setting { directive, .. } if is_new_node && is_of_new_node(directive)));
     apply(work, &found, &mut source_link, to, |_, directive| Ok(taken.value(directive).map(<[u8]>::to_vec))).map(drop)
@@ -213,7 +195,7 @@ fn copy_user(source: &mut Link, target: &mut Link, name: &str, is_whole: bool) -
     let lines = list.as_array().unwrap_or_default().iter().filter_map(Value::as_bytes);
     let mut lines = lines.map(|line| line.split(|byte| *byte == b' ').skip(1).collect::<Vec<_>>());
     let Some(words) = lines.find(|words| words.first().is_some_and(|it| String::from_utf8_lossy(it) == name)) else {
-        return target.ask(&["ACL", "DELUSER", name]).map(|_| Vec::new());
+        return Ok(target.ask(&["ACL", "DELUSER", name]).map(|_| Vec::new())?);
     };
     if name == "default"
         && let Some(password) = source.setting("requirepass")?
@@ -275,7 +257,7 @@ mod tests {
     use std::sync::mpsc;
 
     use super::*;
-    use crate::mock;
+    use operate::mock;
 
     /// The rules that a server of this version is given, if this program is logged in there as `login`.
     fn copied(version: &'static str, login: &'static str) -> Result<String> {

@@ -8,16 +8,17 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use client::Address;
+use operate::config_file::ConfigFile;
+use operate::settings::{ACL_FILE, Settings};
+use operate::wait::Seen;
 use topology::node::{Files, Node, Program};
 use topology::process;
 
-use crate::config_file::ConfigFile;
 use crate::deployment::Kind;
 use crate::error::{Error, Result};
 use crate::recipe::Pair;
 use crate::record::Record;
-use crate::settings::{ACL_FILE, Settings};
-use crate::work::{Seen, Work};
+use crate::work::Work;
 
 /// Lines of a log that are shown when a server does not start.
 const LAST_WORDS: usize = 5;

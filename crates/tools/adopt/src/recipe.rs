@@ -3,10 +3,10 @@
 use std::net::TcpListener;
 
 use client::Address;
+use operate::finding::Finding;
 
 use crate::deployment::Deployment;
 use crate::error::{Error, Result};
-use crate::finding::Finding;
 use crate::record::Record;
 use crate::step::Step;
 use crate::words::Request;

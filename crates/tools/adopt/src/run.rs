@@ -5,15 +5,16 @@ use std::collections::BTreeMap;
 use client::Address;
 use inspect::access::Access;
 use inspect::text::{shell_word, shown};
-use topology::interrupt::Interrupt;
+use operate::Error as Common;
+use operate::finding::{self, Finding, Weight};
+use operate::interrupt::Interrupt;
+use operate::screen::{self, Screen};
 
 use crate::checks;
 use crate::deployment::{Deployment, Kind};
 use crate::error::{Error, Result};
-use crate::finding::{self, Finding, Weight};
 use crate::recipe::Pair;
 use crate::record::{FINISHED, Record, State};
-use crate::screen::{self, Screen};
 use crate::step::{self, Step};
 use crate::words::{Request, Verb};
 use crate::work::Work;
@@ -53,6 +54,10 @@ pub fn run(request: &Request) -> Result<()> {
     }
 }
 
+fn print(text: &str) -> Result<()> {
+    Ok(screen::print(text)?)
+}
+
 fn place(record: &Record) -> String {
     record.folder.display().to_string()
 }
@@ -69,7 +74,7 @@ fn begin(request: &Request) -> Result<()> {
     let mut text = format!("{} is {}.\n\n", shown(&address.to_string()), deployment.kind.title());
     text.extend(findings.iter().map(Finding::lines));
     let blocking = finding::blocking(&findings);
-    screen::print(&text)?;
+    print(&text)?;
     let Some(plan) = plan.ok().filter(|_| blocking == 0) else {
         let first = findings.into_iter().find(|finding| finding.weight == Weight::Blocker);
         let first =
@@ -91,9 +96,9 @@ fn begin(request: &Request) -> Result<()> {
     text.push_str(
         "Clients notice nothing before the switchover. You can roll back until you run `rubellite adopt finish`.\n\n",
     );
-    screen::print(&text)?;
+    print(&text)?;
     if !request.apply && !screen::agrees("Apply this plan? (type 'yes' to accept): ") {
-        return screen::print("Nothing was changed. Rerun with --apply to carry out the plan.\n");
+        return print("Nothing was changed. Rerun with --apply to carry out the plan.\n");
     }
     go_on(request, plan.create(&request.folder)?)
 }
@@ -124,7 +129,7 @@ fn boot_advice(record: &Record) -> String {
 }
 
 fn work(access: &Access, record: Record) -> Result<Work> {
-    let (screen, interrupt) = (Screen::default(), Interrupt::listen().map_err(Error::process)?);
+    let (screen, interrupt) = (Screen::default(), Interrupt::listen()?);
     Ok(Work { access: access.clone(), record, screen, interrupt, busy: BTreeMap::new(), keeps_old_settings: false })
 }
 
@@ -149,7 +154,7 @@ fn go_on(request: &Request, record: Record) -> Result<()> {
     let may_roll_back = work.record.note(SERVED).or(work.record.note(last_copy::SOURCE_DEAD)).is_none();
     // A switchover can also fail after the address has changed hands.
     let result = result.map_err(|cause| match cause {
-        Error::TimedOut { .. } | Error::CannotFollow(_) if has_switched(&work.record, &steps) => {
+        Error::Common(Common::TimedOut { .. }) | Error::CannotFollow(_) if has_switched(&work.record, &steps) => {
             serving::refusal(&work).unwrap_or(cause)
         }
         cause => cause,
@@ -184,7 +189,7 @@ fn go_on(request: &Request, record: Record) -> Result<()> {
         }
         _ => "Rubellite has replaced the old servers on this host, which go on running as replicas.",
     };
-    screen::print(&format!(
+    print(&format!(
         "\n{state}\n  rubellite adopt status {words}\n  rubellite adopt back {words}    \
          roll back to the old servers, keeping all writes\n  rubellite adopt finish {words}  detach the old servers \
          (--stop-old also stops them)\n{}",
@@ -201,7 +206,7 @@ fn go_back(request: &Request, record: Record) -> Result<()> {
         place(&record)
     );
     roll_back(work(&request.access, record)?, if request.force { Rollback::Forced } else { Rollback::Requested })?;
-    screen::print(&text)
+    print(&text)
 }
 
 /// Whether a switchover was ever begun.
@@ -270,7 +275,7 @@ fn finish(request: &Request, record: Record) -> Result<()> {
         true => Error::FinishStopped(cause.into()),
         false => Error::FinishNotBegun(cause.into()),
     })?;
-    screen::print("From here on there is no way back to the old servers.\n")?;
+    print("From here on there is no way back to the old servers.\n")?;
     work.record.set_state(FINISHED, State::Begun)?;
     let finished = step::forward(&mut work, &steps).and_then(|()| confirm(&mut work));
     finished.map_err(|cause| Error::FinishStopped(cause.into()))?;
@@ -285,7 +290,7 @@ fn finish(request: &Request, record: Record) -> Result<()> {
              rubellite adopt finish --stop-old {words}\n"
         ));
     }
-    screen::print(&(text + &boot_advice(&work.record)))
+    print(&(text + &boot_advice(&work.record)))
 }
 
 fn new_node(request: &Request, record: Record) -> Result<()> {
@@ -293,7 +298,7 @@ fn new_node(request: &Request, record: Record) -> Result<()> {
     let node = grow::new_node(&mut work, request.growth.nodes.first(), request.base_port)?;
     let (first, flags) = (work.record.pairs[0].ours(), &request.access.flags);
     let advice = if request.growth.nodes.is_empty() { boot_advice(&work.record) } else { String::new() };
-    screen::print(&format!(
+    print(&format!(
         "\n{node} is an empty node with the cluster's users and settings. To add it:\n  \
          rubellite cli{flags} --cluster add-node {node} {first}\n{advice}"
     ))
@@ -331,7 +336,7 @@ fn status(work: &mut Work) -> Result<()> {
             text += &format!("the old server at {address} is not in sync, so `back` has to wait; the logs say why\n");
         }
     }
-    screen::print(&text)?;
+    print(&text)?;
     let serves = serving::status(work)?;
     // A server that has restarted empty also serves. Other errors, such as a missing password, prove no loss.
     if work.record.state(FINISHED).is_none()
@@ -339,5 +344,5 @@ fn status(work: &mut Work) -> Result<()> {
     {
         return Err(lost);
     }
-    screen::print(&serves)
+    print(&serves)
 }

@@ -13,6 +13,9 @@ use cluster_admin::{Slot, SlotSet};
 use discovery::Fields;
 use inspect::access::Failure;
 use inspect::picture::order;
+use operate::Error as Common;
+use operate::link::Link;
+use operate::wait::Seen;
 
 use crate::cluster::members;
 use crate::deployment::Kind;
@@ -20,7 +23,7 @@ use crate::error::{Error, Result};
 use crate::grow;
 use crate::recipe::Pair;
 use crate::record::{Record, State};
-use crate::work::{Link, Seen, Work};
+use crate::work::Work;
 
 /// How long the same fault may last. Replicas need a second or two to reconnect after a switchover.
 const TIMEOUT: Duration = Duration::from_secs(12);
@@ -90,7 +93,7 @@ fn probe_shards(work: &Work, seeds: impl Iterator<Item = Address>) -> Result<Vec
     let mut views = seeds.filter_map(|seed| Some((members::nodes(&mut work.connect(&seed).ok()?).ok()?, seed)));
     let view = views.find(|(nodes, _)| nodes.iter().any(|node| !node.slots.is_empty()));
     let (nodes, seed) = view.ok_or_else(|| Error::Uncovered(SlotSet::full().to_string()))?;
-    let gaps = members::uncovered(nodes.iter());
+    let gaps = cluster_admin::health::uncovered(nodes.iter());
     if !gaps.is_empty() {
         return Err(Error::Uncovered(gaps.to_string()));
     }
@@ -106,11 +109,11 @@ fn probe_shards(work: &Work, seeds: impl Iterator<Item = Address>) -> Result<Vec
 fn read_and_write(link: &mut Link, slots: &SlotSet) -> Result<()> {
     let key = unused_key(slots);
     if link.ask(&["TYPE", &key])?.as_str() != Some("none") {
-        return Err(link.bad_reply("TYPE"));
+        return Err(link.bad_reply("TYPE").into());
     }
-    match link.ask(&["SET", &key, "", "XX"]) {
+    match link.ask(&["SET", &key, "", "XX"]).map_err(Error::from) {
         // SET is renamed, or forbidden to this user.
-        Err(error) if matches!(code(&error), Some("ERR" | "NOPERM")) => link.ask(&["PERSIST", &key]),
+        Err(error) if matches!(code(&error), Some("ERR" | "NOPERM")) => Ok(link.ask(&["PERSIST", &key])?),
         other => other,
     }
     .map(drop)
@@ -124,7 +127,7 @@ fn unused_key(slots: &SlotSet) -> String {
 
 /// The code of an error reply, such as `OOM`.
 pub fn code(error: &Error) -> Option<&str> {
-    if let Error::Refused { reply, .. } = error { reply.split(' ').next() } else { None }
+    if let Error::Common(Common::Refused { reply, .. }) = error { reply.split(' ').next() } else { None }
 }
 
 /// Records how the old deployment answers, unless that is known.
@@ -159,7 +162,7 @@ pub fn confirm(work: &mut Work, accepted: Option<&str>) -> Result<()> {
         Ok(None) => work.screen.tell("reads and writes succeed at the clients' address"),
         Ok(Some(syncing @ Error::Syncing(_))) => work.screen.tell(&format!("{syncing}; `status` shows when it serves")),
         Ok(Some(known)) => work.screen.tell(&format!("as before: {known}")),
-        Err(Error::TimedOut { state, .. }) => return Err(Error::NotServing(state)),
+        Err(Error::Common(Common::TimedOut { state, .. })) => return Err(Error::NotServing(state)),
         Err(other) => return Err(other),
     }
     Ok(())
@@ -170,7 +173,7 @@ pub fn status(work: &Work) -> Result<String> {
     let lacks_tls = work.record.note(NEEDS_TLS).is_some() && !work.access.server.is_secure();
     let lacks_login = |error: &Error| match error {
         // A password that was given must work.
-        Error::Connect { reason: Failure::NotListening | Failure::Login(_), .. } => false,
+        Error::Common(Common::Connect { reason: Failure::NotListening | Failure::Login(_), .. }) => false,
         other => lacks_tls || code(other) == Some("NOAUTH"),
     };
     let record = &work.record;
@@ -179,7 +182,7 @@ pub fn status(work: &Work) -> Result<String> {
         Kind::Cluster => record.pairs.iter().flat_map(|pair| [pair.ours(), pair.old.clone()]).collect(),
         _ => vec![record.pairs[0].old.clone()],
     };
-    let is_locked = |entry: &Address| work.info(entry).is_err_and(|error| lacks_login(&error));
+    let is_locked = |entry: &Address| work.info(entry).is_err_and(|error| lacks_login(&error.into()));
     let has_node = || !is_proxied(record) || record.pairs.iter().any(|pair| is_locked(&pair.ours()));
     match probe(work) {
         Ok(()) => Ok("reads and writes succeed at the clients' address\n".to_owned()),
@@ -193,7 +196,7 @@ pub fn status(work: &Work) -> Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mock;
+    use operate::mock;
 
     #[test]
     fn a_full_sync_differs_from_a_link_that_is_down() {

@@ -42,7 +42,7 @@ pub fn forward(work: &mut Work, steps: &[Box<dyn Step>]) -> Result<()> {
         if work.record.state(&name) == Some(State::Done) && !step.repeats() {
             continue;
         }
-        work.check_interrupt()?;
+        work.interrupt.check()?;
         work.screen.begin(&step.plan());
         work.record.set_state(&name, State::Begun)?;
         let result = step.run(work);

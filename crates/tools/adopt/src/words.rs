@@ -10,8 +10,8 @@ use arguments::{Flag, Server, Table, bytes, path};
 use client::Address;
 use inspect::access::Access;
 use inspect::draft::{self, unknown};
-
-use crate::error::{Error, Result};
+use operate::cluster::traffic::Sampling;
+use operate::{Error, Result};
 
 /// Where ours live when no folder is named.
 const FOLDER: &str = "rubellite-adopted";
@@ -48,38 +48,14 @@ pub struct Request {
 }
 
 /// What `--shards` and its options ask for.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Default, PartialEq)]
 pub struct Growth {
     pub shards: usize,
     /// Per shard.
     pub replicas: usize,
     /// Running nodes to use. If there are none, the nodes are started on this host.
     pub nodes: Vec<Address>,
-    /// How long the traffic is watched.
-    pub sample: Duration,
-    /// The proxy gets `cross-slot split`.
-    pub splits: bool,
-    pub allows_failures: bool,
-}
-
-impl Growth {
-    pub fn set_sample(&mut self, value: &[u8]) -> std::result::Result<(), String> {
-        let seconds = number(value, 0..=86_400).ok_or("--sample-seconds takes a number from 0 to 86400")?;
-        self.sample = Duration::from_secs(seconds as u64);
-        Ok(())
-    }
-
-    pub fn set_cross_slot(&mut self, value: &[u8]) -> std::result::Result<(), String> {
-        self.splits = value == b"split";
-        (self.splits || value == b"refuse").then_some(()).ok_or("--cross-slot takes refuse or split".into())
-    }
-}
-
-impl Default for Growth {
-    fn default() -> Growth {
-        let sample = Duration::from_secs(5);
-        Growth { shards: 0, replicas: 0, nodes: Vec::new(), sample, splits: false, allows_failures: false }
-    }
+    pub traffic: Sampling,
 }
 
 pub enum Parsed {
@@ -181,19 +157,19 @@ const OWN: &[Flag<Draft>] = &[
         &["--sample-seconds"],
         Some("<seconds>"),
         "With --shards: how long to watch the traffic with MONITOR, which slows the server (5). 0 skips it.",
-        Value(|draft, value| draft.own.growth.set_sample(value)),
+        Value(|draft, value| draft.own.growth.traffic.set_sample(value)),
     ),
     Flag::new(
         &["--cross-slot"],
         Some("<refuse|split>"),
         "With --shards: whether the proxy splits transactions and blocking pops that span slots (refuse).",
-        Value(|draft, value| draft.own.growth.set_cross_slot(value)),
+        Value(|draft, value| draft.own.growth.traffic.set_cross_slot(value)),
     ),
     Flag::new(
         &["--allow-failures"],
         None,
         "With --shards: go on although some of the watched commands would fail.",
-        Switch(|draft| draft.own.growth.allows_failures = true),
+        Switch(|draft| draft.own.growth.traffic.allows_failures = true),
     ),
 ];
 

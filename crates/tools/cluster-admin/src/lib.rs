@@ -34,6 +34,7 @@ pub mod create;
 pub mod execute;
 pub mod failover;
 pub mod fix;
+pub mod health;
 pub mod layout;
 pub mod load;
 pub mod order;

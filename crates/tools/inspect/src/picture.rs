@@ -328,6 +328,11 @@ impl Server {
         self.nodes.iter().find(|node| node.has_flag("myself"))
     }
 
+    /// Whether its process runs on this machine, and not in a container with ports of its own.
+    pub fn is_here(&self) -> bool {
+        self.process.is("here", "yes")
+    }
+
     pub fn is_sentinel(&self) -> bool {
         self.info.is_sentinel()
     }

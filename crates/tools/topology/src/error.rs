@@ -68,8 +68,8 @@ pub enum Error {
     StillUnready(Vec<String>),
     #[error("{}", .0.join(", "))]
     Unhealthy(Vec<String>),
-    #[error("interrupted")]
-    Interrupted,
+    #[error(transparent)]
+    Common(#[from] operate::Error),
     #[error("interrupted; the nodes started so far were stopped")]
     RolledBack,
     #[error("{}", .0.iter().map(Error::to_string).collect::<Vec<_>>().join("\n"))]

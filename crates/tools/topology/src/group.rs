@@ -1,34 +1,53 @@
-//! A folder that `up` has made, for programs that look after what runs there.
+//! A directory that `up` has made, for `rubellite upgrade`.
 
 use std::path::Path;
+use std::time::Duration;
+
+use inspect::access::Access;
+use operate::upgrade::directory::Directory;
+use operate::{Error, Result};
 
 use crate::folder::Folder;
 use crate::node::{Files, Node};
-pub use crate::words::FOLDER;
-use crate::{Error, process};
+use crate::process;
 
-/// The nodes of a folder. As long as this lives, `up` and `down` leave the folder alone.
-#[derive(Debug)]
-pub struct Group {
+/// How long a server may take to reply.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+struct Group {
     /// In the order in which `up` starts them.
-    pub nodes: Vec<(Node, Files)>,
+    nodes: Vec<(Node, Files)>,
     _folder: Folder,
 }
 
-impl Group {
-    pub fn open(path: &Path) -> Result<Group, Error> {
-        let folder = Folder::existing(path)?;
-        let nodes = (folder.shape.recipe().nodes)(&folder.sizes)?;
-        let nodes = nodes.into_iter().map(|node| (node.files(&folder.path), node)).map(|(files, node)| (node, files));
-        Ok(Group { nodes: nodes.collect(), _folder: folder })
+pub fn open_directory(path: &Path) -> Result<Box<dyn Directory>> {
+    let folder = Folder::existing(path).map_err(Error::process)?;
+    let nodes = (folder.shape.recipe().nodes)(&folder.sizes).map_err(Error::process)?;
+    let nodes = nodes.into_iter().map(|node| (node.files(&folder.path), node)).map(|(files, node)| (node, files));
+    Ok(Box::new(Group { nodes: nodes.collect(), _folder: folder }))
+}
+
+impl Directory for Group {
+    fn servers(&self) -> Result<Vec<(String, Access)>> {
+        self.nodes.iter().map(|(node, files)| Ok((node.name.clone(), access(node, files)?))).collect()
     }
 
-    /// Ends the process of a node, and starts one of this program in its place.
-    pub fn restart(&self, at: usize) -> Result<(), Error> {
+    fn restart(&self, at: usize) -> Result<()> {
         let Some((node, files)) = self.nodes.get(at) else { return Ok(()) };
-        if let Some(process_id) = process::running(node, files)? {
-            process::stop(node, process_id)?;
+        if let Some(process_id) = process::running(node, files).map_err(Error::process)? {
+            process::stop(node, process_id).map_err(Error::process)?;
         }
-        process::start(node, files)
+        process::start(node, files).map_err(Error::process)
     }
+}
+
+fn access(node: &Node, files: &Files) -> Result<Access> {
+    let (user, password) = files.login();
+    let mut server = arguments::Server { port: node.port, user, password, ..arguments::Server::default() };
+    if let Some(flags) = files.tls() {
+        server.tls = flags;
+        server.require_tls();
+    }
+    server.prepare().map_err(Error::process)?;
+    Ok(Access::new(server, TIMEOUT))
 }

@@ -34,10 +34,9 @@ mod down;
 mod durable;
 mod error;
 mod folder;
-pub mod group;
+mod group;
 mod grow;
 mod health;
-pub mod interrupt;
 mod monitoring;
 pub mod node;
 mod probe;
@@ -54,6 +53,7 @@ use std::io::Write;
 use std::time::Duration;
 
 pub use error::Error;
+pub use group::open_directory;
 
 /// How long nothing may change before waiting ends.
 const PATIENCE: Duration = Duration::from_secs(30);

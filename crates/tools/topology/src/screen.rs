@@ -2,9 +2,9 @@
 
 use std::io::{self, IsTerminal, Write};
 use std::path::Path;
-use std::time::Duration;
 
-use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
+use indicatif::{MultiProgress, ProgressBar};
+use operate::screen::{TURN, spinner};
 
 use crate::Error;
 use crate::node::Node;
@@ -15,9 +15,6 @@ pub struct Progress {
     /// In a terminal.
     bars: Option<Vec<ProgressBar>>,
 }
-
-/// How often a spinner turns.
-const TURN: Duration = Duration::from_millis(100);
 
 impl Progress {
     pub fn new(nodes: &[Node]) -> Self {
@@ -56,11 +53,6 @@ impl Progress {
             bar.finish();
         }
     }
-}
-
-/// It turns until it becomes the mark of its end.
-fn spinner(end: char) -> ProgressStyle {
-    ProgressStyle::default_spinner().tick_chars(&format!("⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏{end}"))
 }
 
 /// A line of the table.

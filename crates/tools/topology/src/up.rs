@@ -14,10 +14,10 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use discovery::{Fields, Unready};
+use operate::interrupt::Interrupt;
 
 use crate::folder::Folder;
 use crate::health::{self, Lack};
-use crate::interrupt::Interrupt;
 use crate::node::{Files, Node, Program, tls_directory};
 use crate::probe::{self, Answers};
 use crate::screen::{self, Progress};

@@ -7,7 +7,7 @@ use crate::error::Usage;
 use crate::shape::{Shape, Wish};
 
 /// Where a topology lives when no folder is named.
-pub const FOLDER: &str = "rubellite-topology";
+const FOLDER: &str = operate::upgrade::directory::DEFAULT;
 
 pub const UP_HELP: &str = "\
 Usage: rubellite up group|primary-replica|sentinel|cluster|active-active [options]

@@ -9,9 +9,10 @@
 
 use std::time::{Duration, Instant};
 
-use adopt::verify::{self, Link};
 use client::Client;
 use discovery::Fields;
+use operate::compare;
+use operate::link::Link;
 
 use crate::desired::migration::{self, LIMITS};
 use crate::problem::{Cause::StepFailed, Problem};
@@ -22,12 +23,12 @@ const HELLOS: Duration = Duration::from_secs(3);
 /// The comparison must end well before the pass does.
 const COMPARISON: Duration = Duration::from_secs(30);
 
-impl From<verify::Error> for Problem {
-    fn from(error: verify::Error) -> Problem {
+impl From<operate::Error> for Problem {
+    fn from(error: operate::Error) -> Problem {
         StepFailed.with(match error {
-            verify::Error::KeyDiffers(key) => format!("a key differs{}", database(&key)),
+            operate::Error::KeyDiffers(key) => format!("a key differs{}", database(&key)),
             // The rest of this reply names the key.
-            verify::Error::Refused { address, command, reply } if reply.starts_with("NOPERM") => {
+            operate::Error::Refused { address, command, reply } if reply.starts_with("NOPERM") => {
                 format!("{address}: {command}: NOPERM")
             }
             error => error.to_string(),
@@ -68,7 +69,7 @@ pub fn has_group(mut source: Client, group: &str) -> bool {
 /// `directives` are the names and values that the first server gets as it becomes the primary.
 pub fn cut_over(source: &mut Link, fence: [u64; 2], first: &mut Link, directives: &[String]) -> Result<(), Problem> {
     let start = Instant::now();
-    let compared = verify::compare(source, first, &mut |_| Ok(()))?;
+    let compared = compare::compare(source, first, &mut |_| Ok(()))?;
     if let Some(key) = compared.different.first() {
         return Err(StepFailed.with(compared.line() + &database(key)));
     }
@@ -78,7 +79,7 @@ pub fn cut_over(source: &mut Link, fence: [u64; 2], first: &mut Link, directives
     StepFailed.unless(before == fence || !migration::is_fenced(&current), "another resource has been cut over")?;
     source.ask(&["CLIENT", "PAUSE", PAUSE_MS, "WRITE"])?;
     let ready = catch_up(source, first).and_then(|()| {
-        verify::check_paused(source, first, &compared.busy)?;
+        compare::check_paused(source, first, &compared.busy)?;
         set_limits(source, fence).and_then(|()| catch_up(source, first)).map_err(|mut problem| {
             if let Err(rollback) = set_limits(source, before) {
                 problem.message +=
@@ -133,8 +134,8 @@ mod tests {
         let (address, command) = (client::Address::tcp("old", 1), "DUMP".to_owned());
         let reply = "NOPERM no permissions to access the 'secret' key".to_owned();
         for (error, message) in [
-            (verify::Error::KeyDiffers("secret (database 1) (database 3)".into()), "a key differs, in database 3"),
-            (verify::Error::Refused { address, command, reply }, "old:1: DUMP: NOPERM"),
+            (operate::Error::KeyDiffers("secret (database 1) (database 3)".into()), "a key differs, in database 3"),
+            (operate::Error::Refused { address, command, reply }, "old:1: DUMP: NOPERM"),
         ] {
             assert_eq!(Problem::from(error).message, message);
         }

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use adopt::verify::Link;
 use client::{Address, Caller, Client, Options, Security, Value};
 use cluster_admin::planner::{self, Command};
 use discovery::sentinel::{Instance, instances};
 use discovery::{Fields, Node};
 use futures_util::future::join_all;
+use operate::link::Link;
 
 use super::{certificates, migration};
 use crate::desired::final_size;

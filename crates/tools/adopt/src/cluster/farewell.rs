@@ -3,13 +3,15 @@
 //! They are not reset, since that would empty them. Nobody of ours knows them from then on; they themselves go on to follow ours and
 //! to send clients there, until somebody stops them.
 
+use operate::wait::Seen;
+
 use super::hand_over::lead;
 use super::join::forget;
 use super::members::{self, Member, Side};
 use crate::error::{Error, Result};
 use crate::record::Record;
 use crate::step::Step;
-use crate::work::{Seen, Work, local_set};
+use crate::work::{Work, local_set};
 
 /// A `cluster-node-timeout` that never runs out: ten years. Valkey sends `MEET` to a node that has not connected to it for that long,
 /// and would be a member again as soon as its ban has ended.

@@ -5,13 +5,14 @@ use std::path::Path;
 
 use client::Address;
 use cluster_admin::Node;
+use cluster_admin::health::{open_slots, uncovered};
 use inspect::picture::Server;
 use inspect::text::several;
+use operate::finding::{Finding, blocking};
 
-use super::members::{open_slots, own, uncovered};
-use crate::deployment::{Deployment, is_here};
+use super::members::own;
+use crate::deployment::Deployment;
 use crate::error::{Error, Result};
-use crate::finding::{Finding, blocking};
 
 /// The nodes that answer. Those that do not are a finding.
 pub fn members(deployment: &Deployment) -> Result<Vec<Address>> {
@@ -97,7 +98,7 @@ fn of_node(server: &Server, node: &Node, members: &[(&Server, Node)]) -> Vec<Fin
     let (place, config) = (&server.address, &server.config);
     let is_set = |name: &str| config.get(name).is_some_and(|value| !value.is_empty() && value != "0");
     let mut findings = Vec::new();
-    if !is_here(server) {
+    if !server.is_here() {
         findings.push(Finding::blocker(
             format!("{place} runs on another host, or in a container"),
             "The Rubellite nodes are started on this host.",
@@ -155,9 +156,9 @@ fn of_node(server: &Server, node: &Node, members: &[(&Server, Node)]) -> Vec<Fin
 mod tests {
     use super::*;
     use crate::deployment::Kind;
-    use crate::finding::Weight;
     use discovery::Fields;
     use inspect::picture::Picture;
+    use operate::finding::Weight;
 
     const LINES: &str = "aa h:1@2 master - 0 0 1 connected 0-16383\nbb h:2@3 slave aa 0 0 1 connected\n";
 

@@ -6,13 +6,16 @@
 use std::time::{Duration, Instant};
 
 use cluster_admin::failover::{self, Failover, Requests};
+use cluster_admin::health::{open_slots, uncovered};
 use discovery::Fields;
+use operate::link::Link;
+use operate::wait::Seen;
 
-use super::members::{self, Member, Side, open_slots, uncovered};
+use super::members::{self, Member, Side};
 use crate::error::{Error, Result};
 use crate::mirror;
 use crate::step::Step;
-use crate::work::{Link, Seen, Work};
+use crate::work::Work;
 
 pub struct HandOver;
 
@@ -90,7 +93,7 @@ pub fn lead(work: &mut Work, side: Side) -> Result<()> {
 /// A primary refuses its vote to a node that it still takes for a primary, and a failed election delays the next one. One that
 /// does not answer is not waited for.
 fn would_vote(work: &Work, voter: &Member, from: &Member, to: &Member) -> bool {
-    let nodes = work.connect(&voter.address).and_then(|mut link| members::nodes(&mut link));
+    let nodes = work.connect(&voter.address).map_err(Error::from).and_then(|mut link| members::nodes(&mut link));
     nodes.map_or(true, |nodes| {
         nodes.iter().any(|node| node.id == to.node.id && node.primary.as_ref() == Some(&from.node.id))
     })

@@ -4,13 +4,14 @@ use client::Address;
 use cluster_admin::check::strangers;
 use cluster_admin::{Node, NodeId};
 use inspect::text::several;
+use operate::Error as Common;
+use operate::wait::Seen;
 
 use super::members::{self, Side};
-use crate::compare;
 use crate::error::{Error, Result};
 use crate::recipe::Pair;
 use crate::step::Step;
-use crate::work::{Seen, Work};
+use crate::work::Work;
 
 pub struct Join(pub Pair);
 
@@ -113,7 +114,7 @@ fn introduce(work: &mut Work, pair: &Pair) -> Result<()> {
     let (host, port) = (members::digits(host)?.to_string(), old.node.port.to_string());
     let bus = Some(old.node.bus_port.to_string()).filter(|_| old.node.bus_port != 0);
     let words = ["CLUSTER", "MEET", &host, &port].into_iter().chain(bus.as_deref());
-    link.ask(&words.collect::<Vec<&str>>()).map(drop)
+    Ok(link.ask(&words.collect::<Vec<&str>>()).map(drop)?)
 }
 
 /// The cluster, in the words of the first old node that answers.
@@ -148,8 +149,8 @@ fn primary<'a>(nodes: &'a [Node], id: &NodeId) -> Option<&'a Node> {
 /// Has a node forget another. That it does not know it is as good.
 pub fn forget(work: &Work, member: &members::Member, id: &NodeId) -> Result<()> {
     match work.connect(&member.address)?.ask(&["CLUSTER", "FORGET", id.as_str()]) {
-        Err(Error::Refused { reply, .. }) if reply.contains("Unknown node") => Ok(()),
-        other => other.map(drop),
+        Err(Common::Refused { reply, .. }) if reply.contains("Unknown node") => Ok(()),
+        other => Ok(other.map(drop)?),
     }
 }
 
@@ -167,7 +168,7 @@ impl Step for Compare {
 
     fn run(&self, work: &mut Work) -> Result<()> {
         let old = twin(work, &self.0)?;
-        let found = compare::compare(work, &old, &self.0.ours())?;
+        let found = work.compare(&old, &self.0.ours())?;
         work.screen.tell(&found.line());
         if !found.busy.is_empty() {
             // Replication is what they are left to; all others show that it works.

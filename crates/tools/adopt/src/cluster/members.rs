@@ -3,12 +3,13 @@
 use std::net::{IpAddr, ToSocketAddrs};
 
 use client::Address;
-use cluster_admin::{Node, NodeId, Slot, SlotSet};
+use cluster_admin::{Node, NodeId};
 use discovery::Fields;
+use operate::link::Link;
 
 use crate::error::{Error, Result};
 use crate::recipe::Pair;
-use crate::work::{Link, Work};
+use crate::work::Work;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
@@ -51,29 +52,17 @@ fn member(work: &Work, side: Side, pair: usize, address: Address) -> Result<Memb
 
 /// Whom a node knows, itself included.
 pub fn nodes(link: &mut Link) -> Result<Vec<Node>> {
-    Node::parse_all(&link.ask(&["CLUSTER", "NODES"])?).map_err(|_| link.bad_reply("CLUSTER NODES"))
+    Node::parse_all(&link.ask(&["CLUSTER", "NODES"])?).map_err(|_| link.bad_reply("CLUSTER NODES").into())
 }
 
 /// A node's own line of `CLUSTER NODES`.
 pub fn myself(link: &mut Link) -> Result<Node> {
-    own(&nodes(link)?).ok_or_else(|| link.bad_reply("CLUSTER NODES"))
+    own(&nodes(link)?).ok_or_else(|| link.bad_reply("CLUSTER NODES").into())
 }
 
 /// What a node says of itself.
 pub fn own(nodes: &[Node]) -> Option<Node> {
     nodes.iter().find(|node| node.has_flag("myself")).cloned()
-}
-
-/// Slots that are on their way from one node to another.
-pub fn open_slots<'a>(nodes: impl Iterator<Item = &'a Node>) -> SlotSet {
-    nodes.flat_map(|node| node.migrating.iter().chain(&node.importing)).map(|(slot, _)| *slot).collect()
-}
-
-/// Slots that none of these leads.
-pub fn uncovered<'a>(nodes: impl Iterator<Item = &'a Node>) -> SlotSet {
-    let mut covered = SlotSet::default();
-    nodes.filter(|node| !node.is_replica()).for_each(|node| covered.unite(&node.slots));
-    Slot::all().filter(|slot| !covered.contains(*slot)).collect()
 }
 
 /// The id of an old node, noted while it lives, so that its shard is known afterwards.

@@ -5,13 +5,14 @@ use std::io::ErrorKind;
 use std::net::TcpListener;
 
 use discovery::BUS_PORT_OFFSET;
+use operate::settings::Settings;
 
 use crate::error::{Error, Result};
+use crate::inherit;
+use crate::ours;
 use crate::recipe::Pair;
-use crate::settings::Settings;
 use crate::step::Step;
 use crate::work::Work;
-use crate::{ours, settings};
 
 pub struct Start(pub Pair);
 
@@ -41,7 +42,7 @@ impl Step for Start {
 
 /// The later line of two wins, so what belongs to the node alone comes behind what was taken over.
 fn configuration(work: &Work, pair: &Pair) -> Result<Settings> {
-    let taken = settings::take(work, &pair.old, true)?;
+    let taken = inherit::settings(work, &pair.old, true)?;
     // It is on the same machine, so whoever reaches the old node there reaches ours.
     let host = work.connect(&pair.old)?.setting("cluster-announce-ip")?.filter(|host| !host.is_empty());
     let host = host.map(|host| format!("cluster-announce-ip {host}\n")).unwrap_or_default();

@@ -2,6 +2,7 @@
 
 use cluster_admin::Node;
 use cluster_admin::planner::{self, Cluster, Member, Next};
+use operate::wait::{Seen, TIMEOUT};
 
 use super::nodes::wait_until_loaded;
 use super::shards;
@@ -10,7 +11,7 @@ use crate::cluster::members;
 use crate::error::{Error, Result};
 use crate::mirror;
 use crate::step::Step;
-use crate::work::{PATIENCE, Seen, Work};
+use crate::work::Work;
 
 pub struct Join;
 
@@ -37,14 +38,14 @@ impl Step for Join {
         let mut admin = admin(&work.access, &nodes)?;
         let count = shards(&work.record);
         let shards = Vec::from_iter((0..count).map(|shard| Vec::from_iter((shard..nodes.len()).step_by(count))));
-        let cluster = admin.converge(&shards, PATIENCE, next).map_err(Error::NotJoined)?;
+        let cluster = admin.converge(&shards, TIMEOUT, next).map_err(Error::NotJoined)?;
         if let Some(node) = lost(&cluster) {
             return Err(Error::ShardLost(node.id.to_string()));
         }
-        admin.wait_until_ready(PATIENCE).map_err(Error::NotJoined)?;
+        admin.wait_until_ready(TIMEOUT).map_err(Error::NotJoined)?;
         wait_until_ready(work, &nodes)?;
         work.wait("copying the functions", |work| {
-            let cluster = admin.converge(&shards, PATIENCE, |cluster| planner::copy_functions(cluster))?;
+            let cluster = admin.converge(&shards, TIMEOUT, |cluster| planner::copy_functions(cluster))?;
             let has_functions = cluster.owners().any(|it| it.report.info.number("number_of_libraries") > 0);
             let is_unread = |it: &Member| it.is_primary() && it.report.functions.is_none();
             let is_empty = |it: &Member| it.is_primary() && it.slots() == 0;

@@ -20,11 +20,9 @@ mod join;
 mod nodes;
 mod plan;
 mod preflight;
-mod sizes;
 mod spread;
 mod switch;
 mod timeout;
-mod traffic;
 
 use crate::place::{self, farewell};
 use crate::recipe::Recipe;
@@ -33,9 +31,7 @@ use crate::step::Step;
 
 pub use nodes::{is_blank, new_node};
 pub use preflight::before_back;
-pub use sizes::estimate;
 pub use switch::{NODE_LEADS, SWITCH, before_takeover, first_node, proxy_address};
-pub use traffic::Sample;
 
 /// Notes in the record.
 const SHARDS: &str = "shards";

@@ -5,18 +5,23 @@ use cluster_admin::Slot;
 use discovery::Fields;
 use inspect::picture::order;
 use inspect::text::shown_bytes;
+use operate::Error as Common;
+use operate::config_file;
+use operate::link::Link;
+use operate::settings::Settings;
+use operate::wait::Seen;
 
 use super::switch::{DISCARD, NODE_LEADS};
 use super::{EXTERNAL, PROXY};
 use crate::cluster::members;
 use crate::cluster::start;
 use crate::error::{Error, Result};
+use crate::inherit;
 use crate::place::{copy, doors};
 use crate::recipe::Pair;
-use crate::settings::{self, Settings};
 use crate::step::{self, Step};
-use crate::work::{Link, Seen, Work};
-use crate::{config_file, guard, mirror, ours};
+use crate::work::Work;
+use crate::{guard, mirror, ours};
 
 pub struct Start(pub Pair);
 
@@ -59,11 +64,11 @@ impl Start {
     /// Users and settings may have changed since the switchover, so later nodes get those of the first.
     fn settings(&self, work: &mut Work) -> Result<Settings> {
         if self.0.number > 1 {
-            return settings::take(work, &work.record.pairs[0].ours(), work.record.note(EXTERNAL).is_none());
+            return inherit::settings(work, &work.record.pairs[0].ours(), work.record.note(EXTERNAL).is_none());
         }
         let info = work.info(&self.0.old)?;
         guard::note_source(&mut work.record, &self.0, &info)?;
-        let mut settings = settings::take(work, &self.0.old, work.record.note(PROXY).is_none())?;
+        let mut settings = inherit::settings(work, &self.0.old, work.record.note(PROXY).is_none())?;
         settings.text += &format!("{} yes\n", guard::DIRECTIVE);
         Ok(settings)
     }
@@ -98,7 +103,7 @@ impl Step for Start {
             let Err(error) = link.ask(&["CONFIG", "REWRITE"]) else { return Ok(()) };
             // The plan has judged a node without a file. One with a read-only file would ignore its append-only file after a crash.
             if work.record.note(&self.claim()) != Some("yes") && !link.info()?.text("config_file").is_empty() {
-                return Err(error);
+                return Err(error.into());
             }
             work.screen.tell(&format!("{error}. A restart of this node would lose the settings and users"));
             return Ok(());
@@ -151,7 +156,9 @@ pub fn new_node(work: &mut Work, running: Option<&Address>, base_port: u16) -> R
     let (host, port) = match running.map(order) {
         Some((host, port)) => (Some(host), port),
         None if work.record.note(EXTERNAL).is_some() => {
-            return Err(Error::Usage("this cluster's nodes run elsewhere: name an empty one with --nodes".to_owned()));
+            return Err(
+                Common::Usage("this cluster's nodes run elsewhere: name an empty one with --nodes".to_owned()).into()
+            );
         }
         None => {
             let is_free = |port: &u16| doors::is_free(*port) && work.record.pairs.iter().all(|it| it.port != *port);
@@ -185,12 +192,12 @@ fn configure(work: &mut Work, link: &mut Link, settings: &Settings) -> Result<()
             link.ask(&[&b"ACL"[..], b"SETUSER", first, b"reset"].into_iter().chain(rules).collect::<Vec<_>>())?;
         } else if let Err(error) = link.ask(&[&b"CONFIG"[..], b"SET", name, &words[1..].join(&b' ')]) {
             if name == b"appendonly" {
-                return Err(error);
+                return Err(error.into());
             }
             work.screen.tell(&format!("{} is not carried over: {error}", shown_bytes(name)));
         }
     }
-    link.try_ask(&["ACL", "SAVE"]).map(drop)
+    Ok(link.try_ask(&["ACL", "SAVE"]).map(drop)?)
 }
 
 /// Makes the first node a replica of the old server, and waits until it could take over at once.

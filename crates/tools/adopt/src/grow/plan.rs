@@ -13,21 +13,25 @@ use inspect::access::Access;
 use inspect::compare::{Difference, Drift, differences};
 use inspect::picture::{Server, order};
 use inspect::text::{bytes, shown_bytes};
+use operate::Error as Common;
+use operate::cluster::sizes;
+use operate::cluster::traffic::Sample;
+use operate::config_file;
+use operate::finding::{Finding, Weight};
+use operate::link::Link;
+use operate::renames;
+use operate::settings::{self, Settings};
 use proxy::dry_run::DryRun;
 
-use super::traffic::Sample;
-use super::{CROSS_SLOT, EXTERNAL, INHERITED, OLD_REPLICAS, PROXY, SHARDS, nodes, sizes, spread};
+use super::{CROSS_SLOT, EXTERNAL, INHERITED, OLD_REPLICAS, PROXY, SHARDS, nodes, spread};
 use crate::cluster::members::digits;
-use crate::deployment::{Deployment, Kind, is_here};
+use crate::deployment::{Deployment, Kind};
 use crate::error::{Error, Result};
-use crate::finding::{Finding, Weight};
 use crate::place::members;
 use crate::recipe::{self, Pair};
 use crate::record::Record;
-use crate::settings::{self, Settings};
 use crate::words::{Growth, Request};
-use crate::work::Link;
-use crate::{guard, mirror, renames};
+use crate::{guard, mirror};
 
 /// Settings of one server that cannot be copied to the nodes of a cluster, each with the remedy.
 const NOT_CARRIED: [(&str, &str); 5] = [
@@ -57,10 +61,10 @@ pub fn plan(deployment: &Deployment, request: &Request, findings: &mut Vec<Findi
     findings.extend(members::of_server(server));
     findings.extend(source(server, &mut link)?);
     // A server in another network namespace may be a visible process, but its address cannot be taken.
-    let is_elsewhere = !is_here(server) || TcpListener::bind((order(&old).0, 0)).is_err();
+    let is_elsewhere = !server.is_here() || TcpListener::bind((order(&old).0, 0)).is_err();
     let settings = settings::translate(&settings::ask(&mut link, !is_elsewhere)?);
-    let dry_run = DryRun::new(settings.registry()).map_err(Error::ProxyRefuses)?;
-    let sample = Sample::take(link, dry_run, server, growth, findings)?;
+    let dry_run = DryRun::new(settings.registry()).map_err(Common::ProxyRefuses)?;
+    let sample = Sample::take(link, dry_run, server, &growth.traffic, findings)?;
     let mut link = Link::open(access, &old)?;
     let mut databases = sample.databases;
     databases.extend(server.info.numbered("db").filter_map(|(number, _)| number.parse::<u32>().ok()));
@@ -90,7 +94,7 @@ pub fn plan(deployment: &Deployment, request: &Request, findings: &mut Vec<Findi
 
     let mut record = Record::plan(Kind::Grow, &pairs);
     record.set_note(SHARDS, &growth.shards.to_string())?;
-    record.set_note(CROSS_SLOT, if growth.splits { "split" } else { "refuse" })?;
+    record.set_note(CROSS_SLOT, if growth.traffic.splits { "split" } else { "refuse" })?;
     record.set_note("last-port", &(spare_port - 1).to_string())?;
     record.set_note("old-1", server.info.text("config_file"))?;
     let inherited: Vec<&str> = spread::examine(access, &old).findings.iter().map(|it| it.check.name).collect();
@@ -196,8 +200,9 @@ fn conflicts(link: &mut Link, node: &Server, needs: &Needs<'_>) -> Result<Vec<Fi
         Difference::Setting { directive, actual, .. } => {
             let is_own = actual.as_bytes() != directive.show(&default) && !mirror::is_of_new_node(directive);
             let wanted = needs.settings.value(directive).filter(|_| is_own)?;
-            let show =
-                |value: &[u8]| if directive.flags.sensitive { "(hidden)".to_owned() } else { settings::quoted(value) };
+            let show = |value: &[u8]| {
+                if directive.flags.sensitive { "(hidden)".to_owned() } else { config_file::quoted(value) }
+            };
             let (name, theirs, own) = (directive.name, show(wanted), show(actual.as_bytes()));
             Some(match directive.flags.immutable {
                 false => format!("gets {name} {theirs} in place of its own {own}"),
@@ -210,7 +215,7 @@ fn conflicts(link: &mut Link, node: &Server, needs: &Needs<'_>) -> Result<Vec<Fi
     let warning = |effect| Finding::warning(format!("{address} {effect}"), why, "");
     let mut findings: Vec<Finding> = found.iter().filter_map(effect).map(warning).collect();
 
-    let mut renamed: BTreeSet<String> = mirror::renamed_differently(&found).into_iter().collect();
+    let mut renamed: BTreeSet<String> = renames::renamed_differently(&found).into_iter().collect();
     for (original, name) in needs.settings.registry().renames() {
         if !renames::missing(link, &[&String::from_utf8_lossy(&name)])?.is_empty() {
             renamed.insert(shown_bytes(&original).to_uppercase());
@@ -236,7 +241,7 @@ struct Needs<'a> {
 fn external(access: &Access, growth: &Growth, needs: &Needs<'_>, findings: &mut Vec<Finding>) -> Result<Vec<Address>> {
     let picture = spread::admin(access, &growth.nodes)?.picture;
     if picture.nodes.iter().map(|node| &node.id).collect::<BTreeSet<&NodeId>>().len() < growth.nodes.len() {
-        return Err(Error::Usage("--nodes names a node twice".to_owned()));
+        return Err(Common::Usage("--nodes names a node twice".to_owned()).into());
     }
     let layout = Layout::of(&picture, growth.replicas);
     let primaries: Vec<usize> = layout.primaries.iter().map(|primary| primary.0).collect();
@@ -265,7 +270,7 @@ fn external(access: &Access, growth: &Growth, needs: &Needs<'_>, findings: &mut 
                 remedy: "restart it with a configuration file, or with --appendonly yes".to_owned(),
             });
         }
-        findings.extend(conflicts(&mut link, &mirror::read(access, address)?, needs)?);
+        findings.extend(conflicts(&mut link, &settings::read(access, address)?, needs)?);
         if link.setting("durability")?.as_deref() == Some("replicated") {
             findings.push(Finding::blocker(
                 format!("{address} has durability replicated"),

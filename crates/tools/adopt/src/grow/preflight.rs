@@ -1,6 +1,8 @@
 //! What may have changed since the switchover. `back` and `finish` check it before they change anything.
 
 use inspect::picture::order;
+use operate::Error as Common;
+use operate::wait::Seen;
 
 use super::nodes;
 use super::spread::wait_until_ready;
@@ -9,7 +11,7 @@ use crate::error::{Error, Result};
 use crate::place::doors::{self, Who};
 use crate::place::seat;
 use crate::step::Step;
-use crate::work::{Seen, Work};
+use crate::work::Work;
 
 /// Fails unless the old server can get every write. With `force` it becomes the primary with the data that it has.
 pub fn before_back(work: &mut Work, force: bool) -> Result<()> {
@@ -41,7 +43,7 @@ pub fn before_back(work: &mut Work, force: bool) -> Result<()> {
             Ok(if info.is_linked() { Seen::Is(()) } else { Seen::NotYet(state) })
         });
         synced.map_err(|error| match error {
-            Error::TimedOut { .. } => Error::NoWayBack(format!(
+            Error::Common(Common::TimedOut { .. }) => Error::NoWayBack(format!(
                 "the old server cannot sync from {}; their logs say why. If it lacks a data type, delete those \
                  keys, and run SAVE on that node",
                 pair.ours()
@@ -82,7 +84,7 @@ impl Step for Refresh {
             link.ask(&[&b"CONFIG"[..], b"SET", b"masteruser", user, b"masterauth", password])?;
         }
         link.try_ask(&["ACL", "SAVE"])?;
-        link.try_ask(&["CONFIG", "REWRITE"]).map(drop)
+        Ok(link.try_ask(&["CONFIG", "REWRITE"]).map(drop)?)
     }
 
     fn undo(&self, _: &mut Work) -> Result<()> {

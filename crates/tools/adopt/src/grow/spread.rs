@@ -10,6 +10,8 @@ use inspect::probe::{Depth, Probe};
 use inspect::sites;
 use inspect::survey::Surveyor;
 use inspect::text::several;
+use operate::Error as Common;
+use operate::wait::{Seen, TIMEOUT};
 use topology::admin::Admin;
 
 use super::{INHERITED, proxy_address, shards, timeout};
@@ -17,7 +19,7 @@ use crate::error::{Error, Result};
 use crate::ours;
 use crate::recipe::Pair;
 use crate::step::Step;
-use crate::work::{PATIENCE, Seen, Work};
+use crate::work::Work;
 
 /// The checks of `doctor` that mean that the cluster is not built correctly yet. The others judge settings, hosts and past events, which
 /// `finish` cannot change.
@@ -53,7 +55,7 @@ pub fn admin(access: &Access, nodes: &[Address]) -> Result<Admin> {
     let mut admin = Admin::default();
     for address in nodes {
         let (host, port) = order(address);
-        let client = access.connect(address).map_err(|reason| Error::Connect { address: address.clone(), reason })?;
+        let client = access.connect(address).map_err(|reason| Common::Connect { address: address.clone(), reason })?;
         admin.add(&host, port, client)?;
     }
     Ok(admin)
@@ -69,7 +71,7 @@ pub fn forbid_failover(work: &Work, value: &str) -> Result<()> {
     let set = |replica: &Address| {
         let mut link = work.connect(replica)?;
         link.ask(&["CONFIG", "SET", "cluster-replica-no-failover", value])?;
-        link.try_ask(&["CONFIG", "REWRITE"]).map(drop)
+        Ok(link.try_ask(&["CONFIG", "REWRITE"]).map(drop)?)
     };
     nodes(work).iter().skip(shards(&work.record)).try_for_each(set)
 }
@@ -157,7 +159,7 @@ fn spread(work: &mut Work) -> Result<()> {
                 work.screen.progress(&format!("{moved} of {all} slots"));
             }
         });
-        work.check_interrupt()?;
+        work.interrupt.check()?;
         match outcome {
             // Slots have moved, so the fault may have passed.
             Err(error) if done > 0 => work.screen.tell(&format!("{error}; trying again")),
@@ -189,7 +191,7 @@ impl Step for Check {
         let (nodes, proxy) = (nodes(work), proxy_address(&work.record));
         wait_until_ready(work, &[&nodes[..], std::slice::from_ref(&proxy)].concat())?;
         forbid_failover(work, "no")?;
-        admin(&work.access, &nodes)?.wait_until_ready(PATIENCE)?;
+        admin(&work.access, &nodes)?.wait_until_ready(TIMEOUT)?;
         let doctor = format!("rubellite doctor {proxy}{}", work.access.flags);
         let verdict = work.wait("waiting for `doctor` to pass", |work| {
             let verdict = examine(&work.access, &proxy);

@@ -2,14 +2,17 @@
 
 use client::Address;
 use inspect::picture::order;
+use operate::Error as Common;
+use operate::config_file::quoted;
+use operate::settings::Settings;
 
 use super::{CROSS_SLOT, PROXY, nodes};
 use crate::error::{Error, Result};
+use crate::inherit;
 use crate::place::doors::{self, Door, Who};
 use crate::place::seat::{self, Seated};
 use crate::recipe::Pair;
 use crate::record::{FINISHED, Record, State};
-use crate::settings::{self, Settings, quoted};
 use crate::step::Step;
 use crate::work::Work;
 use crate::{link_tls, mirror, ours};
@@ -64,7 +67,7 @@ fn restore_settings(work: &mut Work) -> Result<()> {
 
 /// Writes the proxy's configuration from the old server's current settings, and returns those.
 pub fn prepare_proxy(work: &Work, pair: &Pair, doors: &[Door]) -> Result<String> {
-    let taken = settings::take(work, &pair.old, !doors.is_empty())?.text;
+    let taken = inherit::settings(work, &pair.old, !doors.is_empty())?.text;
     configure(work, pair, &taken, doors, |door| door.public).map(|_| taken)
 }
 
@@ -107,7 +110,8 @@ fn rehearse(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<()> {
     proxy.start()?;
     let reply = work.connect(&address).and_then(|mut link| link.ask(&["TYPE", "key"]));
     proxy.stop()?;
-    reply.and_then(|_| configure(work, pair, &taken, doors, |door| door.public)).map(drop)
+    reply?;
+    configure(work, pair, &taken, doors, |door| door.public).map(drop)
 }
 
 /// The first node, once it has loaded its data.
@@ -168,7 +172,7 @@ impl Step for Switch {
         }
         match (!discards).then(|| first_node(work, pair)) {
             Some(Ok(node)) => seat::exchange(work, pair, old, node)?,
-            None | Some(Err(Error::Connect { .. })) => {
+            None | Some(Err(Error::Common(Common::Connect { .. }))) => {
                 proxy.stop().and_then(|()| seat::alone(work, pair, old, true))?
             }
             Some(Err(error)) => return Err(error),

@@ -4,15 +4,19 @@ use std::time::{Duration, Instant};
 
 use discovery::Fields;
 use inspect::text;
+use operate::config_file::quoted;
+use operate::link::Link;
+use operate::settings::Settings;
+use operate::wait::Seen;
 
 use super::doors::{self, Door};
 use crate::deployment::Kind;
 use crate::error::{Error, Result};
+use crate::inherit;
 use crate::recipe::Pair;
-use crate::settings::{self, Settings, quoted};
 use crate::step::Step;
-use crate::work::{Seen, Work};
-use crate::{compare, guard, link_tls, ours};
+use crate::work::Work;
+use crate::{guard, link_tls, ours};
 
 /// How long the same refusal may come back before it counts.
 const REFUSED: Duration = Duration::from_secs(8);
@@ -67,7 +71,7 @@ fn configuration(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<Setting
     if work.record.kind == Kind::One && work.access.server.is_secure() {
         link_tls::set(work, &mut link)?;
     }
-    let mut settings = settings::take(work, &pair.old, true)?;
+    let mut settings = inherit::settings(work, &pair.old, true)?;
     for (name, _) in ANNOUNCED {
         // Without a value it is at its default, and so is ours.
         if let Some(value) = link.setting(name)?.filter(|value| !value.is_empty()) {
@@ -94,7 +98,7 @@ fn configuration(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<Setting
 }
 
 /// The door at which other servers come in.
-pub fn link_door<'a>(link: &mut crate::work::Link, doors: &'a [Door]) -> Result<&'a Door> {
+pub fn link_door<'a>(link: &mut Link, doors: &'a [Door]) -> Result<&'a Door> {
     let is_secure = link.setting("tls-replication")?.is_some_and(|value| value == "yes");
     let name = if is_secure { "tls-port" } else { "port" };
     doors.iter().find(|door| door.name == name).or(doors.first()).ok_or_else(|| Error::NoPorts(link.address.clone()))
@@ -112,7 +116,7 @@ impl Step for Compare {
     fn run(&self, work: &mut Work) -> Result<()> {
         let pair = &self.0;
         wait_for_copy(work, pair)?;
-        let compared = compare::compare(work, &pair.old, &pair.ours())?;
+        let compared = work.compare(&pair.old, &pair.ours())?;
         work.screen.tell(&compared.line());
         if !compared.different.is_empty() {
             let named = compared.different.iter().take(NAMED).cloned().collect::<Vec<_>>().join(", ");

@@ -3,6 +3,8 @@
 
 use client::Address;
 use discovery::sentinel::Instance;
+use operate::Error as Common;
+use operate::wait::Seen;
 
 use super::doors::{self, Who};
 use super::seat;
@@ -11,7 +13,7 @@ use crate::error::{Error, Result};
 use crate::recipe::Pair;
 use crate::record::Record;
 use crate::step::Step;
-use crate::work::{Seen, Work, local_set};
+use crate::work::{Work, local_set};
 use crate::{guard, link_tls};
 
 pub struct Release(pub Pair);
@@ -173,5 +175,6 @@ fn forget(work: &mut Work, sentinel: &Address) -> Result<()> {
 /// The primary that a Sentinel monitors under this name.
 fn monitored(work: &Work, sentinel: &Address, name: &str) -> Result<Instance> {
     let reply = work.connect(sentinel)?.ask(&["SENTINEL", "MASTER", name])?;
-    Instance::parse(&reply).ok_or_else(|| Error::BadReply { address: sentinel.clone(), command: "SENTINEL MASTER" })
+    Instance::parse(&reply)
+        .ok_or_else(|| Common::BadReply { address: sentinel.clone(), command: "SENTINEL MASTER" }.into())
 }

@@ -3,15 +3,15 @@
 use client::Address;
 use inspect::picture::{Server, order};
 use inspect::text::shown;
+use operate::finding::Finding;
 
-use crate::deployment::{Deployment, Kind, is_here};
+use crate::deployment::{Deployment, Kind};
 use crate::error::{Error, Result};
-use crate::finding::Finding;
 use crate::record::Record;
 
 /// The servers on this machine that are not ours yet, the primary first.
 pub fn members(deployment: &Deployment) -> Result<Vec<Address>> {
-    let mut here: Vec<&Server> = deployment.replaced().filter(|server| is_here(server)).collect();
+    let mut here: Vec<&Server> = deployment.replaced().filter(|server| server.is_here()).collect();
     if here.is_empty() {
         let all_are_ours = deployment.replaced().next().is_none();
         return Err(match all_are_ours {
@@ -41,14 +41,14 @@ pub fn rewrites(deployment: &Deployment) -> Vec<String> {
         Some(format!("{file} of {}: {why}", server.address))
     };
     let why = "CONFIG REWRITE stores its new port, replicaof and any other setting changed at run time";
-    let servers = deployment.replaced().filter(|server| is_here(server)).filter_map(|server| line(server, why));
+    let servers = deployment.replaced().filter(|server| server.is_here()).filter_map(|server| line(server, why));
     let why = "the Sentinel records the replicas that come and go";
     servers.chain(deployment.picture.sentinels().filter_map(|server| line(server, why))).collect()
 }
 
 /// What a reboot does after the switchover. Only a configuration file keeps the old server's new port and role.
 pub fn reboot(deployment: &Deployment) -> &'static str {
-    match deployment.picture.data().any(|server| is_here(server) && server.info.text("config_file").is_empty()) {
+    match deployment.picture.data().any(|server| server.is_here() && server.info.text("config_file").is_empty()) {
         true => {
             "Rubellite does not start at boot until you add it to your service manager. An old server without a configuration \
                  file would come back on its original port and in its original role, with stale data: disable its service."
@@ -65,7 +65,7 @@ pub fn findings(deployment: &Deployment) -> Vec<Finding> {
     let mut findings = Vec::new();
     for server in deployment.replaced() {
         let at = server.address.to_string();
-        if !is_here(server) {
+        if !server.is_here() {
             findings.push(elsewhere(server, &at));
             continue;
         }
@@ -84,7 +84,7 @@ pub fn findings(deployment: &Deployment) -> Vec<Finding> {
 
 /// With `--tls`. Rubellite would join the deployment's replication, whose ports the replicas and Sentinels have chosen.
 pub fn plain_links(deployment: &Deployment) -> impl Iterator<Item = Finding> {
-    let joined = deployment.replaced().filter(|server| deployment.kind != Kind::One && is_here(server));
+    let joined = deployment.replaced().filter(|server| deployment.kind != Kind::One && server.is_here());
     joined.filter(|server| server.config.is("tls-replication", "no")).map(|server| {
         Finding::blocker(
             format!("{} replicates without TLS", server.address),

@@ -16,11 +16,12 @@ use std::time::{Duration, Instant};
 
 use client::Value;
 use discovery::Fields;
+use operate::compare::{self, Key};
+use operate::link::Link;
 
 use super::seat::{SEND_AWAY, Seated};
-use crate::compare::{self, Key};
 use crate::error::{Error, Result};
-use crate::work::{Link, Work};
+use crate::work::Work;
 
 /// How long writes wait at most, and how long for the heir to have everything.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -56,8 +57,9 @@ impl Succession<'_> {
         let paused = Instant::now();
         let ready = self.leader.link.ask(&["CLIENT", "PAUSE", &PAUSE.as_millis().to_string(), "WRITE"]);
         let ready = ready
+            .map_err(Error::from)
             .and_then(|_| self.catch_up(paused))
-            .and_then(|()| compare::check_paused(&mut self.leader.link, &mut self.heir.link, &self.busy));
+            .and_then(|()| Ok(compare::check_paused(&mut self.leader.link, &mut self.heir.link, &self.busy)?));
         if let Err(why) = ready {
             // The first error is the one to tell.
             let _ = self.leader.link.try_ask(&["CLIENT", "UNPAUSE"]);
@@ -98,7 +100,7 @@ impl Succession<'_> {
     fn send_to_leader(&mut self, commands: &[Vec<String>]) -> Result<Vec<Value>> {
         let replies = self.leader.link.pipeline(commands)?;
         match commands.iter().zip(&replies).find_map(|(words, reply)| Some((words, reply.as_error()?))) {
-            Some((words, refusal)) => Err(self.leader.link.refused(words, refusal)),
+            Some((words, refusal)) => Err(self.leader.link.refused(words, refusal).into()),
             None => Ok(replies),
         }
     }
@@ -115,7 +117,7 @@ impl Succession<'_> {
     fn come_close(&mut self, work: &mut Work) -> Result<()> {
         let begun = Instant::now();
         loop {
-            work.check_interrupt()?;
+            work.interrupt.check()?;
             let (is_up, behind) = self.behind()?;
             if is_up && behind < CLOSE {
                 return Ok(());

@@ -12,6 +12,9 @@ use client::Address;
 use discovery::{Fields, HostPort};
 use inspect::access::Failure;
 use inspect::picture::order;
+use operate::Error as Common;
+use operate::link::Link;
+use operate::wait::Seen;
 
 use super::copy::{ANNOUNCED, link_door};
 use super::doors::{self, Door, Who};
@@ -21,7 +24,7 @@ use crate::error::{Error, Result};
 use crate::ours::{self, Process};
 use crate::recipe::Pair;
 use crate::step::Step;
-use crate::work::{Link, Seen, Work};
+use crate::work::Work;
 use crate::{link_tls, mirror};
 
 /// As whom a replica comes in.
@@ -143,7 +146,7 @@ pub fn find(work: &Work, pair: &Pair, doors: &[Door], who: Who) -> Result<Option
     for port in private.into_iter().chain([pair.old_port()]) {
         let mut link = match work.connect(&Address::tcp(pair.host(), port)) {
             Ok(link) => link,
-            Err(Error::Connect { address, reason: Failure::Login(_) })
+            Err(Common::Connect { address, reason: Failure::Login(_) })
                 if who == Who::Old && private.is_none_or(|private| private == port) =>
             {
                 return Err(Error::OldPassword(address));
@@ -178,9 +181,9 @@ fn seat(work: &mut Work, pair: &Pair, doors: &[Door], heir: Who) -> Result<()> {
         (Some(old), None) if old.who == Who::Old => {
             // Rubellite may be serving, and only refuse this login. The old server must then remain its replica.
             match (!old.is_public).then(|| work.connect(&pair.old)) {
-                None | Some(Err(Error::Connect { reason: Failure::NotListening, .. })) => {}
+                None | Some(Err(Common::Connect { reason: Failure::NotListening, .. })) => {}
                 Some(Ok(_)) => return Err(Error::PortInUse(pair.old_port())),
-                Some(Err(error)) => return Err(error),
+                Some(Err(error)) => return Err(error.into()),
             }
             let is_public = |door: &Door| old.info.int("master_port") == Some(i64::from(door.public));
             let follows_ours = old.info.is("master_host", pair.host()) && doors.iter().any(is_public);

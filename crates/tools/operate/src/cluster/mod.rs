@@ -1,0 +1,50 @@
+//! `rubellite cluster`: makes a cluster match a layout.
+//!
+//! [`cluster_admin::apply`] decides everything. This module adds the command line, the connections, the clock and the output.
+
+mod from;
+mod network;
+mod options;
+mod plan;
+mod print;
+mod run;
+pub mod sizes;
+pub mod traffic;
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+use client::os_text;
+use cluster_admin::layout::Layout;
+
+use self::options::Parsed;
+use crate::error::Error::Usage;
+use crate::error::Result;
+use crate::screen;
+
+const MAX_LAYOUT_BYTES: u64 = 1 << 20;
+
+pub(crate) fn main(words: &[OsString]) -> Result<()> {
+    match options::parse(words).map_err(Usage)? {
+        Parsed::Help(text) => screen::print(&text),
+        Parsed::Print(request) => print::run(&request.access),
+        Parsed::Run(path, request) => {
+            let layout = load(&path).map_err(|reason| Usage(format!("{}: {reason}", path.display())))?;
+            match &request.from.member {
+                Some(member) => from::run(&request, &layout, member),
+                None => run::run(&request, &layout),
+            }
+        }
+    }
+}
+
+fn load(path: &Path) -> Result<Layout, String> {
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(MAX_LAYOUT_BYTES + 1).read_to_end(&mut bytes));
+    match read.map_err(|error| os_text(&error))? as u64 {
+        ..=MAX_LAYOUT_BYTES => Layout::parse(&bytes),
+        _ => Err("a layout can have at most 1 MB".to_owned()),
+    }
+}

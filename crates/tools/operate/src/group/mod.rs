@@ -1,0 +1,50 @@
+//! `rubellite group`: one subcommand, and one file, for each routine task of a group.
+//!
+//! ```text
+//!   options ─► Layout: members, standbys ─► checks ─► plan ── --apply ──► steps, on an `upgrade::Operation` ─► final check
+//! ```
+//!
+//! Invariants
+//! 1. All checks come before the first change, and without `--apply` there is none.
+//! 2. A rerun resumes. It reads from the servers what it can, and the rest from a `Record`.
+//! 3. No task deletes a member's data, and a restore or a switch takes effect once.
+//! 4. Passwords travel only in connections, pipes and files.
+
+mod archive;
+mod directory;
+mod files;
+mod forget;
+mod layout;
+mod options;
+mod plan;
+mod record;
+mod replace;
+mod restart;
+mod restore;
+mod rotate;
+mod shell;
+mod switch;
+mod wait;
+
+use std::ffi::OsString;
+
+use self::options::{Parsed, Task};
+pub use self::restore::Backups;
+use crate::error::Result;
+use crate::screen;
+
+pub fn main(words: &[OsString], backups: Backups) -> Result<()> {
+    let (task, request) = match options::parse(words)? {
+        Parsed::Print(text) => return screen::print(&text),
+        Parsed::Run(task, request) => (task, request),
+    };
+    match task {
+        Task::Wait => wait::run(&request),
+        Task::Restart => restart::run(&request),
+        Task::Replace { old, new } => replace::run(&request, &old, &new),
+        Task::RotatePassword { file } => rotate::run(*request, &file),
+        Task::Restore { time } => restore::run(&request, &time, backups),
+        Task::Switch { is_group_lost } => switch::run(&request, is_group_lost),
+        Task::Forget { standby } => forget::run(&request, &standby),
+    }
+}

@@ -1,0 +1,163 @@
+//! The servers of an upgrade: a connection to each, and how each is restarted.
+
+use std::net::ToSocketAddrs;
+use std::time::Duration;
+
+use client::{Address, Value};
+use inspect::access::Access;
+use inspect::picture::{Picture, Server};
+use inspect::probe::{Depth, Probe, read_all};
+use inspect::survey::{Survey, survey};
+use inspect::text::{shown, shown_bytes};
+
+use super::command::Hook;
+use super::directory::{Directory, OpenDirectory};
+use super::progress::Progress;
+use super::words::Target;
+use crate::error::{Error, Result};
+use crate::link::Link;
+
+pub const DEPTH: Depth = Depth { settings: true, ..Depth::STATUS };
+
+/// The list of servers is fixed, so that one that is restarting stays in it.
+pub struct Fleet {
+    /// Each server's name in a directory, or its address.
+    pub names: Vec<String>,
+    /// The replicas that a group's primary still lists, although they are no members and are gone.
+    pub vanished: Vec<String>,
+    /// Every reading updates it.
+    pub progress: Progress,
+    seats: Vec<Seat>,
+    starter: Starter,
+}
+
+struct Seat {
+    probe: Probe,
+    access: Access,
+    aliases: Vec<Address>,
+}
+
+enum Starter {
+    Folder(Box<dyn Directory>),
+    /// Only a plan can do without the command.
+    Command(Option<Hook>),
+}
+
+impl Fleet {
+    pub fn open(target: &Target, open_directory: OpenDirectory) -> Result<Fleet> {
+        let seat = |access: Access, address, aliases| Seat { probe: Probe::new(&access, address), access, aliases };
+        let (mut names, mut vanished, mut seats) = (Vec::new(), Vec::new(), Vec::new());
+        let starter = match target {
+            Target::Folder(path) => {
+                let directory = open_directory(path)?;
+                for (name, access) in directory.servers()? {
+                    names.push(name);
+                    seats.push(seat(access.clone(), access.server.address(), Vec::new()));
+                }
+                Starter::Folder(directory)
+            }
+            Target::Servers(access, restart) => {
+                let picture = survey(access).with_sentinels()?.allow_unreachable()?;
+                for server in &picture.servers {
+                    let address = named_address(server).unwrap_or_else(|| server.address.clone());
+                    let name = shown(&address.to_string());
+                    if picture.has_vanished(server) {
+                        vanished.push(name);
+                        continue;
+                    }
+                    let access = if server.is_unverified { access.anonymous() } else { (**access).clone() };
+                    names.push(name);
+                    let aliases = server.addresses().filter(|it| **it != address).cloned().collect();
+                    seats.push(seat(access, address, aliases));
+                }
+                Starter::Command(restart.clone().map(|text| Hook { option: "--restart", text }))
+            }
+        };
+        Ok(Fleet { names, vanished, progress: Progress::default(), seats, starter })
+    }
+
+    /// These servers, whether they run or not.
+    pub fn of(access: &Access, addresses: &[Address], service: Option<Hook>) -> Fleet {
+        let seat =
+            |it: &Address| Seat { probe: Probe::new(access, it.clone()), access: access.clone(), aliases: Vec::new() };
+        Fleet {
+            names: addresses.iter().map(|address| shown(&address.to_string())).collect(),
+            vanished: Vec::new(),
+            progress: Progress::default(),
+            seats: addresses.iter().map(seat).collect(),
+            starter: Starter::Command(service),
+        }
+    }
+
+    /// Reads all servers. Those that fail to answer are in the result too.
+    pub fn read_all(&mut self) -> Picture {
+        let mut servers = read_all(self.seats.iter_mut().map(|seat| &mut seat.probe), DEPTH);
+        servers.iter_mut().zip(&self.seats).for_each(|(server, seat)| server.aliases.clone_from(&seat.aliases));
+        let picture = Survey::of(servers).partial();
+        for (at, server) in picture.servers.iter().enumerate() {
+            self.progress.observe(at, &server.info, picture.primary_of(server).map(|primary| &primary.info));
+        }
+        picture
+    }
+
+    pub fn read(&mut self, at: usize) -> Server {
+        let server = self.seats[at].probe.read(DEPTH);
+        self.progress.observe(at, &server.info, None);
+        server
+    }
+
+    /// Sends a command at most once. An error reply is an error.
+    pub fn ask(&mut self, at: usize, words: &[&str]) -> Result<Value> {
+        let probe = &mut self.seats[at].probe;
+        let address = probe.address().clone();
+        match probe.call(words) {
+            Err(reason) => Err(Error::Connect { address, reason }),
+            Ok(Value::Error(reply)) => {
+                // The value of a directive may be a password.
+                let words = if words.starts_with(&["CONFIG", "SET"]) { &words[..3] } else { words };
+                Err(Error::Refused { address, command: shown(&words.join(" ")), reply: shown_bytes(&reply) })
+            }
+            Ok(reply) => Ok(reply),
+        }
+    }
+
+    pub fn is_member_user(&self, at: usize) -> bool {
+        self.seats[at].access.server.user.as_deref() == Some(b"_member")
+    }
+
+    /// A connection for the checks that are shared with `adopt`.
+    pub fn connect(&self, at: usize) -> Result<Link> {
+        Link::open(&self.seats[at].access, self.seats[at].probe.address())
+    }
+
+    pub fn restart(&mut self, at: usize, within: Duration) -> Result<()> {
+        match &self.starter {
+            Starter::Folder(directory) => directory.restart(at),
+            Starter::Command(_) => self.service(at, "restart", within),
+        }
+    }
+
+    /// Runs the operator's command. It may block while the server saves or loads, as `systemctl` does.
+    pub fn service(&mut self, at: usize, action: &str, within: Duration) -> Result<()> {
+        let Starter::Command(Some(hook)) = &self.starter else {
+            return Err(Error::Usage(format!("no command was given to {action} a server")));
+        };
+        let (hook, address) = (hook.clone(), self.seats[at].probe.address().clone());
+        let child = hook.spawn(&address, |command| command.env("RUBELLITE_ACTION", action))?;
+        self.progress = Progress::default();
+        hook.wait(child, &address, within, || {
+            self.read_all();
+            self.progress.take()
+        })
+    }
+}
+
+/// A cluster node under the host name that it announces, which is what `ssh` knows. A name that leads elsewhere, as that
+/// of a load balancer does, would restart the wrong server.
+fn named_address(server: &Server) -> Option<Address> {
+    let Address::Tcp { port, .. } = server.address else { return None };
+    let (name, ip) = (&server.myself().filter(|node| !node.hostname.is_empty())?.hostname, server.ips.first()?);
+    let found = (name.as_str(), port).to_socket_addrs().ok()?.map(|address| address.ip());
+    let found = Vec::from_iter(found.filter(|other| other.is_ipv4() == ip.is_ipv4()));
+    (!found.is_empty() && found.iter().all(|other| other == ip)).then(|| Address::tcp(name, port))
+}

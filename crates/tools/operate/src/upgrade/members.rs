@@ -1,0 +1,315 @@
+//! From the model of a deployment to the members of a rolling restart, and to what must be repaired or awaited first.
+
+use cluster_admin::Node;
+use cluster_admin::health::{open_slots, uncovered};
+use cluster_admin::order::{Keeps, Member, Members, Part, Way};
+use discovery::Unready;
+use inspect::picture::{Picture, Server};
+use inspect::text::shown;
+use inspect::{durability, group};
+
+use super::release::Release;
+
+/// Which servers are to be restarted.
+#[derive(Clone)]
+pub enum Outdated {
+    /// Those that run another program.
+    OtherThan(Release),
+    /// Those with these run IDs.
+    Processes(Vec<String>),
+}
+
+impl Outdated {
+    pub const NONE: Outdated = Outdated::Processes(Vec::new());
+
+    fn includes(&self, server: &Server) -> bool {
+        match self {
+            Outdated::OtherThan(ours) => ours.replaces(server),
+            Outdated::Processes(ids) => ids.iter().any(|id| server.info.is("run_id", id)),
+        }
+    }
+}
+
+/// The members, or else a line for each problem. `names` are in the order of the servers.
+pub fn read(names: &[String], picture: &Picture, outdated: &Outdated) -> Result<Members, Vec<String>> {
+    let (mut members, mut problems) = (Vec::new(), Vec::new());
+    for (server, name) in picture.servers.iter().zip(names) {
+        let (is_old, primary) = (outdated.includes(server), picture.primary_of(server));
+        problems.extend(problem(picture, server, primary, is_old).map(|what| format!("{name} {what}")));
+        members.push(Member {
+            name: name.clone(),
+            is_old,
+            part: match primary.and_then(|primary| picture.position(&primary.address)) {
+                Some(at) => Part::Follows(at),
+                None if server.is_sentinel() => Part::Sentinel,
+                None => Part::Leads,
+            },
+            way: Way::Alone,
+            may_lead: primary.is_none_or(|primary| may_lead(server, primary)),
+            remembers: server.is_in_cluster() || server.is_member() || !server.info.text("config_file").is_empty(),
+            keeps: match (server.info.text("aof_enabled"), server.config.get("save")) {
+                ("1", _) => Keeps::All,
+                (_, Some("")) => Keeps::Nothing,
+                _ => Keeps::Saves,
+            },
+            keys: server.keys(),
+        });
+    }
+    let nodes = || picture.servers.iter().filter_map(Server::myself);
+    let (open, gaps) = (open_slots(nodes()), uncovered(nodes()));
+    problems.extend((!open.is_empty()).then(|| format!("slots are migrating: {open}")));
+    problems.extend((nodes().next().is_some() && !gaps.is_empty()).then(|| format!("no node serves the slots {gaps}")));
+    if !problems.is_empty() {
+        return Err(problems);
+    }
+    let mut members = Members(members);
+    for at in 0..members.0.len() {
+        let primary = &picture.servers[members.leader(at)];
+        members.0[at].way = match picture.monitors(primary).next() {
+            _ if primary.is_in_cluster() => Way::Cluster,
+            _ if primary.is_member() => Way::Sentinels(primary.info.text("group_name").to_owned()),
+            Some((_, group)) => Way::Sentinels(group.text("name").to_owned()),
+            None => Way::Alone,
+        };
+    }
+    Ok(members)
+}
+
+/// The first reason against a step that a server gives, as a clause after its name.
+fn problem(picture: &Picture, server: &Server, primary: Option<&Server>, is_old: bool) -> Option<String> {
+    let (info, (program, version)) = (&server.info, server.program());
+    let has = |name: &str| !server.config.text(name).is_empty();
+    // An old replica is restarted before it is promoted, and may be unable to become ready until then.
+    let is_excused = is_old && server.is_replica();
+    let (witnesses, up) = (info.number("durability_witnesses"), info.number("durability_witnesses_up"));
+    let has_roster = durability::is_primary(info) && !info.is("durability_version", "0");
+    Some(match server.readiness() {
+        _ if server.failure().is_some() => format!("is unreachable: {}", server.silence()),
+        _ if program != "Rubellite" => format!("is {program} {version}: `rubellite adopt` replaces it"),
+        _ if server.is_sentinel() => return group_problem(picture, server),
+        _ if server.is_member() && !(info.is("group_state", "member") && info.is("group_reason", "none")) => {
+            let fields = ["group_state", "group_reason", "group_waiting_for"].map(|name| info.text(name));
+            let words: Vec<&str> = fields.into_iter().filter(|it| !["", "none"].contains(it)).collect();
+            format!("reports in INFO group: {}", shown(&words.join(", ")))
+        }
+        Err(why @ (Unready::Loading { .. } | Unready::LinkDown { .. })) => why.to_string(),
+        Err(why @ Unready::Reported(_)) if !is_excused => why.to_string(),
+        _ if server.is_replica() && primary.is_none() => "replicates from a server outside this deployment".to_owned(),
+        // A replica that was dropped may not know it yet.
+        _ if !is_excused
+            && primary.is_some_and(|it| can_join(server, it) && !durability::has_member(&it.info, info)) =>
+        {
+            "is not in the in-sync set yet".to_owned()
+        }
+        _ if has_roster && !info.is("durability_state", "leading") => {
+            format!("is {}: {}", info.text("durability_state"), info.text("durability_reason"))
+        }
+        _ if has_roster && witnesses > 0 && up <= witnesses / 2 => {
+            format!("reaches only {up} of its {witnesses} witnesses")
+        }
+        _ if !server.is_replica()
+            && info.replicas().next().is_some()
+            && has("requirepass")
+            && !server.has_primary_password() =>
+        {
+            "has a password but no `masterauth`, so it could not replicate from the new primary".to_owned()
+        }
+        _ => return sentinel_problem(server),
+    })
+}
+
+/// Why a member's own Sentinel could not take part in a failover.
+fn sentinel_problem(member: &Server) -> Option<String> {
+    let sentinel = member.sentinel.as_deref()?;
+    let is_current = |entry: &&discovery::Fields| entry.address("ip", "port") == group::primary(&member.info);
+    let what = match sentinel.watched.iter().find(is_current) {
+        _ if sentinel.failure().is_some() => format!("is unreachable: {}", sentinel.silence()),
+        Some(entry) if !entry.is("usable", "yes") => format!("cannot fail over: {}", entry.text("usable")),
+        Some(entry) if entry.is("flags", "master") => return None,
+        _ => "does not see the current primary".to_owned(),
+    };
+    Some(format!("has a Sentinel port that {what}"))
+}
+
+/// Why a Sentinel could not fail over one of its groups.
+fn group_problem(picture: &Picture, sentinel: &Server) -> Option<String> {
+    let monitors = picture.data().filter(|server| !server.is_replica()).flat_map(|primary| picture.monitors(primary));
+    let found: Vec<_> =
+        monitors.filter(|(it, _)| it.address == sentinel.address).map(|(_, it)| it.text("name")).collect();
+    sentinel.watched.iter().find_map(|group| match (group.text("name"), group.text("usable"), group.text("flags")) {
+        (name, "yes", "master") if found.contains(&name) => None,
+        (name, "yes", "master") => Some(format!("does not know the current primary of {name}")),
+        (name, "yes", flags) => Some(format!("sees {name} as {flags}")),
+        (name, why, _) => Some(format!("cannot fail over {name}: {why}")),
+    })
+}
+
+/// Whether a replica can be promoted once it is ready.
+fn may_lead(replica: &Server, primary: &Server) -> bool {
+    let priority = match durability::is_primary(&primary.info) {
+        true if !can_join(replica, primary) => return false,
+        // INFO shows 0 until it is a member.
+        true => replica.config.get("replica-priority"),
+        false => replica.info.get("slave_priority"),
+    };
+    replica.is_in_cluster() || priority != Some("0")
+}
+
+/// Whether a primary has an in-sync set, and the settings of a replica let it be a member.
+fn can_join(replica: &Server, primary: &Server) -> bool {
+    let config = &replica.config;
+    let evicts = config.is("replica-ignore-maxmemory", "no") && !config.is("maxmemory", "0");
+    durability::is_primary(&primary.info)
+        && (replica.is_member() || !primary.is_member())
+        && replica.info.is("durability_mode", "replicated")
+        && !config.is("replica-read-only", "no")
+        && !evicts
+}
+
+/// Transient states, which block the next step but not the plan: a server's first second, and gossip that has not spread.
+pub fn transition(names: &[String], picture: &Picture) -> Option<String> {
+    let servers = || names.iter().zip(&picture.servers);
+    if let Some((name, _)) = servers().find(|(_, server)| server.readiness() == Err(Unready::Starting)) {
+        return Some(format!("{name} {}", Unready::Starting));
+    }
+    for (name, server) in servers() {
+        let Some(node) = server.myself() else { continue };
+        if node.is_replica() && picture.primary_of(server).and_then(Server::myself).is_some_and(Node::is_replica) {
+            return Some(format!("{name} still replicates from a former primary"));
+        }
+        for (observer, other) in servers() {
+            let what = match other.nodes.iter().find(|seen| seen.id == node.id) {
+                Some(seen) if seen.has_flag("fail") || seen.has_flag("fail?") => "still reports a failure of",
+                Some(seen) if seen.primary != node.primary || seen.slots != node.slots => "has an outdated view of",
+                // An unknown node belongs to the cluster of another site.
+                _ => continue,
+            };
+            return Some(format!("{observer} {what} {name}"));
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use client::Address;
+    use discovery::Fields;
+
+    const PRIMARY: &str = "role:master master_replid:x run_id:p";
+    const REPLICA: &str = "role:slave master_host:db master_port:1 master_link_status:up master_replid:x";
+
+    /// A server of version 1, unless `info` names another.
+    fn server(port: u16, info: &str) -> Server {
+        let mut server = Server::new(Address::tcp("h", port), String::new());
+        server.info = Fields::of_lines(&info.replace(' ', "\n"));
+        server.info.set("rubellite_version", server.info.get("rubellite_version").unwrap_or("1").to_owned());
+        server
+    }
+
+    fn picture(servers: &[Server]) -> (Vec<String>, Picture) {
+        let names = ["a", "b", "c"].map(str::to_owned).to_vec();
+        (names, Picture { servers: servers.to_vec(), ..Picture::default() })
+    }
+
+    fn members(servers: &[Server]) -> Result<Vec<Member>, Vec<String>> {
+        let ours = Release { version: "2".to_owned(), ..Release::of(&server(0, "")) };
+        let (names, picture) = picture(servers);
+        read(&names, &picture, &Outdated::OtherThan(ours)).map(|members| members.0)
+    }
+
+    #[test]
+    fn a_primary_is_found_under_another_name_by_replicas_and_sentinels() {
+        let group = |run_id: &str| {
+            let mut sentinel = server(3, "redis_mode:sentinel");
+            let entry = format!("name:m ip:db port:1 usable:yes flags:master runid:{run_id}");
+            sentinel.watched = vec![Fields::of_lines(&entry.replace(' ', "\n"))];
+            members(&[server(1, PRIMARY), server(2, REPLICA), sentinel])
+        };
+        let replica = &group("p").unwrap()[1];
+        assert_eq!((replica.part, &replica.way), (Part::Follows(0), &Way::Sentinels("m".to_owned())));
+        assert_eq!(group("").unwrap_err(), ["c does not know the current primary of m"]);
+    }
+
+    #[test]
+    fn an_upgraded_replica_is_awaited_until_it_is_ready_and_in_the_in_sync_set() {
+        let group = |version: u8, ready: &str, member: u8| {
+            let leads = "durability_state:leading durability_reason:none durability_version:3";
+            let primary = server(1, &format!("{PRIMARY} {leads} durability_replica0:copy=c,member={member}"));
+            let own = "slave_priority:0 durability_mode:replicated durability_copy:c ready_reason:indexes";
+            members(&[primary, server(2, &format!("{REPLICA} {own} rubellite_version:{version} ready:{ready}"))])
+        };
+        assert!(group(1, "no", 0).unwrap()[1].may_lead, "the plan includes the failover");
+        assert_eq!(group(2, "no", 1).unwrap_err(), ["b is not ready: indexes"]);
+        assert_eq!(group(2, "yes", 0).unwrap_err(), ["b is not in the in-sync set yet"]);
+        assert!(group(2, "yes", 1).is_ok());
+    }
+
+    #[test]
+    fn a_member_is_awaited_until_it_has_its_copy_and_its_seat_and_a_standby_is_not() {
+        let group = |state: &str| {
+            let leads = "durability_state:leading durability_reason:none durability_replica0:copy=c,member=1";
+            let primary = server(1, &format!("{PRIMARY} {leads} group_name:shop group_state:member group_reason:none"));
+            let replica = format!("{REPLICA} durability_mode:replicated rubellite_version:2");
+            let member = server(2, &format!("{replica} durability_copy:c group_state:{state} group_reason:none"));
+            members(&[primary, member, server(3, &format!("{replica} group_state:unlisted"))])
+        };
+        assert_eq!(group("joining").unwrap_err(), ["b reports in INFO group: joining"]);
+        let all = group("member").unwrap();
+        assert_eq!((&all[0].way, all[0].remembers), (&Way::Sentinels("shop".to_owned()), true));
+        assert_eq!([all[1].may_lead, all[2].may_lead], [true, false]);
+    }
+
+    #[test]
+    fn each_problem_is_named() {
+        let changed = |info: &str, config: &str| {
+            let (info, config) = (Fields::of_lines(info), Fields::of_lines(config));
+            Server { info, config, ..server(2, "") }
+        };
+        for (other, expect) in [
+            (server(2, "role:master loading:1 loading_loaded_perc:12.5"), "is loading its data, 12 %"),
+            (server(2, "role:slave master_port:1 master_link_status:down"), "is not connected to its primary"),
+            (server(2, &REPLICA.replace(":x", ":y")), "replicates from a server outside this deployment"),
+            (changed("valkey_version:9.1.2\nrole:master", ""), "is Valkey 9.1.2: `rubellite adopt`"),
+            (changed("", ""), "is unreachable"),
+            (changed("rubellite_version:1\nrole:master\nslave0:ip=h,port=3", "requirepass:(set)"), "`masterauth`"),
+        ] {
+            assert!(members(&[server(1, PRIMARY), other]).unwrap_err()[0].contains(expect), "{expect}");
+        }
+    }
+
+    const BEFORE: [&str; 3] = ["master - 0-16383", "slave a", "slave a"];
+    const AFTER: [&str; 3] = ["slave b", "master - 0-16383", "slave b"];
+
+    /// Each view has the flags, the primary and the slots of the nodes a, b and c.
+    fn check(views: [[&str; 3]; 3]) -> Option<String> {
+        let names = ["a", "b", "c"];
+        let servers = names.iter().zip(views).map(|(observer, view)| {
+            let nodes = names.iter().zip(view).map(|(id, line)| {
+                let words: Vec<&str> = line.split(' ').collect();
+                let myself = if id == observer { "myself," } else { "" };
+                let (role, slots) = (words[..2].join(" "), words[2..].join(" "));
+                Node::parse(&format!("{id} h:1@2 {myself}{role} 0 0 1 connected {slots}")).unwrap()
+            });
+            Server { nodes: nodes.collect(), ..server(1, PRIMARY) }
+        });
+        let (names, picture) = picture(&servers.collect::<Vec<_>>());
+        transition(&names, &picture)
+    }
+
+    #[test]
+    fn a_failover_is_complete_when_every_node_knows_of_it() {
+        assert_eq!([check([BEFORE; 3]), check([AFTER; 3])], [None, None]);
+        let promoted = ["master -", "master - 0-16383", "slave a"];
+        let chained = ["slave b", "master - 0-16383", "slave a"];
+        let failed = ["slave,fail b", "master - 0-16383", "slave b"];
+        for (views, expected) in [
+            ([BEFORE, promoted, BEFORE], "b has an outdated view of a"),
+            ([AFTER, AFTER, BEFORE], "c has an outdated view of a"),
+            ([chained; 3], "c still replicates from a former primary"),
+            ([AFTER, failed, AFTER], "b still reports a failure of a"),
+        ] {
+            assert_eq!(check(views).as_deref(), Some(expected));
+        }
+    }
+}

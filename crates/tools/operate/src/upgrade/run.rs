@@ -1,0 +1,83 @@
+//! Prints the plan of an upgrade, and carries it out.
+
+use cluster_admin::order::{Members, Step, Way};
+use inspect::picture::Picture;
+
+use super::directory::OpenDirectory;
+use super::effects;
+use super::fleet::Fleet;
+use super::members::{self, Outdated};
+use super::operation::{Operation, line};
+use super::release::Release;
+use super::words::{Request, Target};
+use crate::error::{Error, Result};
+use crate::screen;
+
+pub fn run(request: &Request, ours: Release, open_directory: OpenDirectory) -> Result<()> {
+    let mut fleet = Fleet::open(&request.target, open_directory)?;
+    let picture = fleet.read_all();
+    screen::print(&format!("This program is {ours}.\n\n{}\n", table(&fleet.names, &picture)))?;
+    for name in &fleet.vanished {
+        screen::print(&format!(
+            "{name} is left out: it is no member, is unreachable and has stopped replicating.\n\n"
+        ))?;
+    }
+    let is_down = picture.servers.iter().any(|it| it.away.is_some()) && matches!(request.target, Target::Folder(_));
+    let hint = if is_down { "\n`rubellite up` starts the servers that are down." } else { "" };
+    let outdated = Outdated::OtherThan(ours.clone());
+    let members =
+        members::read(&fleet.names, &picture, &outdated).map_err(|problems| Error::Unhealthy { problems, hint })?;
+    let homes = members.homes(request.same_primaries);
+    let steps = members.steps(&homes);
+    if steps.is_empty() {
+        return screen::print("All servers already run this version.\n");
+    }
+    screen::print(&plan(&members, &steps, &homes))?;
+    screen::print(&effects::describe(&fleet, &picture.servers, &members, &steps)?)?;
+    let mut blockers: Vec<Error> = members.dangers(&steps).into_iter().map(Error::DataLoss).collect();
+    blockers.extend(effects::missing_commands(&fleet, &members, &steps)?);
+    let has_failover = steps.iter().any(|step| matches!(step, Step::HandOver { .. }));
+    let mut servers = picture.servers.iter().enumerate();
+    let lacks_login = servers.any(|(at, it)| it.is_member() && it.has_member_password() && !fleet.is_member_user(at));
+    blockers.extend((has_failover && lacks_login).then_some(Error::NotMemberUser));
+    if !blockers.is_empty() {
+        return Err(Error::Blocked(blockers));
+    }
+    if !request.apply {
+        return screen::print("\nNothing was changed. Rerun with --apply to carry out the plan.\n");
+    }
+    screen::print("\n")?;
+    let mut upgrade = Operation::new(fleet, outdated, request.within)?;
+    upgrade.roll(&homes, &steps).map_err(|cause| {
+        let picture = upgrade.fleet.read_all();
+        Error::Stopped { cause: Box::new(cause), table: table(&upgrade.fleet.names, &picture) }
+    })?;
+    screen::print(&format!("All servers run {ours} now.\n"))
+}
+
+/// The role and release of each server.
+fn table(names: &[String], picture: &Picture) -> String {
+    let rows = names.iter().zip(&picture.servers).map(|(name, server)| {
+        let release = if server.info.is_empty() { server.silence() } else { Release::of(server).to_string() };
+        [name.clone(), server.role().to_owned(), release]
+    });
+    let rows: Vec<[String; 3]> = rows.collect();
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let (name, role) = (width(0), width(1));
+    rows.iter().map(|row| format!("  {:name$}  {:role$}  {}\n", row[0], row[1], row[2])).collect()
+}
+
+fn plan(members: &Members, steps: &[Step], homes: &[usize]) -> String {
+    let mut text = String::from("Plan:\n");
+    for (number, step) in (1..).zip(steps) {
+        text.push_str(&format!("  {number}. {}\n", line(members, *step, homes)));
+    }
+    let alone = |step: &&Step| matches!(step, Step::HandOver { from, .. } if members.0[*from].way == Way::Alone);
+    if let Some(Step::HandOver { from, .. }) = steps.iter().find(alone) {
+        text.push_str(&format!(
+            "Without Sentinel or Cluster, clients that know only {} cannot write until it is the primary again.\n",
+            members.0[*from].name
+        ));
+    }
+    text
+}
