@@ -6,6 +6,7 @@
 //! | no core crate names a type or a command of a family | `core_names.rs` |
 //! | the modules of `node` and `service` form a strict order | `module_order.rs` |
 //! | so do the stages of a request in `node::run` | `stages.rs` |
+//! | the modules of a tool form no cycle | `cycles.rs` |
 //! | features use handles, only drivers use `node`, and the command path names no roster type | `features.rs` |
 //! | every dependency from outside has a reason and a user | `dependencies.rs` |
 //! | files, sockets, threads, clocks and chance only in the crates made for them | `purity.rs` |
@@ -26,6 +27,7 @@
 mod book;
 mod commands;
 mod core_names;
+mod cycles;
 mod dependencies;
 mod directives;
 mod errors;
@@ -98,6 +100,7 @@ pub fn run(root: &Path) -> Vec<Finding> {
     dependencies::check(root, &members, &mut findings);
     module_order::check(&members, &mut findings);
     stages::check(&members, &mut findings);
+    cycles::check(&members, &mut findings);
     features::check(&members, &mut findings);
     purity::check(&members, &mut findings);
     errors::check(&members, &mut findings);

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cluster_admin::planner::Functions;
-use discovery::sentinel::Instance;
+use cluster_admin::planner::Report;
 use discovery::{Fields, Node};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
@@ -96,25 +95,9 @@ pub struct Member {
     pub pod: Pod,
     pub group: Group,
     pub ordinal: usize,
-    /// Empty if it has not answered.
+    /// Empty if it has not answered. It has the functions of a primary while a shard [may lack them](Observed::may_lack_functions),
+    /// and the keys by slot in a shard that is to be removed.
     pub report: Report,
-}
-
-#[derive(Clone, Debug, Default)]
-pub struct Report {
-    /// Why it has not answered.
-    pub error: String,
-    pub info: Fields,
-    pub config: Fields,
-    pub users: Vec<String>,
-    pub nodes: Vec<Node>,
-    pub migrations: Vec<Fields>,
-    /// Those of a primary, while a shard [may lack them](Observed::may_lack_functions).
-    pub functions: Option<Functions>,
-    /// The keys in each slot of a shard that is to be removed.
-    pub slot_keys: Vec<u64>,
-    /// What a Sentinel monitors: the primary, the replicas and the other Sentinels.
-    pub instances: Vec<Instance>,
 }
 
 #[derive(Clone, Debug)]
@@ -149,7 +132,7 @@ impl Member {
 
     /// Its own line of `CLUSTER NODES`.
     pub fn node(&self) -> Option<&Node> {
-        self.report.nodes.iter().find(|node| node.has_flag("myself"))
+        self.report.node()
     }
 
     pub fn slots(&self) -> usize {

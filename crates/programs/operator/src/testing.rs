@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use cluster_admin::planner::Report;
 use cluster_admin::{Node, NodeId, Slot, SlotSet};
 use discovery::sentinel::Instance;
 use discovery::{Address, Fields};
@@ -12,7 +13,7 @@ use crate::desired::secrets::Secrets;
 use crate::desired::{Desired, final_size};
 use crate::names::{Group, Names, PORT};
 use crate::objects;
-use crate::observed::{Claim, Member, Observed, Pod, Report, Trial, text};
+use crate::observed::{Claim, Member, Observed, Pod, Trial, text};
 use crate::plan::{self, Action, Next, health};
 use crate::problem::Problem;
 use crate::resource::{Files, Spec, Topology};

@@ -5,8 +5,6 @@ use inspect::picture::{Picture, Server};
 use inspect::survey::survey;
 
 use crate::error::Result;
-use crate::recipe::Recipe;
-use crate::{cluster, grow, place};
 
 /// How the servers of a deployment belong together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,14 +50,6 @@ impl Kind {
             Kind::Replicas => "a primary with replicas",
             Kind::Sentinels => "a primary with replicas, monitored by Sentinel",
             Kind::Cluster => "a cluster",
-        }
-    }
-
-    pub fn recipe(self) -> &'static Recipe {
-        match self {
-            Kind::One | Kind::Replicas | Kind::Sentinels => &place::RECIPE,
-            Kind::Cluster => &cluster::RECIPE,
-            Kind::Grow => &grow::RECIPE,
         }
     }
 }

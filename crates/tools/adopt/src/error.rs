@@ -159,7 +159,7 @@ pub enum Error {
     )]
     ShardLost(String),
     #[error("{0}. The nodes must reach each other's bus ports; with TLS, each also needs a certificate for clients")]
-    NotJoined(cluster_admin::execute::Error),
+    NotJoined(operate::Error),
     #[error("{0}\nNo slot has moved. Rerun `rubellite adopt finish`, or roll back with `rubellite adopt back`")]
     FinishNotBegun(Box<Error>),
     #[error("new-node is for a cluster that `adopt --shards` has finished")]
@@ -168,8 +168,6 @@ pub enum Error {
     NotThePrimary(Address),
     #[error("{0} has keys, slots or other nodes. Use an empty node, or empty it with FLUSHALL and CLUSTER RESET")]
     NotEmpty(Address),
-    #[error(transparent)]
-    Cluster(#[from] cluster_admin::execute::Error),
     #[error("{0}\nRerun `rubellite adopt finish` to resume")]
     FinishStopped(Box<Error>),
     #[error(transparent)]

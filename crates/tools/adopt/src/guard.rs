@@ -6,7 +6,7 @@ use discovery::Fields;
 use operate::link::Link;
 
 use crate::error::{Error, Result};
-use crate::recipe::Pair;
+use crate::pair::Pair;
 use crate::record::Record;
 use crate::work::Work;
 

@@ -15,10 +15,11 @@ use operate::wait::Seen;
 
 use crate::deployment::Kind;
 use crate::error::{Error, Result};
+use crate::pair::Pair;
 use crate::place::copy::{Compare, Start};
 use crate::place::doors::{self, Door, Who};
-use crate::place::seat::{self, Exchange, Seated};
-use crate::recipe::Pair;
+use crate::place::seat::{self, Exchange};
+use crate::place::seated::Seated;
 use crate::record::{Record, State};
 use crate::step::Step;
 use crate::work::Work;

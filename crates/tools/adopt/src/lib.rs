@@ -24,7 +24,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `words`, `error` | command line and errors |
-//! | `deployment` | the surveyed deployment, and its kind |
+//! | `deployment`, `pair` | the surveyed deployment and its kind; an old server with its replacement |
 //! | `checks`, `inherit` | checks common to all kinds; configuration and users to carry over |
 //! | `record`, `step`, `recipe` | the progress file; doing and undoing steps; the interface of a deployment kind |
 //! | `work`, `ours` | the context of a step; the new servers |
@@ -34,7 +34,7 @@
 //! | `cluster/` | clusters: new nodes join as replicas and are promoted |
 //! | `grow/` | `--shards`: one server becomes a cluster behind a proxy |
 //!
-//! To add a kind, write a `recipe::Recipe` and name it in `deployment::Kind::recipe`.
+//! To add a kind, write a `recipe::Recipe` and name it in `run::recipe`.
 
 #![forbid(unsafe_code)]
 
@@ -49,6 +49,7 @@ mod last_copy;
 mod link_tls;
 mod mirror;
 mod ours;
+mod pair;
 mod place;
 mod recipe;
 mod record;

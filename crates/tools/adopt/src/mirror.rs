@@ -24,7 +24,7 @@ use operate::settings::{self, read};
 
 use crate::deployment::Kind;
 use crate::error::{Error, Result};
-use crate::recipe::Pair;
+use crate::pair::Pair;
 use crate::record::Record;
 use crate::work::Work;
 

@@ -16,7 +16,7 @@ use topology::process;
 
 use crate::deployment::Kind;
 use crate::error::{Error, Result};
-use crate::recipe::Pair;
+use crate::pair::Pair;
 use crate::record::Record;
 use crate::work::Work;
 

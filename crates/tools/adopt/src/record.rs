@@ -22,7 +22,7 @@ use client::Address;
 
 use crate::deployment::Kind;
 use crate::error::{Error, Result};
-use crate::recipe::Pair;
+use crate::pair::Pair;
 
 const FILE: &str = "adoption";
 const HEAD: &str = "# Written by `rubellite adopt`, which resumes from this file. Do not edit it.\n";

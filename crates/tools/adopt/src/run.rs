@@ -13,12 +13,13 @@ use operate::screen::{self, Screen};
 use crate::checks;
 use crate::deployment::{Deployment, Kind};
 use crate::error::{Error, Result};
-use crate::recipe::Pair;
+use crate::pair::Pair;
+use crate::recipe::Recipe;
 use crate::record::{FINISHED, Record, State};
 use crate::step::{self, Step};
 use crate::words::{Request, Verb};
 use crate::work::Work;
-use crate::{grow, last_copy, ours, serving};
+use crate::{cluster, grow, last_copy, ours, place, serving};
 
 /// In the record: clients could read and write after the switchover. A later fault does not cause a rollback.
 const SERVED: &str = "served";
@@ -44,7 +45,7 @@ pub fn run(request: &Request) -> Result<()> {
         Verb::NewNode if is_finished && record.kind == Kind::Grow => new_node(request, record),
         Verb::NewNode => Err(Error::NotGrown),
         Verb::Finish if is_finished && request.stops_old => {
-            work(&request.access, record).and_then(|mut work| (work.record.kind.recipe().stop_old)(&mut work))
+            work(&request.access, record).and_then(|mut work| (recipe(work.record.kind).stop_old)(&mut work))
         }
         _ if is_finished => Err(Error::Finished(record.folder.clone())),
         Verb::Adopt if !request.apply => Err(Error::Unfinished(record.folder.clone())),
@@ -58,6 +59,14 @@ fn print(text: &str) -> Result<()> {
     Ok(screen::print(text)?)
 }
 
+fn recipe(kind: Kind) -> &'static Recipe {
+    match kind {
+        Kind::One | Kind::Replicas | Kind::Sentinels => &place::RECIPE,
+        Kind::Cluster => &cluster::RECIPE,
+        Kind::Grow => &grow::RECIPE,
+    }
+}
+
 fn place(record: &Record) -> String {
     record.folder.display().to_string()
 }
@@ -65,7 +74,7 @@ fn place(record: &Record) -> String {
 /// Looks, tells, and goes on if it is told to.
 fn begin(request: &Request) -> Result<()> {
     let deployment = Deployment { grows: request.growth.shards > 0, ..Deployment::look(&request.access)? };
-    let recipe = if deployment.grows { Kind::Grow } else { deployment.kind }.recipe();
+    let recipe = recipe(if deployment.grows { Kind::Grow } else { deployment.kind });
     let mut findings = checks::findings(&deployment, request);
     let plan = (recipe.plan)(&deployment, request, &mut findings);
     findings.extend(plan.as_ref().err().map(|error| Finding::blocker(error.to_string(), "", "")));
@@ -105,7 +114,7 @@ fn begin(request: &Request) -> Result<()> {
 
 /// The files that the plan creates and rewrites, and what a reboot does.
 fn effects(deployment: &Deployment, plan: &Record, request: &Request) -> String {
-    let (recipe, folder) = (plan.kind.recipe(), std::path::absolute(&request.folder).unwrap_or_default());
+    let (recipe, folder) = (recipe(plan.kind), std::path::absolute(&request.folder).unwrap_or_default());
     let local = ours::all(plan).filter(|it| request.growth.nodes.is_empty() || it.is_proxy());
     let created = local.map(|it| {
         format!("creates {}: Rubellite's configuration, data, log and PID file", folder.join(it.node.name).display())
@@ -139,13 +148,13 @@ fn same_folder(record: &Record) -> String {
 }
 
 fn go_on(request: &Request, record: Record) -> Result<()> {
-    let steps = (record.kind.recipe().steps)(&record);
+    let steps = (recipe(record.kind).steps)(&record);
     let mut work = work(&request.access, record)?;
     let words = format!("{}{}", same_folder(&work.record), request.access.flags);
     if !has_switched(&work.record, &steps) {
         serving::note_before(&mut work)?;
     }
-    let result = (work.record.kind.recipe().revive)(&mut work)
+    let result = (recipe(work.record.kind).revive)(&mut work)
         .and_then(|()| last_copy::before_apply(&mut work, request.force))
         .and_then(|()| last_copy::check_ours(&mut work))
         .and_then(|()| step::forward(&mut work, &steps))
@@ -216,7 +225,7 @@ fn has_switched(record: &Record, steps: &[Box<dyn Step>]) -> bool {
 
 /// Rubellite is stopped only when the old servers serve. Until then it is their replica, and can take over again.
 fn roll_back(mut work: Work, kind: Rollback) -> Result<()> {
-    let (recipe, force) = (work.record.kind.recipe(), kind == Rollback::Forced);
+    let (recipe, force) = (recipe(work.record.kind), kind == Rollback::Forced);
     let steps = (recipe.steps)(&work.record);
     work.keeps_old_settings = kind == Rollback::Automatic;
     if let Err(error) = (recipe.revive)(&mut work) {
@@ -253,7 +262,7 @@ fn roll_back(mut work: Work, kind: Rollback) -> Result<()> {
 }
 
 fn finish(request: &Request, record: Record) -> Result<()> {
-    let recipe = record.kind.recipe();
+    let recipe = recipe(record.kind);
     if let Some(step) = (recipe.steps)(&record).iter().find(|step| record.state(&step.name()) != Some(State::Done)) {
         return Err(Error::StepIncomplete(step.plan()));
     }
@@ -314,7 +323,7 @@ fn status(work: &mut Work) -> Result<()> {
         };
         format!("  {state}  {}\n", shown(&step.plan()))
     };
-    let recipe = record.kind.recipe();
+    let recipe = recipe(record.kind);
     let mut steps = (recipe.steps)(record);
     if record.state(FINISHED).is_some() {
         steps.extend((recipe.prepare)(record).into_iter().chain((recipe.farewell)(record)));
@@ -345,4 +354,33 @@ fn status(work: &mut Work) -> Result<()> {
         return Err(lost);
     }
     print(&serves)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each file is the record of an adoption that 0.7.0 has switched over. Any number of its lines is that of an interrupted one.
+    #[test]
+    fn an_adoption_that_0_7_0_has_begun_resumes_after_its_last_completed_step() {
+        for kind in [Kind::One, Kind::Replicas, Kind::Sentinels, Kind::Cluster, Kind::Grow] {
+            let text = std::fs::read_to_string(format!("fixtures/0.7.0/{}", kind.name())).unwrap();
+            let (directory, begun) = (tempfile::tempdir().unwrap(), text.match_indices("\nbegun "));
+            let open = |text: &str| {
+                std::fs::write(directory.path().join("adoption"), text).unwrap();
+                let record = Record::open(directory.path()).unwrap().unwrap();
+                let mut steps = (recipe(record.kind).steps)(&record).into_iter().map(|step| step.name());
+                (steps.find(|name| record.state(name) != Some(State::Done)), record)
+            };
+            for (at, _) in begun {
+                assert_eq!(
+                    open(&text[..=at]).0.map(|name| format!("begun {name}")).as_deref(),
+                    text[at + 1..].lines().next()
+                );
+            }
+            let (next, record) = open(&text);
+            assert_eq!((next, record.kind, record.note(SERVED)), (None, kind, Some("yes")));
+            assert_eq!(place::doors::noted(&record, &record.pairs[0]).is_some(), kind != Kind::Cluster);
+        }
+    }
 }

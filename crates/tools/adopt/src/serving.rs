@@ -21,7 +21,7 @@ use crate::cluster::members;
 use crate::deployment::Kind;
 use crate::error::{Error, Result};
 use crate::grow;
-use crate::recipe::Pair;
+use crate::pair::Pair;
 use crate::record::{Record, State};
 use crate::work::Work;
 

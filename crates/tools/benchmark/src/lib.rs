@@ -72,6 +72,11 @@ fn failure(line: impl Into<String>) -> Failure {
     Failure::Line(line.into())
 }
 
+/// The failure of an error reply.
+fn refused(text: &[u8], line: String) -> Failure {
+    if resp::error::common::is_unknown_command(text) { Failure::Unknown(line) } else { Failure::Line(line) }
+}
+
 /// Runs the tool: `args` begins with the name it was called by. The result is the exit code.
 pub fn main(args: &[OsString]) -> i32 {
     let called = args.first().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();

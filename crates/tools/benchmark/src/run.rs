@@ -16,18 +16,11 @@ use crate::options::{End, Format};
 use crate::plan::Plan;
 use crate::screen::Screen;
 use crate::tally::{Phase, Tally};
-use crate::worker::{WAKE, Worker};
+use crate::worker::{Report, WAKE, Worker};
 use crate::{Failure, failure};
 
 /// How often progress is shown.
 const TICK: Duration = Duration::from_millis(250);
-
-/// What a worker tells.
-pub enum Report {
-    /// All its connections are made.
-    Ready,
-    Over(Result<Latencies, Failure>),
-}
 
 /// What was measured.
 #[derive(Debug)]

@@ -9,9 +9,8 @@ use mio::net::{TcpStream, UnixStream};
 #[cfg(target_os = "linux")]
 use socket2::{Domain, Protocol, Socket as RawSocket, Type};
 
-use crate::Failure;
 use crate::options::Options;
-use crate::worker::refused;
+use crate::{Failure, refused};
 
 /// A server by the address at which it answered.
 #[derive(Clone, Debug)]

@@ -31,11 +31,17 @@ use crate::cluster::Cluster;
 use crate::latency::Latencies;
 use crate::placeholder::Numbers;
 use crate::plan::Plan;
-use crate::run::Report;
 use crate::screen::complain;
 use crate::skip::Skipper;
 use crate::tally::{Phase, Tally};
-use crate::{Failure, failure};
+use crate::{Failure, failure, refused};
+
+/// What a worker reports to the main thread.
+pub enum Report {
+    /// All its connections are made.
+    Ready,
+    Over(Result<Latencies, Failure>),
+}
 
 /// The token of the waker; connections have the tokens from zero on.
 pub const WAKE: Token = Token(usize::MAX);
@@ -407,11 +413,6 @@ impl Slots<'_> {
         }
         Ok(())
     }
-}
-
-/// The failure of an error reply.
-pub fn refused(text: &[u8], line: String) -> Failure {
-    if resp::error::common::is_unknown_command(text) { Failure::Unknown(line) } else { Failure::Line(line) }
 }
 
 fn unreachable(plan: &Plan<'_>, node: usize, error: &io::Error) -> Failure {

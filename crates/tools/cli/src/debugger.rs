@@ -10,69 +10,15 @@
 //! colours; everything that is typed goes to the debugger, `help` included. The reply of the script itself follows the
 //! line `<endsession>`.
 
-use std::path::PathBuf;
-
 use client::Value;
 
-use crate::failure::{Failure, fatal};
+use crate::failure::Failure;
 use crate::format::Style;
-use crate::repl::{self, Leave};
 use crate::screen;
-use crate::session::Session;
+use crate::session::{Debugger, Session};
 
-const BANNER: &str = "Lua debugging session started, please use:\n\
-                      quit    -- End the session.\n\
-                      restart -- Restart the script in debug mode again.\n\
-                      help    -- Show Lua script debugging commands.\n";
-pub const PROMPT: &str = "lua debugger> ";
-
-/// What a session knows of the script that is debugged in it.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Debugger {
-    /// The next EVAL is debugged.
-    pub armed: bool,
-    /// Replies are the debugger's.
-    pub active: bool,
-    /// The debugger has said so, and the script's reply comes next.
-    ended: bool,
-    /// The script runs on the data itself, nothing is rolled back.
-    sync: bool,
-    /// There is a script that `restart` may run again.
-    pub can_restart: bool,
-}
-
-/// `--eval` with `--ldb`: the exit code.
-pub fn run(session: &mut Session, file: PathBuf, words: Vec<Vec<u8>>, sync: bool) -> Result<i32, Failure> {
-    let mut input = None;
-    loop {
-        screen::print_line(BANNER)?;
-        let script = crate::oneshot::read_script(&file)?;
-        session.connect(true).map_err(|_| Failure::Exit(1))?;
-        let mode: &[u8] = if sync { b"sync" } else { b"yes" };
-        let mut answer = session.call(&[&b"SCRIPT"[..], b"DEBUG", mode, &engine(&script)])?;
-        if answer.as_error().is_some() {
-            // Servers that do not know engines refuse the word.
-            answer = session.call(&[&b"SCRIPT"[..], b"DEBUG", mode])?;
-        }
-        if let Some(text) = answer.as_error() {
-            return Err(fatal(format_args!("Error: {}", String::from_utf8_lossy(text))));
-        }
-        session.debugger = Debugger { armed: true, sync, can_restart: true, ..Debugger::default() };
-        session.issue(&crate::oneshot::eval_command(script, words.clone()), 1)?;
-        if session.debugger.ended {
-            session.debugger.ended = false;
-            screen::print_line("Eval debugging session can't start:")?;
-            return session.read_reply(false).map(|_| 0);
-        }
-        match repl::converse(session, &mut input)? {
-            Leave::With(code) => return Ok(code),
-            Leave::Restart => screen::print_line("")?,
-        }
-    }
-}
-
-/// The word behind `#!`, or the engine that every server has.
-fn engine(script: &[u8]) -> Vec<u8> {
+/// The word after `#!`, or the engine that every server has.
+pub fn engine(script: &[u8]) -> Vec<u8> {
     let Some(rest) = script.strip_prefix(b"#!") else { return b"lua".to_vec() };
     rest.iter().copied().take_while(|byte| !matches!(byte, b'\r' | b'\n' | b' ')).collect()
 }

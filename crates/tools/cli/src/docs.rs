@@ -13,39 +13,7 @@ use std::collections::BTreeSet;
 
 use resp::inline;
 
-use crate::hint;
-
-/// What a word of the syntax may be.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Kind {
-    /// Anything: strings, keys, patterns.
-    #[default]
-    Text,
-    /// Whole numbers, times included.
-    Integer,
-    Double,
-    /// The token alone.
-    PureToken,
-    /// One of the parts.
-    OneOf,
-    /// All parts, in order.
-    Block,
-}
-
-/// One argument of a command, as a grammar.
-#[derive(Clone, Debug, Default)]
-pub struct Argument {
-    /// How it is written in a syntax.
-    pub display: String,
-    pub kind: Kind,
-    /// The literal word that stands before it.
-    pub token: Option<String>,
-    pub optional: bool,
-    pub multiple: bool,
-    /// Each repetition begins with the token.
-    pub repeats_token: bool,
-    pub parts: Vec<Argument>,
-}
+use crate::hint::{self, Argument, Kind};
 
 /// A command or a subcommand.
 #[derive(Clone, Debug)]

@@ -1,6 +1,6 @@
 //! Why a step of the program did not come to its end.
 
-use crate::screen::complain;
+use std::io::{self, Write};
 
 /// What the caller has to do; what had to be said was said already, unless it is in here.
 #[derive(Debug)]
@@ -15,6 +15,11 @@ pub enum Failure {
 
 /// A failure that ends the program with exit code 1 after one line on standard error.
 pub fn fatal(line: impl std::fmt::Display) -> Failure {
-    complain!("{line}");
+    write_error_line(format_args!("{line}"));
     Failure::Exit(1)
+}
+
+/// A line on standard error.
+pub fn write_error_line(line: std::fmt::Arguments<'_>) {
+    let _ = writeln!(io::stderr(), "{line}");
 }

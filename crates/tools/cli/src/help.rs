@@ -3,6 +3,8 @@
 use std::fmt::Write;
 use std::sync::Arc;
 
+use discovery::Fields;
+
 use crate::docs::{CommandTable, Entry};
 use crate::failure::Failure;
 use crate::screen;
@@ -52,13 +54,30 @@ impl Session {
         if self.link.is_none() {
             let _ = self.connect(false);
         }
-        let table = Arc::new(match CommandTable::load(self) {
+        let table = Arc::new(match self.load_commands() {
             Ok(table) => table,
             Err(exit @ Failure::Exit(_)) => return Err(exit),
             Err(_) => CommandTable::built_in(None),
         });
         self.commands = Some(table.clone());
         Ok(table)
+    }
+
+    fn load_commands(&mut self) -> Result<CommandTable, Failure> {
+        if self.link.is_none() {
+            return Ok(CommandTable::built_in(None));
+        }
+        let docs = self.call(&["COMMAND", "DOCS"])?;
+        if docs.as_error().is_none() {
+            return Ok(CommandTable::of_docs(&docs));
+        }
+        // `HELLO` may have reported the version.
+        if self.server_version.is_none() {
+            let info = Fields::of_info(&self.call(&["INFO", "SERVER"])?);
+            self.server_version = info.get(self.vocabulary.version_field).map(str::to_owned);
+        }
+        let commands = self.call(&["COMMAND"])?;
+        Ok(CommandTable::of_commands(self.server_version.as_deref(), &commands))
     }
 
     fn general_help(&self) -> String {

@@ -17,7 +17,37 @@
 //!
 //! Cost: linear in the words, times the options that are open at each.
 
-use crate::docs::{Argument, Kind};
+/// What a word of the syntax may be.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Kind {
+    /// Anything: strings, keys, patterns.
+    #[default]
+    Text,
+    /// Whole numbers, times included.
+    Integer,
+    Double,
+    /// The token alone.
+    PureToken,
+    /// One of the parts.
+    OneOf,
+    /// All parts, in order.
+    Block,
+}
+
+/// One argument of a command, as a grammar.
+#[derive(Clone, Debug, Default)]
+pub struct Argument {
+    /// How it is written in a syntax.
+    pub display: String,
+    pub kind: Kind,
+    /// The literal word that stands before it.
+    pub token: Option<String>,
+    pub optional: bool,
+    pub multiple: bool,
+    /// Each repetition begins with the token.
+    pub repeats_token: bool,
+    pub parts: Vec<Argument>,
+}
 
 /// How far one argument was matched. The tree has the shape of the argument's.
 #[derive(Clone, Debug, Default)]

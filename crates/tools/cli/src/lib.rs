@@ -24,6 +24,7 @@
 
 #![forbid(unsafe_code)]
 
+mod cluster_request;
 mod command;
 mod debugger;
 mod docs;

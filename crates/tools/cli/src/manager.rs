@@ -31,7 +31,6 @@ mod membership;
 mod plan_json;
 mod progress;
 mod rebalance;
-mod request;
 mod reshard;
 mod shards;
 mod shared_config;
@@ -51,8 +50,8 @@ use serde_json::{Map, Value};
 pub use balance_error::BalanceError;
 pub use measure::slot_memory;
 pub use rebalance::{amount, check_spread, spread_by_memory};
-pub use request::{By, Request};
 
+use crate::cluster_request::Request;
 use crate::failure::{Failure, fatal};
 use crate::format::Style;
 use crate::input;
@@ -61,6 +60,13 @@ use crate::options::Options;
 use crate::screen;
 use crate::vocabulary::Vocabulary;
 use words::Words;
+
+/// Whether moves are shown: a line for each slot, a dot for each key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Voice {
+    Loud,
+    Quiet,
+}
 
 /// How a line is coloured where colours are understood.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,5 +1,6 @@
 //! The programs within the program: each is asked for by a flag and takes the place of a command.
 
+mod debug;
 mod hints;
 mod hotkeys;
 mod intrinsic;
@@ -21,7 +22,6 @@ use std::time::Duration;
 use client::Value;
 use signal_hook::consts::SIGINT;
 
-use crate::debugger;
 use crate::failure::{Failure, fatal};
 use crate::oneshot;
 use crate::options::Mode;
@@ -53,7 +53,7 @@ pub fn run(session: &mut Session, mode: Mode, words: Vec<Vec<u8>>) -> Result<i32
         Mode::Hint(line) => hints::show(session, &line),
         Mode::HintFile(file) => return hints::compare(session, &file),
         Mode::Eval(file) => return oneshot::eval(session, &file, words),
-        Mode::Debug { script, sync } => return debugger::run(session, script, words, sync),
+        Mode::Debug { script, sync } => return debug::run(session, script, words, sync),
     };
     match done {
         Ok(()) => Ok(0),

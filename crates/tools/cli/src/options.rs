@@ -6,8 +6,8 @@ use std::time::Duration;
 use arguments::Server;
 use client::Family;
 
+use crate::cluster_request::Request;
 use crate::format::Style;
-use crate::manager::Request;
 
 /// RESP2 unless asked otherwise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -26,13 +26,8 @@ pub fn print_line(text: &str) -> Result<(), Failure> {
     print(format!("{text}\n").as_bytes())
 }
 
-/// A line on standard error.
-pub fn write_error_line(line: std::fmt::Arguments<'_>) {
-    let _ = writeln!(io::stderr(), "{line}");
-}
-
-/// [`write_error_line`] with the arguments of `format!`.
+/// [`write_error_line`](crate::failure::write_error_line) with the arguments of `format!`.
 macro_rules! complain {
-    ($($arguments:tt)*) => { $crate::screen::write_error_line(format_args!($($arguments)*)) };
+    ($($arguments:tt)*) => { $crate::failure::write_error_line(format_args!($($arguments)*)) };
 }
 pub(crate) use complain;

@@ -17,7 +17,6 @@ use std::time::Duration;
 use arguments::Login;
 use client::{Address, Client, Error, Value};
 
-use crate::debugger::{self, Debugger};
 use crate::docs::CommandTable;
 use crate::failure::Failure;
 use crate::format::{self, Delimiters, Style};
@@ -27,6 +26,23 @@ use crate::screen::complain;
 use crate::signals::{Interrupts, Ready};
 use crate::unmet::Unmet;
 use crate::vocabulary::Vocabulary;
+
+const DEBUGGER_PROMPT: &str = "lua debugger> ";
+
+/// What a session knows of the script that is debugged in it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Debugger {
+    /// The next EVAL is debugged.
+    pub armed: bool,
+    /// Replies are the debugger's.
+    pub active: bool,
+    /// The debugger has said so, and the script's reply comes next.
+    pub ended: bool,
+    /// The script runs on the data itself, nothing is rolled back.
+    pub sync: bool,
+    /// There is a script that `restart` may run again.
+    pub can_restart: bool,
+}
 
 /// After how long a silence the connection is probed. Commands may take long; dead peers are found.
 const KEEPALIVE: Duration = Duration::from_secs(15);
@@ -124,7 +140,7 @@ impl Session {
             return "not connected> ".to_owned();
         }
         if self.debugger.active {
-            return debugger::PROMPT.to_owned();
+            return DEBUGGER_PROMPT.to_owned();
         }
         let mut prompt = match &self.address {
             Address::Unix(path) => format!("{} {}", self.vocabulary.socket_prompt, path.display()),

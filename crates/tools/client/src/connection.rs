@@ -2,14 +2,13 @@
 
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
-use std::time::Duration;
 
 use resp::value::Limits;
 use resp::{Decoder, Value, encode};
 use runtime::Stream;
 
 use crate::error::Error;
-use crate::{Address, Security, relay, stream};
+use crate::{Address, Options, relay, stream};
 
 /// Bytes asked of the socket at once.
 const READ_SIZE: usize = 64 * 1024;
@@ -17,46 +16,6 @@ const READ_SIZE: usize = 64 * 1024;
 /// Requests of a pipeline that are on their way before replies are read, so that neither side's
 /// buffers can fill up while both write.
 const PIPELINE_WINDOW: usize = 512;
-
-/// The preferred address family when a host name is resolved.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Family {
-    V4,
-    V6,
-}
-
-/// How to connect, and the timeouts.
-#[derive(Clone, Debug)]
-pub struct Options {
-    pub connect_timeout: Option<Duration>,
-    pub read_timeout: Option<Duration>,
-    pub write_timeout: Option<Duration>,
-    /// After how long a silence TCP probes whether the other side is still there.
-    pub keepalive: Option<Duration>,
-    /// Which addresses of a host name to try first.
-    pub family: Option<Family>,
-    /// Connect with Multipath TCP, where the system has it.
-    pub multipath: bool,
-    pub security: Security,
-    /// What a reply may cost.
-    pub limits: Limits,
-}
-
-impl Options {
-    /// Without timeouts.
-    pub fn new(security: Security) -> Options {
-        Options {
-            connect_timeout: None,
-            read_timeout: None,
-            write_timeout: None,
-            keepalive: None,
-            family: None,
-            multipath: false,
-            security,
-            limits: Limits::default(),
-        }
-    }
-}
 
 /// A connection to one server.
 #[derive(Debug)]
@@ -238,7 +197,10 @@ impl AsFd for Client {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
+    use crate::Security;
     use std::net::TcpListener;
     use std::thread::{self, JoinHandle};
 

@@ -18,13 +18,15 @@
 
 mod connection;
 mod error;
+mod options;
 mod relay;
 mod security;
 mod stream;
 
-pub use connection::{Client, Family, Options};
+pub use connection::Client;
 pub use discovery::Address;
 pub use error::{Error, is_unknown_host, os_text};
+pub use options::{Family, Options};
 pub use resp::Value;
 pub use resp::value::Limits;
 pub use runtime::Stream;

@@ -10,8 +10,7 @@ use runtime::Stream;
 use socket2::{Domain, Protocol, Socket, Type};
 use socket2::{SockRef, TcpKeepalive};
 
-use crate::connection::Options;
-use crate::{Address, Family};
+use crate::{Address, Family, Options};
 
 /// Connects, trying each address of a host name in turn; the error is the last one met.
 pub(crate) fn connect(address: &Address, options: &Options) -> io::Result<Stream> {

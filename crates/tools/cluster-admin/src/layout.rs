@@ -31,6 +31,14 @@ pub struct Line {
 }
 
 impl Layout {
+    /// With these shards, and no file.
+    pub fn of(shards: impl IntoIterator<Item = Vec<Address>>) -> Layout {
+        Layout {
+            lines: (1..).zip(shards).map(|(number, addresses)| Line { number, addresses }).collect(),
+            ..Layout::default()
+        }
+    }
+
     pub fn parse(bytes: &[u8]) -> Result<Layout, String> {
         let bytes = plaintext::decode(bytes).map_err(|encoding| encoding.to_string())?;
         let (mut layout, mut count) = (Layout::default(), 0);

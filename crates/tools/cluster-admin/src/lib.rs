@@ -1,6 +1,6 @@
 //! Planning for `redis-cli --cluster` and the operator: create, fix, reshard, rebalance, the [`order`] of restarts,
 //! and a planned [`failover`]. The [`planner`] works differently: it names one step at a time towards the wanted shards, and
-//! [`apply`] runs it on a [`layout`].
+//! [`apply`] runs it on a [`layout`]. [`health`] is the verdict that all tools share.
 //!
 //! ```text
 //!   CLUSTER NODES of every node ─► Picture ─► create │ fix │ reshard │ rebalance ─► Plan ─► printed, confirmed
@@ -41,6 +41,7 @@ pub mod order;
 mod picture;
 mod plan;
 pub mod planner;
+pub mod progress;
 mod rebalance;
 mod remaining;
 mod reshard;

@@ -3,18 +3,10 @@
 //! A problem that one inspection can find belongs in the checks of `rubellite doctor`, so that all tools report it.
 
 use crate::board::Board;
+use crate::finding::{Finding, size};
 use crate::growth;
 use crate::node::{Node, Role};
 use crate::timeline::Weight;
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
-    pub weight: Weight,
-    /// The servers that it is true of; none for the group as a whole.
-    pub places: Vec<String>,
-    pub text: String,
-    pub help: String,
-}
 
 /// All trends, the worst first.
 pub fn findings(board: &Board) -> Vec<Finding> {
@@ -99,14 +91,6 @@ fn time(node: &Node, add: &mut Add<'_>) {
     }
 }
 
-/// Bytes for people.
-pub fn size(bytes: f64) -> String {
-    let units = ["B", "KB", "MB", "GB", "TB"];
-    let step = if bytes >= 1.0 { ((bytes.ln() / 1024_f64.ln()) as usize).min(4) } else { 0 };
-    let value = bytes / 1024_f64.powi(step as i32);
-    if value < 10.0 && step > 0 { format!("{value:.1} {}", units[step]) } else { format!("{value:.0} {}", units[step]) }
-}
-
 /// Microseconds for people.
 fn time_text(micros: f64) -> String {
     match micros {
@@ -148,13 +132,5 @@ mod tests {
     #[test]
     fn eviction_is_reported_with_its_rate() {
         check(&["evicted_keys:0", "evicted_keys:300"], "evicting 10 keys per second");
-    }
-
-    #[test]
-    fn sizes_have_a_unit() {
-        assert_eq!(
-            (size(0.0), size(1536.0), size(20.0 * 1024.0 * 1024.0)),
-            ("0 B".into(), "1.5 KB".into(), "20 MB".into())
-        );
     }
 }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use crate::board::Board;
-use crate::explain::{Finding, size};
+use crate::finding::{Finding, size};
 use crate::node::{Node, Role, Sample, memory};
 use crate::timeline::{Weight, seconds};
 

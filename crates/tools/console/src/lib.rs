@@ -39,6 +39,7 @@ mod edit;
 mod error;
 mod explain;
 mod failover;
+mod finding;
 mod growth;
 mod health;
 mod heavy;

@@ -11,6 +11,7 @@ use serde_json::{Value as Json, json};
 use crate::board::Board;
 use crate::error::explain_failure;
 use crate::explain;
+use crate::finding::Finding;
 use crate::health;
 use crate::json;
 use crate::node::{Node, Role, Sample, State, memory, rank};
@@ -39,7 +40,7 @@ pub fn state(board: &Board, now: u64, plan: Json) -> Json {
         |(first, last, owner): (usize, usize, Option<&str>)| Json::Array(vec![first.into(), last.into(), owner.into()]);
     let moving = slots.moving.iter().take(MOVING);
     let moving = moving.map(|(slot, from, to)| json!({ "slot": *slot, "from": from, "to": to }));
-    let finding = |finding: explain::Finding| json!({ "weight": finding.weight.name(), "nodes": Json::from_iter(finding.places), "text": finding.text, "help": finding.help });
+    let finding = |finding: Finding| json!({ "weight": finding.weight.name(), "nodes": Json::from_iter(finding.places), "text": finding.text, "help": finding.help });
     let mut events: Vec<&Event> = board.timeline.events.iter().collect();
     events.sort_by_key(|event| std::cmp::Reverse((event.until, event.id)));
     json!({

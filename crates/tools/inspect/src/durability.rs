@@ -1,5 +1,6 @@
 //! Reads `INFO durability`, so that `doctor`, `top` and the console give the same explanations.
 
+pub use cluster_admin::health::has_member;
 use discovery::Fields;
 use resp::Value;
 
@@ -51,11 +52,6 @@ pub fn replicas(primary: &Fields) -> Vec<Replica> {
     let lines = lines.filter(|line| !group::is_member(primary) || is_listed(line) || members.contains(&address(line)));
     let addresses = lines.map(|line| address(&line));
     addresses.map(|address| Replica { is_member: members.contains(&address), address }).collect()
-}
-
-/// Whether a primary has this replica in its in-sync set. A replica that was dropped may not know it yet.
-pub fn has_member(primary: &Fields, replica: &Fields) -> bool {
-    replica.get("durability_copy").is_some_and(|copy| member_lines(primary).any(|line| line.is("copy", copy)))
 }
 
 fn member_lines(primary: &Fields) -> impl Iterator<Item = Fields> {
@@ -156,6 +152,7 @@ fn witnesses_up(info: &Fields) -> String {
 /// `INFO` of real primaries with two replicas and three Sentinels.
 #[cfg(test)]
 pub(crate) mod recorded {
+    pub use cluster_admin::health::has_member;
     use discovery::Fields;
 
     const HEALTHY: &str = "role:master

@@ -12,7 +12,6 @@ use crate::access::Failure;
 use crate::acl::User;
 use crate::facts::{Histogram, Slow};
 use crate::group;
-use crate::hosts::Hosts;
 use crate::login::Login;
 use crate::renames::Hidden;
 use crate::text::{shell_word, shown};
@@ -171,10 +170,6 @@ impl Picture {
                 || entry.address("ip", "port").is_some_and(|address| primary.addresses().any(|own| *own == address))
         };
         self.sentinels().filter_map(move |sentinel| Some((sentinel, sentinel.watched.iter().find(|it| is_it(it))?)))
-    }
-
-    pub fn hosts(&self) -> Hosts {
-        Hosts::new(&self.servers)
     }
 
     /// The cluster, in the words of the first node that told of it.

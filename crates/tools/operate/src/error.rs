@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
 use client::{Address, os_text};
+use cluster_admin::apply::Stop;
 use cluster_admin::order::DataLoss;
 use inspect::access::Failure;
 use inspect::survey::Gap;
@@ -69,6 +70,8 @@ pub enum Error {
     Check(String),
 
     // Its steps.
+    #[error("{}", shown(&.0.to_string()))]
+    Planner(#[from] Stop),
     #[error("{1} has no valid host name and TCP port for the command given to {0}")]
     BadAddress(&'static str, String),
     #[error("the command given to {option} cannot be run: {}", os_text(cause))]

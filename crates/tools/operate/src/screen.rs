@@ -39,10 +39,21 @@ impl Screen {
         self.bar = Some(bar);
     }
 
+    /// Ends the current step and begins this one, unless it is the same.
+    pub fn switch(&mut self, step: &str) {
+        if self.step != shown(step) {
+            self.end(true);
+            self.begin(step);
+        }
+    }
+
     /// How far the step is.
     pub fn progress(&mut self, state: &str) {
         let state = shown(state);
-        if state == self.last {
+        if self.step.is_empty() {
+            self.begin("waiting");
+        }
+        if state == self.last || state == self.step {
             return;
         }
         match &self.bar {
@@ -67,11 +78,12 @@ impl Screen {
 
     /// The step is over.
     pub fn end(&mut self, is_well: bool) {
+        let step = std::mem::take(&mut self.step);
         if let Some(bar) = self.bar.take() {
             if !is_well {
                 bar.set_style(spinner('✘'));
             }
-            bar.finish_with_message(self.step.clone());
+            bar.finish_with_message(step);
         }
     }
 

@@ -5,9 +5,6 @@ use std::path::{Path, PathBuf};
 
 use client::os_text;
 
-use crate::PATIENCE;
-use crate::shape::{Shape, Sizes};
-
 const OTHER_DIRECTORY: &str = "choose another directory with --dir";
 
 #[derive(Debug, thiserror::Error)]
@@ -25,10 +22,10 @@ pub enum Error {
     Locked(PathBuf),
     #[error("{}: {reason}", path.display())]
     Damaged { path: PathBuf, reason: Damage },
-    #[error("{} holds a different topology: {}; {OTHER_DIRECTORY}", path.display(), shape.name())]
-    OtherShape { path: PathBuf, shape: Shape },
+    #[error("{} holds a different topology: {shape}; {OTHER_DIRECTORY}", path.display())]
+    OtherShape { path: PathBuf, shape: &'static str },
     #[error("{} exists with {sizes}{}; {OTHER_DIRECTORY}", path.display(), if *can_grow { GROWTH } else { "" })]
-    OtherSizes { path: PathBuf, sizes: Sizes, can_grow: bool },
+    OtherSizes { path: PathBuf, sizes: String, can_grow: bool },
     #[error("{} holds nodes without TLS; {OTHER_DIRECTORY}", .0.display())]
     WithoutTls(PathBuf),
     #[error("{} sets port {port}, but {node} should use port {expected}; correct it, or {OTHER_DIRECTORY}", config.display())]
@@ -52,20 +49,10 @@ pub enum Error {
     StillRunning { node: String, process_id: i32 },
     #[error(transparent)]
     Certificates(#[from] certificates::Error),
-    /// The cluster manager.
-    #[error("{command} failed:\n{output}")]
-    Command { command: String, output: String },
 
-    #[error("{0} is unreachable")]
-    Unreachable(String),
-    #[error(transparent)]
-    Step(#[from] cluster_admin::execute::Error),
-    /// With the name and state of each node that is not ready.
-    #[error("timed out after {} s without progress: {}", PATIENCE.as_secs(), .0.join(", "))]
-    TimedOut(Vec<String>),
     /// The nodes have joined, and only report that they are not ready, as while they build an index.
-    #[error("{}. The nodes keep running; check them with `rubellite status`", .0.join(", "))]
-    StillUnready(Vec<String>),
+    #[error("{0}. The nodes keep running; check them with `rubellite status`")]
+    StillUnready(String),
     #[error("{}", .0.join(", "))]
     Unhealthy(Vec<String>),
     #[error(transparent)]
@@ -87,10 +74,10 @@ pub enum Usage {
     NoValue(&'static str),
     #[error("{flag} needs a number up to 65535, not {value:?}")]
     NotANumber { flag: &'static str, value: String },
-    #[error("specify a topology: {}", Shape::names())]
-    NoShape,
-    #[error("unknown topology {:?}; choose one of: {}", .0, Shape::names())]
-    UnknownShape(String),
+    #[error("specify a topology: {choices}")]
+    NoShape { choices: String },
+    #[error("unknown topology {name:?}; choose one of: {choices}")]
+    UnknownShape { name: String, choices: String },
     #[error("{flag} needs {what}")]
     Needs { flag: &'static str, what: &'static str },
     #[error("this topology has one primary; set the number of replicas with --replicas")]

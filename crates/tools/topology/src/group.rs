@@ -1,7 +1,6 @@
 //! A directory that `up` has made, for `rubellite upgrade`.
 
 use std::path::Path;
-use std::time::Duration;
 
 use inspect::access::Access;
 use operate::upgrade::directory::Directory;
@@ -9,10 +8,7 @@ use operate::{Error, Result};
 
 use crate::folder::Folder;
 use crate::node::{Files, Node};
-use crate::process;
-
-/// How long a server may take to reply.
-const TIMEOUT: Duration = Duration::from_secs(10);
+use crate::{probe, process};
 
 struct Group {
     /// In the order in which `up` starts them.
@@ -29,7 +25,7 @@ pub fn open_directory(path: &Path) -> Result<Box<dyn Directory>> {
 
 impl Directory for Group {
     fn servers(&self) -> Result<Vec<(String, Access)>> {
-        self.nodes.iter().map(|(node, files)| Ok((node.name.clone(), access(node, files)?))).collect()
+        self.nodes.iter().map(|(node, files)| Ok((node.name.clone(), probe::access(node, files)?))).collect()
     }
 
     fn restart(&self, at: usize) -> Result<()> {
@@ -39,15 +35,4 @@ impl Directory for Group {
         }
         process::start(node, files).map_err(Error::process)
     }
-}
-
-fn access(node: &Node, files: &Files) -> Result<Access> {
-    let (user, password) = files.login();
-    let mut server = arguments::Server { port: node.port, user, password, ..arguments::Server::default() };
-    if let Some(flags) = files.tls() {
-        server.tls = flags;
-        server.require_tls();
-    }
-    server.prepare().map_err(Error::process)?;
-    Ok(Access::new(server, TIMEOUT))
 }

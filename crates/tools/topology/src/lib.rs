@@ -29,7 +29,6 @@
 
 #![forbid(unsafe_code)]
 
-pub mod admin;
 mod down;
 mod durable;
 mod error;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use client::{Address, Caller, Client, Options, Security};
 use discovery::{Fields, sentinel};
+use inspect::access::Access;
 
 use crate::node::{Files, Node};
 
@@ -14,6 +15,18 @@ pub type Answers = [Option<Fields>];
 
 /// A field that is added to a Sentinel's `INFO`: the number of replicas that it could promote.
 pub const HEALTHY_REPLICAS: &str = "healthy_replicas";
+
+/// For the connections of `operate`, whose commands may take longer than a probe.
+pub fn access(node: &Node, files: &Files) -> operate::Result<Access> {
+    let (user, password) = files.login();
+    let mut server = arguments::Server { port: node.port, user, password, ..arguments::Server::default() };
+    if let Some(flags) = files.tls() {
+        server.tls = flags;
+        server.require_tls();
+    }
+    server.prepare().map_err(operate::Error::process)?;
+    Ok(Access::new(server, 5 * TIMEOUT))
+}
 
 pub fn connect(node: &Node, files: &Files) -> Option<Client> {
     let options = Options {

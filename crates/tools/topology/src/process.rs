@@ -15,7 +15,7 @@ use crate::{Error, INTERVAL, PATIENCE, probe};
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
 /// Lines of a log that are shown when a node fails.
-pub const LAST_WORDS: usize = 5;
+const LAST_WORDS: usize = 5;
 
 /// Whether a node's ports are free.
 pub fn check_port(node: &Node) -> Result<(), Error> {

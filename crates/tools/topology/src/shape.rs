@@ -73,7 +73,7 @@ const SHAPES: [(&str, Shape); 5] = [
 impl Shape {
     pub fn named(name: &str) -> Result<Shape, Usage> {
         let shape = SHAPES.iter().find(|(known, _)| *known == name).map(|(_, shape)| *shape);
-        shape.ok_or_else(|| Usage::UnknownShape(name.to_owned()))
+        shape.ok_or_else(|| Usage::UnknownShape { name: name.to_owned(), choices: Shape::names() })
     }
 
     pub fn name(self) -> &'static str {

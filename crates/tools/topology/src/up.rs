@@ -13,8 +13,9 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use discovery::{Fields, Unready};
+use discovery::Fields;
 use operate::interrupt::Interrupt;
+use operate::wait::{self, Seen, Waiter};
 
 use crate::folder::Folder;
 use crate::health::{self, Lack};
@@ -103,7 +104,7 @@ pub fn run(up: &Up) -> Result<(), Error> {
 /// A folder that exists is taken as it is, so wishes that contradict it are refused. A cluster may grow.
 fn check_same(up: &Up, mut folder: Folder) -> Result<Folder, Error> {
     if folder.shape != up.shape {
-        return Err(Error::OtherShape { path: folder.path.clone(), shape: folder.shape });
+        return Err(Error::OtherShape { path: folder.path.clone(), shape: folder.shape.name() });
     }
     let (is, wished) = (folder.sizes, up.wish.over(&folder.sizes));
     if wished == is {
@@ -120,7 +121,11 @@ fn check_same(up: &Up, mut folder: Folder) -> Result<Folder, Error> {
         folder.grow(wished, before)?;
         return Ok(folder);
     }
-    Err(Error::OtherSizes { path: folder.path.clone(), sizes: is, can_grow: folder.shape == Shape::Cluster })
+    Err(Error::OtherSizes {
+        path: folder.path.clone(),
+        sizes: is.to_string(),
+        can_grow: folder.shape == Shape::Cluster,
+    })
 }
 
 /// A configuration file that exists must be of this topology, or its node would be waited for in vain.
@@ -186,6 +191,17 @@ struct Raising<'a> {
     interrupt: Interrupt,
 }
 
+impl Waiter for Raising<'_> {
+    fn interrupt(&self) -> &Interrupt {
+        &self.interrupt
+    }
+
+    /// Each node has its own line.
+    fn report(&mut self, _: &str, has_changed: bool) -> bool {
+        has_changed
+    }
+}
+
 impl Raising<'_> {
     fn raise(&mut self) -> Result<Vec<Option<Fields>>, Error> {
         let nodes = &self.topology.nodes;
@@ -229,48 +245,45 @@ impl Raising<'_> {
         let mut changed = Instant::now();
         let mut form = recipe.form.filter(|_| is_shaping && !folder.is_formed);
         let mut members = folder.members.filter(|members| is_shaping && *members < nodes.len());
-        loop {
-            self.interrupt.check()?;
+        let mut have_joined = false;
+        let result = wait::until(self, "waiting for the nodes", PATIENCE, |it| {
             let answers: Vec<_> =
                 all.iter().zip(all_files).take(count).map(|(node, files)| probe::info(node, files)).collect();
             let are_loaded = answers.iter().all(|info| info.as_ref().is_some_and(|info| !info.is("loading", "1")));
             if let Some(form) = form.take_if(|_| are_loaded) {
                 form(&folder.sizes, nodes, files)?;
                 folder.note_formed()?;
-                continue;
+                return Ok(Seen::NotYet("the cluster is formed".to_owned()));
             }
             if let Some(members) = members.take_if(|_| are_loaded) {
-                (members..nodes.len()).for_each(|at| self.progress.tell(at, "is joining the cluster"));
-                grow::grow(&folder.sizes, nodes, files, members)?;
+                (members..nodes.len()).for_each(|at| it.progress.tell(at, "is joining the cluster"));
+                grow::grow(&folder.sizes, nodes, files, members, &it.interrupt)?;
                 folder.note_members(nodes.len())?;
-                changed = Instant::now();
-                continue;
+                return Ok(Seen::NotYet("the cluster has grown".to_owned()));
             }
             let lacks: Vec<_> = (0..count).map(|at| health::lack(recipe, at, all, &answers)).collect();
             for (at, lack) in lacks.iter().enumerate() {
                 if answers[at].is_none() {
-                    self.topology.check_alive(at, changed)?;
+                    it.topology.check_alive(at, changed)?;
                 }
                 let lacking =
                     lack.as_ref().map(Lack::to_string).or_else(|| durable::awaits_sentinels(at, all, &answers));
                 let state = lacking.unwrap_or_else(|| READY.to_owned());
-                if self.states[at] != state {
+                if it.states[at] != state {
                     changed = Instant::now();
-                    self.progress.tell(at, &state);
-                    self.states[at] = state;
+                    it.progress.tell(at, &state);
+                    it.states[at] = state;
                 }
             }
-            if lacks.iter().all(Option::is_none) {
-                return Ok(answers);
-            }
-            if changed.elapsed() > PATIENCE {
-                let lacking = all.iter().zip(&self.states).take(count).filter(|(_, state)| *state != READY);
-                let lacking: Vec<String> = lacking.map(|(node, state)| format!("{} {state}", node.name)).collect();
-                let have_joined = lacks.iter().flatten().all(|lack| matches!(lack, Lack::Server(Unready::Reported(_))));
-                return Err(if have_joined { Error::StillUnready(lacking) } else { Error::TimedOut(lacking) });
-            }
-            std::thread::sleep(INTERVAL);
-        }
+            have_joined = lacks.iter().flatten().all(Lack::has_joined);
+            let lacking = all.iter().zip(&it.states).take(count).filter(|(_, state)| *state != READY);
+            let lacking = Vec::from_iter(lacking.map(|(node, state)| format!("{} {state}", node.name))).join(", ");
+            Ok(if lacks.iter().all(Option::is_none) { Seen::Is(answers) } else { Seen::NotYet(lacking) })
+        });
+        result.map_err(|error| match error {
+            Error::Common(operate::Error::TimedOut { state, .. }) if have_joined => Error::StillUnready(state),
+            error => error,
+        })
     }
 
     /// Stops what was started. What cannot be stopped is left: the failure that brought us here is the one to tell.

@@ -108,7 +108,7 @@ impl Up {
                 _ => return Err(unknown(word, "up")),
             }
         }
-        up.shape = shape.ok_or(Usage::NoShape)?;
+        up.shape = shape.ok_or_else(|| Usage::NoShape { choices: Shape::names() })?;
         let has_failover = up.shape.has_failover();
         let conflicts = [
             (up.has_proxy && !has_failover, "--proxy", "the topology group, sentinel or cluster"),

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use client::{Address, Caller, Client, Options, Security, Value};
-use cluster_admin::planner::{self, Command};
+use cluster_admin::planner::{Command, Report};
 use discovery::sentinel::{Instance, instances};
 use discovery::{Fields, Node};
 use futures_util::future::join_all;
@@ -16,7 +16,7 @@ use crate::desired::final_size;
 use crate::desired::migration::{SAME_GROUP, Source};
 use crate::desired::secrets::Secrets;
 use crate::names::{PORT, SYSTEM_USER};
-use crate::observed::{Member, Observed, Pod, Report};
+use crate::observed::{Member, Observed, Pod};
 use crate::problem::{Cause::StepFailed, Problem};
 use crate::resource::{Files, Spec, Topology};
 
@@ -116,7 +116,7 @@ impl Servers {
     async fn list_functions(&self, members: &mut [Member]) {
         let questions = members.iter_mut().filter(|it| it.is_primary() && it.is_serving()).map(|member| async move {
             let reply = self.with(&member.pod, |client| call(client, &["FUNCTION", "LIST", "WITHCODE"])).await;
-            member.report.functions = reply.ok().and_then(|reply| planner::Report::parse_functions(&reply));
+            member.report.functions = reply.ok().and_then(|reply| Report::parse_functions(&reply));
         });
         join_all(questions.collect::<Vec<_>>()).await;
     }

@@ -69,15 +69,13 @@ pub fn describe(spec: &Spec, observed: &Observed) -> Cluster {
 }
 
 pub fn member(Member { pod, report, .. }: &Member) -> planner::Member {
-    let report = planner::Report {
-        info: report.info.clone(),
-        nodes: report.nodes.clone(),
-        migrations: report.migrations.clone(),
-        functions: report.functions.clone(),
-        slot_keys: report.slot_keys.clone(),
-        ..Default::default()
-    };
-    planner::Member { name: pod.name.clone(), ip: pod.ip.clone(), port: PORT, is_leaving: false, report }
+    planner::Member {
+        name: pod.name.clone(),
+        ip: pod.ip.clone(),
+        port: PORT,
+        is_leaving: false,
+        report: report.clone(),
+    }
 }
 
 fn answers(observed: &Observed, pod: &str) -> bool {

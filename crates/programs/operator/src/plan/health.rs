@@ -1,6 +1,7 @@
 //! Whether a deployment serves clients, and whether it could lose a pod.
 
-use cluster_admin::{Slot, check};
+use cluster_admin::Slot;
+use cluster_admin::health::{self, Needs};
 use discovery::sentinel::Instance;
 
 use super::recovery;
@@ -38,19 +39,15 @@ pub fn unwell(observed: &Observed, is_chosen: impl Fn(Group, &str) -> bool) -> O
 
 pub fn trouble(member: &Member) -> Option<String> {
     let (pod, info) = (&member.pod, &member.report.info);
-    let is_replica = info.is("role", "slave");
     Some(match () {
         () if pod.is_terminating => "is terminating".to_owned(),
         () if pod.node.is_empty() => "has no node or volume yet".to_owned(),
         () if !pod.is_running => "is starting".to_owned(),
         () if !member.answers() => format!("does not answer: {}", member.report.error),
-        () if member.is_primary() && !member.is_serving() => format!("does not serve: {}", info.text("serving_reason")),
-        () if is_replica && !info.is("master_link_status", "up") => "has not synced with its primary".to_owned(),
-        () if is_replica && info.is("durability_state", "following") && !info.is("durability_member", "1") => {
-            "is not in the in-sync set".to_owned()
-        }
-        () if !pod.is_ready => "is not ready".to_owned(),
-        () => return None,
+        () => match health::fault(info, None, Needs::of_pod(info, None)) {
+            Some(fault) => fault.to_string(),
+            None => (!pod.is_ready).then(|| "is not ready".to_owned())?,
+        },
     })
 }
 
@@ -73,12 +70,8 @@ fn shard(observed: &Observed, group: Group) -> Option<String> {
     if let Some(stray) = observed.of(group).find(|it| !it.report.info.is("master_replid", info.text("master_replid"))) {
         return Some(format!("{} does not replicate {name}", stray.pod.name));
     }
-    let is_durable = info.is("durability_state", "leading");
-    if is_durable && info.number("durability_copies") < observed.of(group).count() as u64 {
-        return Some(format!("a replica of {name} is not in the in-sync set"));
-    }
-    (is_durable && info.number("durability_witnesses_up") < info.number("durability_witnesses"))
-        .then(|| format!("{name} does not reach all its witnesses"))
+    let needs = Needs::of_pod(info, Some(observed.of(group).count() as u64));
+    health::fault(info, None, needs).map(|fault| format!("{name} {fault}"))
 }
 
 /// Whether a Sentinel's entry is the current process of a pod.
@@ -104,13 +97,8 @@ fn sentinel(observed: &Observed, sentinel: &Member) -> Option<String> {
 }
 
 fn cluster(observed: &Observed) -> Option<String> {
-    let views: Vec<_> =
-        observed.servers().filter_map(|it| Some((it.node()?.id.clone(), it.report.nodes.clone()))).collect();
-    let has_strangers = !check::strangers(&views).is_empty();
-    let mut signatures = views.into_iter().map(|(_, nodes)| check::signature(nodes));
-    let first = signatures.next()?;
-    (has_strangers || signatures.any(|other| other != first))
-        .then(|| "the nodes do not agree on the cluster's layout yet".to_owned())
+    let views = || observed.servers().map(|it| (it.pod.name.as_str(), &it.report.nodes[..]));
+    health::stranger(views()).or_else(|| health::disagreement(views()))
 }
 
 /// A failure that waiting is unlikely to end.

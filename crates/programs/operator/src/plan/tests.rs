@@ -258,7 +258,7 @@ fn primaries_are_spread_by_a_chain_of_failovers() {
 #[test]
 fn a_ready_pod_is_not_proof_of_a_second_copy() {
     for (pod, fields, cause) in [
-        ("db-shard-0-1", "master_link_status:down", "not synced"),
+        ("db-shard-0-1", "master_link_status:down", "is not connected to its primary"),
         ("db-shard-0-1", "master_replid:other", "does not replicate"),
         ("db-shard-0-1", "run_id:new", "has not seen"),
         ("db-shard-0-1", "role:master", "exactly one primary"),

@@ -26,7 +26,7 @@ pub fn steps(_: &Record) -> Vec<Box<dyn Step>> {
 pub fn stop_old(work: &mut Work) -> Result<()> {
     for member in members::all(work).into_iter().filter(|member| member.side == Side::Old) {
         // Another node may have got the address since.
-        if work.record.note(&format!("node-{}", member.pair)) == Some(member.node.id.as_str()) {
+        if work.record.note(&format!("node-{}", member.pair)) == Some(member.node().id.as_str()) {
             let link = work.connect(&member.address)?;
             work.shut_down(link)?;
         }
@@ -66,7 +66,7 @@ impl Step for Forget {
             let mut known = 0;
             for member in &ours {
                 for node in members::nodes(&mut work.connect(&member.address)?)? {
-                    let is_ours = ours.iter().any(|own| own.node.id == node.id);
+                    let is_ours = ours.iter().any(|own| own.node().id == node.id);
                     if !is_ours {
                         known += 1;
                         forget(work, member, &node.id)?;

@@ -68,19 +68,17 @@ pub fn lead(work: &mut Work, side: Side) -> Result<()> {
     loop {
         let next = work.wait("waiting for a replica that can be promoted", |work| {
             let members = members::all(work);
-            let open = open_slots(members.iter().map(|member| &member.node));
+            let open = open_slots(members.iter().map(Member::node));
             if !open.is_empty() {
                 return Err(Error::SlotsMigrating(open.to_string()));
             }
             Ok(match next(&members, side) {
-                Next::HandOver(from, to) => {
-                    match members.iter().find(|it| it.leads() && !would_vote(work, it, from, to)) {
-                        Some(voter) => {
-                            Seen::NotYet(format!("{} does not yet know {} as a replica", voter.address, to.address))
-                        }
-                        None => Seen::Is(Some((from.clone(), to.clone()))),
+                Next::HandOver(from, to) => match members.iter().find(|it| it.leads() && !would_vote(it, from, to)) {
+                    Some(voter) => {
+                        Seen::NotYet(format!("{} does not yet know {} as a replica", voter.address, to.address))
                     }
-                }
+                    None => Seen::Is(Some((from.clone(), to.clone()))),
+                },
                 Next::Done => Seen::Is(None),
                 Next::Lacks(what) => Seen::NotYet(what),
             })
@@ -90,17 +88,13 @@ pub fn lead(work: &mut Work, side: Side) -> Result<()> {
     }
 }
 
-/// A primary refuses its vote to a node that it still takes for a primary, and a failed election delays the next one. One that
-/// does not answer is not waited for.
-fn would_vote(work: &Work, voter: &Member, from: &Member, to: &Member) -> bool {
-    let nodes = work.connect(&voter.address).map_err(Error::from).and_then(|mut link| members::nodes(&mut link));
-    nodes.map_or(true, |nodes| {
-        nodes.iter().any(|node| node.id == to.node.id && node.primary.as_ref() == Some(&from.node.id))
-    })
+/// A primary refuses its vote to a node that it still takes for a primary, and a failed election delays the next one.
+fn would_vote(voter: &Member, from: &Member, to: &Member) -> bool {
+    voter.report.nodes.iter().any(|node| node.id == to.node().id && node.primary.as_ref() == Some(&from.node().id))
 }
 
 /// What is to be done next.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq)]
 enum Next<'a> {
     Done,
     HandOver(&'a Member, &'a Member),
@@ -110,10 +104,10 @@ enum Next<'a> {
 
 fn next(members: &[Member], side: Side) -> Next<'_> {
     let Some(from) = members.iter().find(|member| member.side != side && member.leads()) else {
-        let gaps = uncovered(members.iter().map(|member| &member.node));
+        let gaps = uncovered(members.iter().map(Member::node));
         // On the way back nobody waits for ours any more.
         let counts = |member: &&Member| member.side == Side::Old || side == Side::Ours;
-        let late = members.iter().filter(counts).find(|member| !member.leads() && !member.is_linked);
+        let late = members.iter().filter(counts).find(|member| !member.leads() && !member.report.info.is_linked());
         return match late {
             _ if !gaps.is_empty() => Next::Lacks(format!("no node serves the slots {gaps}")),
             Some(late) => Next::Lacks(format!("{} is not yet connected to its primary", late.address)),
@@ -121,9 +115,9 @@ fn next(members: &[Member], side: Side) -> Next<'_> {
         };
     };
     let heirs =
-        members.iter().filter(|member| member.side == side && member.node.primary.as_ref() == Some(&from.node.id));
+        members.iter().filter(|member| member.side == side && member.node().primary.as_ref() == Some(&from.node().id));
     // The one beside it comes first, so that going back leads to where it was.
-    match heirs.filter(|heir| heir.is_linked).min_by_key(|heir| heir.pair != from.pair) {
+    match heirs.filter(|heir| heir.report.info.is_linked()).min_by_key(|heir| heir.pair != from.pair) {
         Some(to) => Next::HandOver(from, to),
         None => Next::Lacks(format!("no replica is ready to take over from {}", from.address)),
     }
@@ -135,7 +129,7 @@ fn take_over(work: &mut Work, from: &Member, to: &Member) -> Result<()> {
     work.wait("waiting for the failover", |work| {
         urge(&mut work.connect(&to.address)?, &mut requests, begun.elapsed())
     })?;
-    let (slots, took) = (from.node.slots.len(), begun.elapsed().as_millis());
+    let (slots, took) = (from.node().slots.len(), begun.elapsed().as_millis());
     work.screen.tell(&format!("{} has taken over {slots} slots from {} within {took} ms", to.address, from.address));
     Ok(())
 }
@@ -161,19 +155,23 @@ mod tests {
     use super::*;
     use client::Address;
     use cluster_admin::Node;
+    use cluster_admin::planner::Report;
 
     /// `old 1 a master - 0-9`: side, pair, id, flags, primary, slots.
     fn member(line: &str) -> Member {
         let words: Vec<&str> = line.split(' ').collect();
         let [side, pair, id, flags, primary, slots] = words[..] else { panic!("{line}") };
         let pair: u16 = pair.parse().unwrap();
-        let text = format!("{id} h:{pair}@1 {flags} {primary} 0 0 1 connected {slots}");
+        let text = format!("{id} h:{pair}@1 myself,{flags} {primary} 0 0 1 connected {slots}");
         Member {
             side: if side == "old" { Side::Old } else { Side::Ours },
             pair: usize::from(pair),
             address: Address::tcp(side, pair),
-            node: Node::parse(&text).unwrap(),
-            is_linked: flags == "slave",
+            report: Report {
+                nodes: vec![Node::parse(&text).unwrap()],
+                info: Fields::of_lines(if flags == "slave" { "master_link_status:up" } else { "" }),
+                ..Report::default()
+            },
         }
     }
 
@@ -181,7 +179,7 @@ mod tests {
         let members: Vec<Member> = lines.iter().map(|line| member(line)).collect();
         match next(&members, side) {
             Next::Done => "done".to_owned(),
-            Next::HandOver(from, to) => format!("{}>{}", from.node.id, to.node.id),
+            Next::HandOver(from, to) => format!("{}>{}", from.node().id, to.node().id),
             Next::Lacks(what) => what,
         }
     }

@@ -9,7 +9,7 @@ use operate::wait::Seen;
 
 use super::members::{self, Side};
 use crate::error::{Error, Result};
-use crate::recipe::Pair;
+use crate::pair::Pair;
 use crate::step::Step;
 use crate::work::Work;
 
@@ -69,17 +69,17 @@ impl Step for Join {
             (Some(ours), _) if ours.leads() => {
                 return Err(Error::PrimaryAgain(ours.address.clone()));
             }
-            (Some(ours), _) => ours.node.id.clone(),
+            (Some(ours), _) => ours.node().id.clone(),
             (None, Some(id)) => NodeId::new(id),
             (None, None) => return Ok(()),
         };
-        for member in members.iter().filter(|member| member.node.id != id) {
+        for member in members.iter().filter(|member| member.node().id != id) {
             forget(work, member, &id)?;
         }
         if let Some(ours) = ours {
             // Keys are left only where it never became a replica, and then they are nobody's.
             let mut link = work.connect(&ours.address)?;
-            if !ours.node.is_replica() {
+            if !ours.node().is_replica() {
                 link.ask(&["FLUSHALL"])?;
             }
             link.ask(&["CLUSTER", "RESET", "HARD"])?;
@@ -110,9 +110,9 @@ fn introduce(work: &mut Work, pair: &Pair) -> Result<()> {
     let old = members.iter().find(|member| member.side == Side::Old).ok_or(Error::NoOldNode)?;
     // By the address that the cluster uses: ours is known from then on by the one from which it calls, and another may lead here alone.
     let Address::Tcp { host, .. } = &old.address else { return Ok(()) };
-    let host = if old.node.host.is_empty() { host } else { &old.node.host };
-    let (host, port) = (members::digits(host)?.to_string(), old.node.port.to_string());
-    let bus = Some(old.node.bus_port.to_string()).filter(|_| old.node.bus_port != 0);
+    let host = if old.node().host.is_empty() { host } else { &old.node().host };
+    let (host, port) = (members::digits(host)?.to_string(), old.node().port.to_string());
+    let bus = Some(old.node().bus_port.to_string()).filter(|_| old.node().bus_port != 0);
     let words = ["CLUSTER", "MEET", &host, &port].into_iter().chain(bus.as_deref());
     Ok(link.ask(&words.collect::<Vec<&str>>()).map(drop)?)
 }
@@ -133,10 +133,7 @@ fn told_by_old(work: &Work) -> Result<Vec<Node>> {
 
 /// What everybody who answers says of everybody.
 fn beliefs(work: &Work) -> Vec<(NodeId, Vec<Node>)> {
-    let told = |member: members::Member| {
-        Some((member.node.id, members::nodes(&mut work.connect(&member.address).ok()?).ok()?))
-    };
-    members::all(work).into_iter().filter_map(told).collect()
+    members::all(work).into_iter().map(|member| (member.node().id.clone(), member.report.nodes)).collect()
 }
 
 /// The primary of a node's shard.
@@ -191,8 +188,9 @@ fn twin(work: &Work, pair: &Pair) -> Result<Address> {
     let members = members::all(work);
     let ours = members.iter().find(|member| member.side == Side::Ours && member.pair == pair.number);
     let ours = ours.ok_or_else(|| Error::Unreachable(pair.ours()))?;
-    let shard = ours.node.primary.as_ref().unwrap_or(&ours.node.id);
-    let is_of_it = |member: &&members::Member| member.node.id == *shard || member.node.primary.as_ref() == Some(shard);
+    let shard = ours.node().primary.as_ref().unwrap_or(&ours.node().id);
+    let is_of_it =
+        |member: &&members::Member| member.node().id == *shard || member.node().primary.as_ref() == Some(shard);
     let old = members.iter().filter(|member| member.side == Side::Old).filter(is_of_it);
     let twin = old.min_by_key(|member| member.pair != pair.number);
     twin.map(|member| member.address.clone()).ok_or(Error::NoOldNode)

@@ -3,12 +3,13 @@
 use std::net::{IpAddr, ToSocketAddrs};
 
 use client::Address;
+use cluster_admin::planner::Report;
 use cluster_admin::{Node, NodeId};
 use discovery::Fields;
 use operate::link::Link;
 
 use crate::error::{Error, Result};
-use crate::recipe::Pair;
+use crate::pair::Pair;
 use crate::work::Work;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,21 +19,24 @@ pub enum Side {
 }
 
 /// A node that answers.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Member {
     pub side: Side,
     /// The number of its pair.
     pub pair: usize,
     pub address: Address,
-    pub node: Node,
-    /// A replica that gets everything from its primary.
-    pub is_linked: bool,
+    /// It has the node's own line of `CLUSTER NODES`.
+    pub report: Report,
 }
 
 impl Member {
+    pub fn node(&self) -> &Node {
+        self.report.node().expect("a member has reported its own line")
+    }
+
     /// It serves slots.
     pub fn leads(&self) -> bool {
-        !self.node.is_replica() && !self.node.slots.is_empty()
+        !self.node().is_replica() && !self.node().slots.is_empty()
     }
 }
 
@@ -45,9 +49,9 @@ pub fn all(work: &Work) -> Vec<Member> {
 
 fn member(work: &Work, side: Side, pair: usize, address: Address) -> Result<Member> {
     let mut link = work.connect(&address)?;
-    let node = myself(&mut link)?;
-    let is_linked = link.info()?.is_linked();
-    Ok(Member { side, pair, address, node, is_linked })
+    let report = Report { nodes: nodes(&mut link)?, info: link.info()?, ..Report::default() };
+    report.node().ok_or_else(|| link.bad_reply("CLUSTER NODES"))?;
+    Ok(Member { side, pair, address, report })
 }
 
 /// Whom a node knows, itself included.

@@ -19,14 +19,15 @@ mod join;
 pub mod members;
 pub mod start;
 
-use crate::recipe::{self, Recipe};
+use crate::pair;
+use crate::recipe::Recipe;
 use crate::record::Record;
 use crate::step::Step;
 
 pub const RECIPE: Recipe = Recipe {
     plan: |deployment, request, found| {
         found.extend(findings::findings(deployment));
-        Ok(Record::plan(deployment.kind, &recipe::pair(findings::members(deployment)?, request.base_port)?))
+        Ok(Record::plan(deployment.kind, &pair::assign(findings::members(deployment)?, request.base_port)?))
     },
     rewrites: findings::rewrites,
     reboot: |_| {

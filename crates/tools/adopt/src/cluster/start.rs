@@ -10,7 +10,7 @@ use operate::settings::Settings;
 use crate::error::{Error, Result};
 use crate::inherit;
 use crate::ours;
-use crate::recipe::Pair;
+use crate::pair::Pair;
 use crate::step::Step;
 use crate::work::Work;
 

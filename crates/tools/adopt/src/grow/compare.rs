@@ -3,8 +3,8 @@
 use super::{nodes, switch};
 use crate::error::Result;
 use crate::ours;
+use crate::pair::Pair;
 use crate::place::{copy, doors};
-use crate::recipe::Pair;
 use crate::step::Step;
 use crate::work::Work;
 

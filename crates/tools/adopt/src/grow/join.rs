@@ -2,11 +2,12 @@
 
 use cluster_admin::Node;
 use cluster_admin::planner::{self, Cluster, Member, Next};
-use operate::wait::{Seen, TIMEOUT};
+use operate::cluster::admin::Admin;
+use operate::wait::Seen;
 
 use super::nodes::wait_until_loaded;
 use super::shards;
-use super::spread::{admin, forbid_failover, nodes, wait_until_ready};
+use super::spread::{forbid_failover, nodes, wait_until_ready};
 use crate::cluster::members;
 use crate::error::{Error, Result};
 use crate::mirror;
@@ -35,17 +36,17 @@ impl Step for Join {
             mirror::copy(work, &nodes[0], node)?;
         }
         forbid_failover(work, "yes")?;
-        let mut admin = admin(&work.access, &nodes)?;
+        let mut admin = Admin::connect(&work.access, &nodes)?;
         let count = shards(&work.record);
         let shards = Vec::from_iter((0..count).map(|shard| Vec::from_iter((shard..nodes.len()).step_by(count))));
-        let cluster = admin.converge(&shards, TIMEOUT, next).map_err(Error::NotJoined)?;
+        let cluster = admin.converge(&shards, next).map_err(Error::NotJoined)?;
         if let Some(node) = lost(&cluster) {
             return Err(Error::ShardLost(node.id.to_string()));
         }
-        admin.wait_until_ready(TIMEOUT).map_err(Error::NotJoined)?;
+        admin.wait_until_ready().map_err(Error::NotJoined)?;
         wait_until_ready(work, &nodes)?;
         work.wait("copying the functions", |work| {
-            let cluster = admin.converge(&shards, TIMEOUT, |cluster| planner::copy_functions(cluster))?;
+            let cluster = admin.converge(&shards, |cluster| planner::copy_functions(cluster))?;
             let has_functions = cluster.owners().any(|it| it.report.info.number("number_of_libraries") > 0);
             let is_unread = |it: &Member| it.is_primary() && it.report.functions.is_none();
             let is_empty = |it: &Member| it.is_primary() && it.slots() == 0;

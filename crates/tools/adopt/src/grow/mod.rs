@@ -31,7 +31,7 @@ use crate::step::Step;
 
 pub use nodes::{is_blank, new_node};
 pub use preflight::before_back;
-pub use switch::{NODE_LEADS, SWITCH, before_takeover, first_node, proxy_address};
+pub use switch::{SWITCH, before_takeover, first_node, proxy_address};
 
 /// Notes in the record.
 const SHARDS: &str = "shards";
@@ -43,6 +43,10 @@ const INHERITED: &str = "inherited";
 const OLD_REPLICAS: &str = "old-replicas";
 /// If the old server is on another host: the address of the proxy.
 const PROXY: &str = "proxy";
+/// Whether the first node has accepted writes that the old server gets only as its replica.
+pub const NODE_LEADS: &str = "node-leads";
+/// Its value after `back --force`: those writes are given up.
+const DISCARD: &str = "discard";
 
 pub const RECIPE: Recipe = Recipe {
     plan: plan::plan,

@@ -11,14 +11,13 @@ use operate::link::Link;
 use operate::settings::Settings;
 use operate::wait::Seen;
 
-use super::switch::{DISCARD, NODE_LEADS};
-use super::{EXTERNAL, PROXY};
+use super::{DISCARD, EXTERNAL, NODE_LEADS, PROXY};
 use crate::cluster::members;
 use crate::cluster::start;
 use crate::error::{Error, Result};
 use crate::inherit;
+use crate::pair::Pair;
 use crate::place::{copy, doors};
-use crate::recipe::Pair;
 use crate::step::{self, Step};
 use crate::work::Work;
 use crate::{guard, mirror, ours};

@@ -14,6 +14,7 @@ use inspect::compare::{Difference, Drift, differences};
 use inspect::picture::{Server, order};
 use inspect::text::{bytes, shown_bytes};
 use operate::Error as Common;
+use operate::cluster::admin::Admin;
 use operate::cluster::sizes;
 use operate::cluster::traffic::Sample;
 use operate::config_file;
@@ -27,8 +28,8 @@ use super::{CROSS_SLOT, EXTERNAL, INHERITED, OLD_REPLICAS, PROXY, SHARDS, nodes,
 use crate::cluster::members::digits;
 use crate::deployment::{Deployment, Kind};
 use crate::error::{Error, Result};
+use crate::pair::{self, Pair};
 use crate::place::members;
-use crate::recipe::{self, Pair};
 use crate::record::Record;
 use crate::words::{Growth, Request};
 use crate::{guard, mirror};
@@ -79,7 +80,7 @@ pub fn plan(deployment: &Deployment, request: &Request, findings: &mut Vec<Findi
     let own = own.text("addr").parse::<SocketAddr>().map_err(|_| link.bad_reply("CLIENT INFO"))?.ip().to_canonical();
     let count = growth.shards * (growth.replicas + 1);
     let mut pairs =
-        recipe::pair(vec![old.clone(); if growth.nodes.is_empty() { count + 1 } else { 1 }], request.base_port)?;
+        pair::assign(vec![old.clone(); if growth.nodes.is_empty() { count + 1 } else { 1 }], request.base_port)?;
     let spare_port = pairs.pop().map_or(request.base_port, |pair| pair.port);
     if !growth.nodes.is_empty() {
         let needs = Needs { sizes, databases: databases.last().map_or(1, |last| last + 1), server, settings };
@@ -239,7 +240,7 @@ struct Needs<'a> {
 
 /// Checks the nodes of `--nodes`, and orders them as the record does, by the layout of `--cluster create`.
 fn external(access: &Access, growth: &Growth, needs: &Needs<'_>, findings: &mut Vec<Finding>) -> Result<Vec<Address>> {
-    let picture = spread::admin(access, &growth.nodes)?.picture;
+    let picture = Admin::connect(access, &growth.nodes)?.picture;
     if picture.nodes.iter().map(|node| &node.id).collect::<BTreeSet<&NodeId>>().len() < growth.nodes.len() {
         return Err(Common::Usage("--nodes names a node twice".to_owned()).into());
     }

@@ -6,7 +6,7 @@ use operate::wait::Seen;
 
 use super::nodes;
 use super::spread::wait_until_ready;
-use super::switch::{DISCARD, NODE_LEADS};
+use super::{DISCARD, NODE_LEADS};
 use crate::error::{Error, Result};
 use crate::place::doors::{self, Who};
 use crate::place::seat;

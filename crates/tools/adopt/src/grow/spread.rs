@@ -10,14 +10,13 @@ use inspect::probe::{Depth, Probe};
 use inspect::sites;
 use inspect::survey::Surveyor;
 use inspect::text::several;
-use operate::Error as Common;
-use operate::wait::{Seen, TIMEOUT};
-use topology::admin::Admin;
+use operate::cluster::admin::Admin;
+use operate::wait::Seen;
 
 use super::{INHERITED, proxy_address, shards, timeout};
 use crate::error::{Error, Result};
 use crate::ours;
-use crate::recipe::Pair;
+use crate::pair::Pair;
 use crate::step::Step;
 use crate::work::Work;
 
@@ -50,16 +49,6 @@ pub struct Room;
 /// The number of shards.
 pub struct Spread(pub usize);
 pub struct Check;
-
-pub fn admin(access: &Access, nodes: &[Address]) -> Result<Admin> {
-    let mut admin = Admin::default();
-    for address in nodes {
-        let (host, port) = order(address);
-        let client = access.connect(address).map_err(|reason| Common::Connect { address: address.clone(), reason })?;
-        admin.add(&host, port, client)?;
-    }
-    Ok(admin)
-}
 
 pub fn nodes(work: &Work) -> Vec<Address> {
     work.record.pairs.iter().map(Pair::ours).collect()
@@ -191,7 +180,7 @@ impl Step for Check {
         let (nodes, proxy) = (nodes(work), proxy_address(&work.record));
         wait_until_ready(work, &[&nodes[..], std::slice::from_ref(&proxy)].concat())?;
         forbid_failover(work, "no")?;
-        admin(&work.access, &nodes)?.wait_until_ready(TIMEOUT)?;
+        Admin::connect(&work.access, &nodes)?.wait_until_ready()?;
         let doctor = format!("rubellite doctor {proxy}{}", work.access.flags);
         let verdict = work.wait("waiting for `doctor` to pass", |work| {
             let verdict = examine(&work.access, &proxy);

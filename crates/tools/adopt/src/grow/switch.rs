@@ -6,12 +6,13 @@ use operate::Error as Common;
 use operate::config_file::quoted;
 use operate::settings::Settings;
 
-use super::{CROSS_SLOT, PROXY, nodes};
+use super::{CROSS_SLOT, DISCARD, NODE_LEADS, PROXY, nodes};
 use crate::error::{Error, Result};
 use crate::inherit;
+use crate::pair::Pair;
 use crate::place::doors::{self, Door, Who};
-use crate::place::seat::{self, Seated};
-use crate::recipe::Pair;
+use crate::place::seat;
+use crate::place::seated::Seated;
 use crate::record::{FINISHED, Record, State};
 use crate::step::Step;
 use crate::work::Work;
@@ -22,10 +23,6 @@ const OF_THE_PROXY: [&str; 9] =
     ["bind", "protected-mode", "tls-", "tcp-", "timeout", "maxclients", "client-", "proto-max", "rename-command"];
 
 pub const SWITCH: &str = "switch";
-/// In the record: whether the first node has accepted writes that the old server gets only as its replica.
-pub const NODE_LEADS: &str = "node-leads";
-/// Its value after `back --force`: those writes are given up.
-pub const DISCARD: &str = "discard";
 
 /// The first node, and the address of the proxy.
 pub struct Switch(pub Pair, pub Address);

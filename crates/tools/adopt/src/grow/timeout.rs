@@ -6,7 +6,7 @@
 use client::Address;
 
 use crate::error::Result;
-use crate::recipe::Pair;
+use crate::pair::Pair;
 use crate::work::Work;
 
 /// In the record: the value that the nodes must get back, also after an interruption.

@@ -13,7 +13,7 @@ use super::doors::{self, Door};
 use crate::deployment::Kind;
 use crate::error::{Error, Result};
 use crate::inherit;
-use crate::recipe::Pair;
+use crate::pair::Pair;
 use crate::step::Step;
 use crate::work::Work;
 use crate::{guard, link_tls, ours};

@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 
 use crate::error::{Error, Result};
-use crate::recipe::Pair;
+use crate::pair::Pair;
 use crate::record::Record;
 use crate::work::Work;
 

@@ -10,7 +10,7 @@ use super::doors::{self, Who};
 use super::seat;
 use crate::deployment::Kind;
 use crate::error::{Error, Result};
-use crate::recipe::Pair;
+use crate::pair::Pair;
 use crate::record::Record;
 use crate::step::Step;
 use crate::work::{Work, local_set};

@@ -15,6 +15,7 @@
 //! | `members.rs` | who gets one of ours, and what is in the way of that |
 //! | `doors.rs` | which ports a server has before, meanwhile and after |
 //! | `copy.rs` | ours starts, copies, and is compared |
+//! | `seated.rs` | where one of the two listens now, and its role |
 //! | `seat.rs` | ours and the old one change places, in either direction |
 //! | `promote.rs` | the moment in which writes wait |
 //! | `farewell.rs` | the old ones are let go |
@@ -25,8 +26,10 @@ pub mod farewell;
 pub mod members;
 mod promote;
 pub mod seat;
+pub mod seated;
 
-use crate::recipe::{self, Recipe};
+use crate::pair;
+use crate::recipe::Recipe;
 use crate::record::Record;
 use crate::step::Step;
 
@@ -37,7 +40,7 @@ pub const RECIPE: Recipe = Recipe {
             findings.extend(members::plain_links(deployment));
         }
         let mut record =
-            Record::plan(deployment.kind, &recipe::pair(members::members(deployment)?, request.base_port)?);
+            Record::plan(deployment.kind, &pair::assign(members::members(deployment)?, request.base_port)?);
         members::note_sentinels(&mut record, deployment).map(|()| record)
     },
     rewrites: members::rewrites,

@@ -19,7 +19,7 @@ use discovery::Fields;
 use operate::compare::{self, Key};
 use operate::link::Link;
 
-use super::seat::{SEND_AWAY, Seated};
+use super::seated::{SEND_AWAY, Seated};
 use crate::error::{Error, Result};
 use crate::work::Work;
 

@@ -1,32 +1,25 @@
 //! The table as the server tells it: `COMMAND DOCS`, and for old servers `COMMAND`.
 
 use client::Value;
-use discovery::Fields;
 
 use super::{Argument, CommandTable, Entry, Kind};
-use crate::failure::Failure;
 use crate::hint;
-use crate::session::Session;
 
 impl CommandTable {
-    /// Asks the server, if there is a connection.
-    pub fn load(session: &mut Session) -> Result<CommandTable, Failure> {
-        if session.link.is_none() {
-            return Ok(CommandTable::built_in(None));
-        }
-        let docs = session.call(&["COMMAND", "DOCS"])?;
-        if docs.as_error().is_none() {
-            let mut table = CommandTable::default();
-            docs.pairs().for_each(|(name, details)| table.add(None, name, details));
-            table.sort();
-            return Ok(table);
-        }
-        let mut table = CommandTable::built_in(server_version(session)?.as_deref());
-        if let Value::Array(commands) = session.call(&["COMMAND"])? {
-            commands.iter().for_each(|command| table.add_undocumented(command));
-            table.sort();
-        }
-        Ok(table)
+    /// From the reply to `COMMAND DOCS`.
+    pub fn of_docs(docs: &Value) -> CommandTable {
+        let mut table = CommandTable::default();
+        docs.pairs().for_each(|(name, details)| table.add(None, name, details));
+        table.sort();
+        table
+    }
+
+    /// The built-in table for a version, with the other commands in the reply to `COMMAND`.
+    pub fn of_commands(version: Option<&str>, commands: &Value) -> CommandTable {
+        let mut table = CommandTable::built_in(version);
+        commands.as_array().unwrap_or_default().iter().for_each(|command| table.add_undocumented(command));
+        table.sort();
+        table
     }
 
     fn add(&mut self, container: Option<&str>, name: &Value, details: &Value) {
@@ -87,15 +80,6 @@ impl CommandTable {
             syntax: syntax.trim_start().to_owned(),
         });
     }
-}
-
-/// From `HELLO`, if it was said, else from INFO.
-fn server_version(session: &mut Session) -> Result<Option<String>, Failure> {
-    if session.server_version.is_none() {
-        let info = Fields::of_info(&session.call(&["INFO", "SERVER"])?);
-        session.server_version = info.get(session.vocabulary.version_field).map(str::to_owned);
-    }
-    Ok(session.server_version.clone())
 }
 
 fn arguments(value: Option<&Value>) -> Vec<Argument> {

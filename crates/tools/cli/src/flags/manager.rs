@@ -7,7 +7,8 @@ use arguments::number::leading_int;
 use arguments::{Flag, bytes, path};
 
 use super::Draft;
-use crate::manager::{By, amount};
+use crate::cluster_request::By;
+use crate::manager::amount;
 
 /// Behind the flags of the tool itself.
 pub const FLAGS: &[Flag<Draft>] = &[

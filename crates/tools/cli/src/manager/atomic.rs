@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use client::Value;
 use cluster_admin::{NodeId, Slot, SlotSet};
 
+use super::Voice;
 use super::balance_error::BalanceError;
 use super::cluster::Cluster;
-use super::execute::Voice;
 use crate::failure::Failure;
 
 const BATCH_SLOTS: usize = 512;

@@ -9,8 +9,7 @@ use cluster_admin::{Slot, check};
 use discovery::Fields;
 
 use super::cluster::Cluster;
-use super::execute::Voice;
-use super::{FAILED, Manager};
+use super::{FAILED, Manager, Voice};
 use crate::failure::Failure;
 
 /// How often the nodes are asked whether they agree.

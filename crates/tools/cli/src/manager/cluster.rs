@@ -12,8 +12,7 @@ use cluster_admin::execute::block_on;
 use cluster_admin::{Node, NodeId, Picture, Slot};
 use discovery::Fields;
 
-use super::execute::Voice;
-use super::{FAILED, Manager};
+use super::{FAILED, Manager, Voice};
 use crate::failure::Failure;
 use crate::screen::complain;
 

@@ -9,7 +9,7 @@ use cluster_admin::execute::{Error, Event, Executor, NodeError, Options, Refusal
 use cluster_admin::{Node, NodeId, Picture, Plan, Slot, Step};
 
 use super::cluster::{Cluster, refused};
-use super::{FAILED, Manager};
+use super::{FAILED, Manager, Voice};
 use crate::failure::{Failure, fatal};
 
 /// Why a step was not completed.
@@ -29,13 +29,6 @@ impl From<Failure> for Halt {
     fn from(failure: Failure) -> Self {
         Halt::Failure(failure)
     }
-}
-
-/// Whether moves are shown: a line for each slot, a dot for each key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Voice {
-    Loud,
-    Quiet,
 }
 
 pub struct Links<'a> {

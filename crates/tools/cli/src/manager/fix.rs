@@ -6,9 +6,9 @@
 use cluster_admin::fix::{self, Act, Note, Repair};
 use cluster_admin::{Plan, Slot, SlotSet, check};
 
-use super::FAILED;
 use super::cluster::{Cluster, refused};
-use super::execute::{Halt, Voice};
+use super::execute::Halt;
+use super::{FAILED, Voice};
 use crate::failure::Failure;
 
 impl Cluster<'_> {

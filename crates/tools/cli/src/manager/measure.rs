@@ -11,9 +11,9 @@ use cluster_admin::load::Loads;
 use cluster_admin::{NodeId, Slot, SlotSet, Transfer};
 use discovery::Fields;
 
+use super::Voice;
 use super::balance_error::BalanceError;
 use super::cluster::Cluster;
-use super::execute::Voice;
 
 /// How many of a node's keys are measured. A larger sample is taken while the smaller does not explain the node's memory, which
 /// happens when a few keys are very large.

@@ -5,10 +5,9 @@ use std::time::{Duration, Instant};
 use cluster_admin::load::Loads;
 use cluster_admin::{Picture, Transfer};
 
-use super::Manager;
 use super::cluster::Cluster;
-use super::execute::Voice;
 use super::transfer::Event;
+use super::{Manager, Voice};
 use crate::failure::Failure;
 use crate::live::{self, Live};
 

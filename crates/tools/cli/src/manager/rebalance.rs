@@ -9,13 +9,12 @@ use cluster_admin::{NodeId, Plan, Rebalance, Slot, Transfer, Weights, check, fix
 
 use super::balance_error::BalanceError;
 use super::cluster::Cluster;
-use super::execute::Voice;
 use super::progress::Style;
-use super::request::By;
 use super::shards::Shards;
 use super::transfer::Event;
 use super::words::Words;
-use super::{Manager, Request};
+use super::{Manager, Request, Voice};
+use crate::cluster_request::By;
 use crate::failure::Failure;
 use crate::options::Options;
 use crate::vocabulary::Vocabulary;

@@ -5,7 +5,7 @@ use cluster_admin::{Node, Picture, Slot};
 use serde_json::{Map, Value, json};
 use structures::number::human_bytes;
 
-use super::request::{By, Request};
+use crate::cluster_request::{By, Request};
 
 pub struct Shards {
     by: By,

@@ -10,10 +10,10 @@ use cluster_admin::load::Loads;
 use cluster_admin::{Schedule, Slot, Transfer};
 use discovery::Fields;
 
+use super::Voice;
 use super::atomic::Batch;
 use super::balance_error::BalanceError;
 use super::cluster::Cluster;
-use super::execute::Voice;
 use crate::failure::Failure;
 
 /// So many slots are open at once when keys move with `MIGRATE`. An interruption leaves them open.

@@ -1,4 +1,4 @@
-//! One pass of `rubellite cluster`, over the caller's connections or the simulator's network.
+//! The passes of `rubellite cluster`, over the caller's connections or the simulator's network.
 //!
 //! ```text
 //!   Layout ─► read ─► Survey ─► input rules ─► planner ─► Step ─► Pacer ─► send
@@ -8,6 +8,7 @@
 //!
 //! The input rules run in every pass, so a layout that becomes outdated during a run removes nothing either.
 
+mod drive;
 mod input;
 mod network;
 mod pacer;
@@ -20,6 +21,7 @@ use std::net::IpAddr;
 
 use discovery::HostPort;
 
+pub use self::drive::{History, Host, Pass, Stop, converge, drive};
 pub use self::network::{Network, send};
 pub use self::pacer::Pacer;
 pub use self::read::read;

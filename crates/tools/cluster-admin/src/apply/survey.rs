@@ -23,7 +23,7 @@ pub struct Survey {
     /// Those of them whose address belongs to another node now.
     pub overwritten: BTreeSet<NodeId>,
     /// Why the functions or key counts are missing that a change of slots needs.
-    pub(super) unread: Option<String>,
+    pub unread: Option<String>,
 }
 
 /// Where clients reach a node.

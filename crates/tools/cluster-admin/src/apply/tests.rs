@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use resp::Value;
 
+use super::pacer::Pacer;
 use super::*;
 use crate::execute::{Refusal, block_on};
 use crate::layout::Layout;
@@ -70,8 +71,9 @@ impl Servers {
             || self.0.iter().filter(|(at, it)| **at == port || own.shard > 0 && it.shard > 0 && !it.is_forgotten);
         match command {
             "INFO" => bulk(format!(
-                "cluster_enabled:1\ncluster_name:shop\nmaster_link_status:up\ndurability_state:leading\n\
+                "role:{}\ncluster_enabled:1\ncluster_name:shop\nmaster_link_status:up\ndurability_state:leading\n\
                  durability_min_copies:2\ndurability_member:1\ndurability_copy:c\ndurability_replica0:copy=c,member=1\n{}",
+                if own.primary.is_some() { "slave" } else { "master" },
                 own.info
             )),
             "CLUSTER NODES" => bulk(String::from_iter(known().map(|(at, it)| {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::report::Report;
 use super::step::{Command, command};
-use crate::{Node, NodeId};
+use crate::{Node, NodeId, health};
 
 #[derive(Clone, Debug, Default)]
 pub struct Cluster {
@@ -19,7 +19,7 @@ pub struct Cluster {
 }
 
 /// A server, whether it answers or not.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Member {
     /// Identifies it in commands and messages.
     pub name: String,
@@ -33,7 +33,7 @@ pub struct Member {
 impl Member {
     /// Its own line of `CLUSTER NODES`; `None` if it does not answer.
     pub fn node(&self) -> Option<&Node> {
-        self.report.nodes.iter().find(|node| node.has_flag("myself"))
+        self.report.node()
     }
 
     pub fn id(&self) -> Option<&NodeId> {
@@ -62,13 +62,22 @@ impl Member {
         self.report.nodes.iter().find(|node| node.id == *id)
     }
 
+    pub fn named_view(&self) -> health::View<'_> {
+        (&self.name, &self.report.nodes)
+    }
+
     /// Whether it knows an owner of any slot.
     pub fn knows_slots(&self) -> bool {
         self.report.nodes.iter().any(|node| !node.slots.is_empty())
     }
 
+    /// Whether slots are migrating to it.
+    pub fn is_importing(&self) -> bool {
+        self.is_primary() && self.report.running_migrations().any(|job| job.is("operation", "IMPORT"))
+    }
+
     pub(crate) fn is_durable(&self) -> bool {
-        self.report.info.get("durability_state").is_some_and(|state| state != "off")
+        health::is_durable(&self.report.info)
     }
 
     /// Whether a primary would answer a command on data, rather than hold the reply or refuse it.
@@ -80,8 +89,7 @@ impl Member {
 
     /// Whether a primary has a connected replica in its roster.
     pub(crate) fn counts(&self, replica: &Member) -> bool {
-        let copy = replica.report.info.text("durability_copy");
-        self.report.info.numbered("durability_replica").any(|(_, it)| it.is("copy", copy) && it.is("member", "1"))
+        health::has_member(&self.report.info, &replica.report.info)
     }
 
     pub(crate) fn send(&self, words: &[impl AsRef<[u8]>]) -> (String, Command) {

@@ -29,8 +29,8 @@ pub use self::recovery::take_over;
 pub use self::report::{Functions, Report};
 pub(crate) use self::slots::{cancel_overflow, overflow};
 pub use self::slots::{move_slots, running, transfers};
-pub use self::step::{Cause, Command, Kind, Next, Step};
-pub(crate) use self::step::{command, step};
+pub(crate) use self::step::step;
+pub use self::step::{Cause, Command, Kind, Next, Step, command};
 
 /// The order of the rules is their priority.
 pub fn next(cluster: &Cluster) -> Next {

@@ -1,8 +1,9 @@
-//! What one node reports, and the commands that ask for it.
+//! What one server reports, and the commands that ask a cluster node for it.
 
 use std::collections::BTreeMap;
 
 use discovery::Fields;
+use discovery::sentinel::Instance;
 use resp::Value;
 
 use super::step::{Command, command};
@@ -13,7 +14,7 @@ use crate::{Node, NodeId, Slot};
 pub type Functions = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// The default is that of a node that does not answer.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Report {
     /// `INFO` and `CLUSTER INFO`.
     pub info: Fields,
@@ -25,6 +26,11 @@ pub struct Report {
     pub functions: Option<Functions>,
     /// The number of keys by slot; empty if they were not counted.
     pub slot_keys: Vec<u64>,
+    /// The directives and the names of the users, if the caller has read them.
+    pub config: Fields,
+    pub users: Vec<String>,
+    /// What a Sentinel monitors: the primary, the replicas and the other Sentinels.
+    pub instances: Vec<Instance>,
     /// Why something could not be read.
     pub error: String,
 }
@@ -66,6 +72,11 @@ impl Report {
             *keys.get_mut(usize::try_from(slot.as_int()?).ok()?)? = stats.field("key-count")?.as_int()?.unsigned_abs();
         }
         Some(keys)
+    }
+
+    /// Its own line of `CLUSTER NODES`.
+    pub fn node(&self) -> Option<&Node> {
+        self.nodes.iter().find(|node| node.has_flag("myself"))
     }
 
     pub fn running_migrations(&self) -> impl Iterator<Item = &Fields> {

@@ -2,6 +2,7 @@
 //!
 //! [`cluster_admin::apply`] decides everything. This module adds the command line, the connections, the clock and the output.
 
+pub mod admin;
 mod from;
 mod network;
 mod options;

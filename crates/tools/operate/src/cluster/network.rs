@@ -1,4 +1,6 @@
-//! Connections to the nodes, used in parallel. A node that hangs delays one pass, and is then probed in the background.
+//! What the planner's loop runs on: the clock, the screen, and connections that are used in parallel.
+//!
+//! A node that hangs delays one pass, and is then probed in the background.
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -6,11 +8,14 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use client::{Address, Client};
-use cluster_admin::apply::Network;
+use cluster_admin::apply::{Host, Network, Survey};
 use cluster_admin::execute::Refusal;
-use cluster_admin::planner::Command;
+use cluster_admin::planner::{self, Command, Member, Step};
 use inspect::access::{Access, Failure};
+use inspect::text::{bytes, several};
 use resp::Value;
+
+use crate::screen::Screen;
 
 /// A failure that takes this long is not waited for again.
 const SLOW: Duration = Duration::from_secs(1);
@@ -18,6 +23,9 @@ const SLOW: Duration = Duration::from_secs(1);
 pub struct Connections {
     access: Access,
     links: BTreeMap<String, Link>,
+    created: Instant,
+    /// `None` if the caller shows the progress.
+    pub screen: Option<Screen>,
 }
 
 enum Link {
@@ -28,14 +36,19 @@ enum Link {
 }
 
 impl Connections {
-    pub fn new(access: &Access) -> Connections {
-        Connections { access: access.clone(), links: BTreeMap::new() }
+    pub fn new(access: &Access, screen: Option<Screen>) -> Connections {
+        Connections { access: access.clone(), links: BTreeMap::new(), created: Instant::now(), screen }
+    }
+
+    /// Ends the step that is shown.
+    pub fn end(&mut self, is_done: bool) {
+        self.screen.iter_mut().for_each(|screen| screen.end(is_done));
     }
 }
 
 impl Network for Connections {
     async fn exchange(&mut self, requests: &[(String, Vec<Command>)]) -> Vec<Result<Vec<Value>, Refusal>> {
-        let Connections { access, links } = self;
+        let Connections { access, links, .. } = self;
         let access = &*access;
         thread::scope(|scope| {
             let calls = Vec::from_iter(requests.iter().map(|(name, commands)| {
@@ -55,6 +68,43 @@ impl Network for Connections {
 
     fn resolve(&self, host: &str) -> Option<String> {
         Some((host, 0).to_socket_addrs().ok()?.min_by_key(SocketAddr::is_ipv6)?.ip().to_string())
+    }
+}
+
+impl Host for Connections {
+    fn now(&self) -> Duration {
+        self.created.elapsed()
+    }
+
+    async fn sleep(&mut self, duration: Duration) {
+        thread::sleep(duration);
+    }
+
+    fn begin(&mut self, step: &Step) {
+        self.screen.iter_mut().for_each(|screen| screen.switch(&step.message));
+    }
+
+    fn report(&mut self, state: &str) {
+        self.screen.iter_mut().for_each(|screen| screen.progress(state));
+    }
+
+    fn details(&self, survey: &Survey) -> String {
+        let (cluster, mut text) = (survey.cluster(), String::new());
+        for member @ Member { name, report, .. } in cluster.members() {
+            let (info, size) = (&report.info, |field| bytes(report.info.int(field).unwrap_or(0)));
+            if member.is_importing() {
+                text += &format!("; {name} holds {}", size("mem_keyspace"));
+            } else if info.is("master_sync_in_progress", "1") && info.number("master_sync_read_bytes") > 0 {
+                text += &format!("; {name} has received {}", size("master_sync_read_bytes"));
+            } else if info.is("loading", "1") {
+                text += &format!("; {name} has loaded {}", size("loading_loaded_bytes"));
+            }
+        }
+        if planner::running(&cluster).is_some() {
+            let left: usize = planner::transfers(&cluster).iter().map(|it| it.slots.len()).sum();
+            text.extend((left > 0).then(|| format!("; {} left to move", several(left as i64, "slot"))));
+        }
+        text
     }
 }
 

@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use client::Address;
 use cluster_admin::apply::{endpoint, read};
 use cluster_admin::execute::block_on;
-use cluster_admin::layout::{Layout, Line};
+use cluster_admin::layout::Layout;
 use cluster_admin::{Node, NodeId, Slot};
 use inspect::access::Access;
 use inspect::text::shown;
@@ -18,8 +18,8 @@ use crate::screen;
 
 pub fn run(access: &Access) -> Result<()> {
     let address = access.server.address();
-    let seed = Layout { lines: vec![Line { number: 1, addresses: vec![address.clone()] }], ..Layout::default() };
-    let survey = block_on(read(&mut Connections::new(access), &seed));
+    let seed = Layout::of([vec![address.clone()]]);
+    let survey = block_on(read(&mut Connections::new(access, None), &seed));
     let report = &survey.listed().next().expect("the seed is listed").report;
     if report.nodes.len() < 2 {
         let reason = if report.nodes.is_empty() { report.error.as_str() } else { "it has not joined a cluster" };

@@ -4,6 +4,7 @@ use std::net::ToSocketAddrs;
 use std::time::Duration;
 
 use client::{Address, Value};
+use cluster_admin::progress::Progress;
 use inspect::access::Access;
 use inspect::picture::{Picture, Server};
 use inspect::probe::{Depth, Probe, read_all};
@@ -12,7 +13,6 @@ use inspect::text::{shown, shown_bytes};
 
 use super::command::Hook;
 use super::directory::{Directory, OpenDirectory};
-use super::progress::Progress;
 use super::words::Target;
 use crate::error::{Error, Result};
 use crate::link::Link;

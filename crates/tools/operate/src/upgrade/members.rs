@@ -1,7 +1,7 @@
 //! From the model of a deployment to the members of a rolling restart, and to what must be repaired or awaited first.
 
 use cluster_admin::Node;
-use cluster_admin::health::{open_slots, uncovered};
+use cluster_admin::health::{self, Needs, open_slots, uncovered};
 use cluster_admin::order::{Keeps, Member, Members, Part, Way};
 use discovery::Unready;
 use inspect::picture::{Picture, Server};
@@ -79,11 +79,8 @@ pub fn read(names: &[String], picture: &Picture, outdated: &Outdated) -> Result<
 fn problem(picture: &Picture, server: &Server, primary: Option<&Server>, is_old: bool) -> Option<String> {
     let (info, (program, version)) = (&server.info, server.program());
     let has = |name: &str| !server.config.text(name).is_empty();
-    // An old replica is restarted before it is promoted, and may be unable to become ready until then.
-    let is_excused = is_old && server.is_replica();
-    let (witnesses, up) = (info.number("durability_witnesses"), info.number("durability_witnesses_up"));
-    let has_roster = durability::is_primary(info) && !info.is("durability_version", "0");
-    Some(match server.readiness() {
+    let needs = Needs::of_restart(info, is_old, primary.is_some_and(|it| can_join(server, it)));
+    Some(match health::fault(info, primary.map(|it| &it.info), needs) {
         _ if server.failure().is_some() => format!("is unreachable: {}", server.silence()),
         _ if program != "Rubellite" => format!("is {program} {version}: `rubellite adopt` replaces it"),
         _ if server.is_sentinel() => return group_problem(picture, server),
@@ -92,21 +89,8 @@ fn problem(picture: &Picture, server: &Server, primary: Option<&Server>, is_old:
             let words: Vec<&str> = fields.into_iter().filter(|it| !["", "none"].contains(it)).collect();
             format!("reports in INFO group: {}", shown(&words.join(", ")))
         }
-        Err(why @ (Unready::Loading { .. } | Unready::LinkDown { .. })) => why.to_string(),
-        Err(why @ Unready::Reported(_)) if !is_excused => why.to_string(),
+        Some(fault) => fault.to_string(),
         _ if server.is_replica() && primary.is_none() => "replicates from a server outside this deployment".to_owned(),
-        // A replica that was dropped may not know it yet.
-        _ if !is_excused
-            && primary.is_some_and(|it| can_join(server, it) && !durability::has_member(&it.info, info)) =>
-        {
-            "is not in the in-sync set yet".to_owned()
-        }
-        _ if has_roster && !info.is("durability_state", "leading") => {
-            format!("is {}: {}", info.text("durability_state"), info.text("durability_reason"))
-        }
-        _ if has_roster && witnesses > 0 && up <= witnesses / 2 => {
-            format!("reaches only {up} of its {witnesses} witnesses")
-        }
         _ if !server.is_replica()
             && info.replicas().next().is_some()
             && has("requirepass")
@@ -172,22 +156,11 @@ pub fn transition(names: &[String], picture: &Picture) -> Option<String> {
     if let Some((name, _)) = servers().find(|(_, server)| server.readiness() == Err(Unready::Starting)) {
         return Some(format!("{name} {}", Unready::Starting));
     }
-    for (name, server) in servers() {
-        let Some(node) = server.myself() else { continue };
-        if node.is_replica() && picture.primary_of(server).and_then(Server::myself).is_some_and(Node::is_replica) {
-            return Some(format!("{name} still replicates from a former primary"));
-        }
-        for (observer, other) in servers() {
-            let what = match other.nodes.iter().find(|seen| seen.id == node.id) {
-                Some(seen) if seen.has_flag("fail") || seen.has_flag("fail?") => "still reports a failure of",
-                Some(seen) if seen.primary != node.primary || seen.slots != node.slots => "has an outdated view of",
-                // An unknown node belongs to the cluster of another site.
-                _ => continue,
-            };
-            return Some(format!("{observer} {what} {name}"));
-        }
-    }
-    None
+    let is_replica = |server: &Server| server.myself().is_some_and(Node::is_replica);
+    let chained =
+        servers().find(|(_, server)| is_replica(server) && picture.primary_of(server).is_some_and(is_replica));
+    health::disagreement(servers().map(|(name, server)| (name.as_str(), &server.nodes[..])))
+        .or_else(|| chained.map(|(name, _)| format!("{name} still replicates from a former primary")))
 }
 
 #[cfg(test)]
@@ -241,7 +214,7 @@ mod tests {
         };
         assert!(group(1, "no", 0).unwrap()[1].may_lead, "the plan includes the failover");
         assert_eq!(group(2, "no", 1).unwrap_err(), ["b is not ready: indexes"]);
-        assert_eq!(group(2, "yes", 0).unwrap_err(), ["b is not in the in-sync set yet"]);
+        assert_eq!(group(2, "yes", 0).unwrap_err(), ["b is not in the in-sync set"]);
         assert!(group(2, "yes", 1).is_ok());
     }
 

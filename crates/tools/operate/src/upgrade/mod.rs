@@ -24,7 +24,6 @@ pub(crate) mod fleet;
 mod hand_over;
 pub(crate) mod members;
 pub(crate) mod operation;
-pub(crate) mod progress;
 mod release;
 mod run;
 pub(crate) mod words;

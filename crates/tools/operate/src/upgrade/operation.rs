@@ -4,12 +4,12 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use cluster_admin::order::{Members, Step, Way};
+use cluster_admin::progress::Progress;
 use discovery::Unready;
 use inspect::picture::Server;
 
 use super::fleet::Fleet;
 use super::members::{self, Outdated};
-use super::progress::Progress;
 use super::release::Release;
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupt;

@@ -4,11 +4,12 @@
 //! that is interrupted, the next `up` resumes it. Later changes, such as resharding and failovers, are left alone: a node is healthy
 //! if it reports that every slot is served and, as a replica, has its link up.
 
+use client::Address;
 use cluster_admin::create::Layout;
 use cluster_admin::planner::{assign, meet, replicate};
+use operate::cluster::admin::Admin;
 
 use super::{Recipe, Sizes};
-use crate::admin::Admin;
 use crate::error::{Error, Usage};
 use crate::node::{Files, Node};
 use crate::probe::{self, Answers};
@@ -45,12 +46,8 @@ pub fn nodes(sizes: &Sizes) -> Result<Vec<Node>, Usage> {
 }
 
 pub fn connect(nodes: &[Node], files: &[Files]) -> Result<Admin, Error> {
-    let mut admin = Admin::default();
-    for (node, files) in nodes.iter().zip(files) {
-        let link = probe::connect(node, files).ok_or_else(|| Error::Unreachable(node.name.clone()))?;
-        admin.add("127.0.0.1", node.port, link)?;
-    }
-    Ok(admin)
+    let addresses = Vec::from_iter(nodes.iter().map(|node| Address::tcp("127.0.0.1", node.port)));
+    Ok(Admin::connect(&probe::access(&nodes[0], &files[0])?, &addresses)?)
 }
 
 /// Makes a cluster of empty nodes, or finishes an interrupted attempt.
@@ -62,8 +59,8 @@ pub fn form(sizes: &Sizes, nodes: &[Node], files: &[Files]) -> Result<(), Error>
         Vec::from_iter([primary].into_iter().chain(replicas))
     };
     let shards = Vec::from_iter(primaries.iter().map(|(primary, ..)| shard(*primary)));
-    admin.set_epochs()?;
-    admin.converge(&shards, crate::PATIENCE, |it| meet(it).or_else(|| assign(it)).or_else(|| replicate(it)))?;
+    admin.set_epochs();
+    admin.converge(&shards, |it| meet(it).or_else(|| assign(it)).or_else(|| replicate(it)))?;
     Ok(())
 }
 

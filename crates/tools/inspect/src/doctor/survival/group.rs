@@ -186,7 +186,7 @@ impl<'p> Finder<'p> {
         let of_sentinels = picture.sentinels().map(|server| server.info.zone()).filter(|zone| !zone.is_empty());
         let zones: BTreeSet<&str> = picture.data().map(|server| server.info.zone()).chain(of_sentinels).collect();
         let zones = if zones.len() > 1 { zones } else { BTreeSet::new() };
-        Finder { picture, hosts: picture.hosts(), refusals: logins::refusals(picture), zones }
+        Finder { picture, hosts: Hosts::new(&picture.servers), refusals: logins::refusals(picture), zones }
     }
 
     fn is_refused(&self, source: &Address, link: Link, target: &Address) -> bool {

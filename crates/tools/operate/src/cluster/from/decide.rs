@@ -13,7 +13,9 @@
 //! 4. The cluster keeps the fence that it has inherited until the first shard has a roster.
 //! 5. Only a blank cluster, or one that still follows this group, is pointed at it.
 
-use super::state::{Server, State};
+use cluster_admin::planner::Member;
+
+use super::state::{Reading, State};
 use crate::fence::{LastWrite, VERSION};
 
 /// How many bytes a copy may lag when the pause begins.
@@ -23,24 +25,24 @@ const MAX_LAG_BYTES: u64 = 4 << 20;
 pub enum Action<'a> {
     /// The first node takes all slots, and follows the primary.
     Begin {
-        first: &'a Server,
-        primary: &'a Server,
+        first: &'a Member,
+        primary: &'a Member,
     },
     Repoint {
-        first: &'a Server,
-        primary: &'a Server,
+        first: &'a Member,
+        primary: &'a Member,
     },
     /// The planner joins the other nodes. The text says what is missing.
     Join(String),
     /// The cluster has a copy, and takes no writes.
     Ready,
-    Fence(&'a Server),
+    Fence(&'a Member),
     /// The cut-over is given up, for this reason.
-    Lift(&'a Server, String),
-    Dissolve(&'a Server),
-    Promote(&'a Server),
+    Lift(&'a Member, String),
+    Dissolve(&'a Member),
+    Promote(&'a Member),
     /// The fence of the cluster is lifted.
-    Open(&'a Server),
+    Open(&'a Member),
     /// The planner replaces a primary that has failed after the promotion.
     Repair,
     /// The rest is that of any layout.
@@ -69,31 +71,31 @@ pub fn next<'a>(state: &'a State, cuts_over: bool, last_write: &mut LastWrite) -
 /// If the first node is lost with its record, a roster in the shard that has the group's stream shows the promotion.
 pub fn is_promoted(state: &State) -> bool {
     let has_stream =
-        |it: &Server| it.is_fenced() && it.info.keys() > 0 || state.members().any(|old| old.is_related(it));
-    let has_roster = |it: &Server| it.info.is("durability_member", "1") && has_stream(it);
-    state.nodes().any(|it| it.info.get("cluster_promoted_from").is_some() || has_roster(it))
+        |it: &Member| it.is_fenced() && it.info().keys() > 0 || state.members().any(|old| old.is_related(it));
+    let has_roster = |it: &Member| it.info().is("durability_member", "1") && has_stream(it);
+    state.nodes().any(|it| it.info().get("cluster_promoted_from").is_some() || has_roster(it))
 }
 
 fn promoted(state: &State) -> Action<'_> {
-    if let Some(Server { name, .. }) = state.members().find(|it| !it.is_fenced()) {
+    if let Some(Member { name, .. }) = state.members().find(|it| !it.is_fenced()) {
         return Action::Blocked(format!(
             "the cluster is already promoted, and does not get the writes of {name}. To change its layout, omit --from"
         ));
     }
-    if !state.nodes().any(Server::is_fenced) {
-        let recorded = state.nodes().find_map(|it| it.info.get("cluster_promoted_from"));
-        return match recorded.filter(|source| !state.group.iter().any(|it| it.answers() || it.name == *source)) {
+    if !state.nodes().any(Member::is_fenced) {
+        let recorded = state.nodes().find_map(|it| it.info().get("cluster_promoted_from"));
+        return match recorded.filter(|source| !state.group.iter().any(|it| it.is_up() || it.name == *source)) {
             Some(source) => Action::Blocked(format!(
                 "the server of --from does not answer. The cluster was already promoted from {source}; to go on with its layout, omit --from"
             )),
             None => Action::Balance,
         };
     }
-    let has_data = |it: &&Server| it.info.get("cluster_promoted_from").is_some() || it.info.keys() > 0;
+    let has_data = |it: &&Member| it.info().get("cluster_promoted_from").is_some() || it.info().keys() > 0;
     let line = state.lines.iter().find(|line| line.iter().any(|it| has_data(&it))).map_or(&[][..], Vec::as_slice);
-    match line.iter().find(|it| it.leads() && it.info.number("durability_copies") >= min_copies(it)) {
+    match line.iter().find(|it| it.leads() && it.info().number("durability_copies") >= min_copies(it)) {
         Some(leader) if leader.is_fenced() => Action::Open(leader),
-        None if line.iter().any(|it| !it.knows_slots()) => Action::Repair,
+        None if line.iter().any(|it| !it.has_slot_map()) => Action::Repair,
         Some(_) => Action::Wait("the other shards still have the fence".to_owned()),
         None => Action::Wait("the first shard has too few in-sync copies".to_owned()),
     }
@@ -105,11 +107,13 @@ fn blank(state: &State) -> Action<'_> {
     }
     let Some(first) = state.nodes().next() else { return Action::Blocked("the layout is empty".to_owned()) };
     // An earlier run may have ended right after it gave the first node its slots.
-    let is_used = |it: &&Server| {
-        let slots = it.info.number("cluster_slots_assigned");
-        it.info.keys() > 0 || it.info.number("cluster_known_nodes") > 1 || slots > 0 && (*it != first || slots < 16384)
+    let is_used = |it: &&Member| {
+        let slots = it.info().number("cluster_slots_assigned");
+        it.info().keys() > 0
+            || it.info().number("cluster_known_nodes") > 1
+            || slots > 0 && (*it != first || slots < 16384)
     };
-    if let Some(Server { name, .. }) = state.nodes().find(is_used) {
+    if let Some(Member { name, .. }) = state.nodes().find(is_used) {
         return Action::Blocked(format!(
             "{name} is not blank, and no node follows the group. If this cluster is in use, omit --from. Otherwise wipe all \
              of its nodes, and rerun"
@@ -118,10 +122,10 @@ fn blank(state: &State) -> Action<'_> {
     primary(state).map_or_else(|action| action, |primary| Action::Begin { first, primary })
 }
 
-fn primary(state: &State) -> Result<&Server, Action<'_>> {
+fn primary(state: &State) -> Result<&Member, Action<'_>> {
     match state.primary() {
         Some(it) if it.has_list() || it.is_fenced() => Ok(it),
-        Some(Server { name, .. }) => Err(Action::Blocked(format!(
+        Some(Member { name, .. }) => Err(Action::Blocked(format!(
             "{name} is no member of a group. For a single server, use `rubellite adopt --shards`"
         ))),
         None => Err(Action::Wait(format!(
@@ -133,15 +137,15 @@ fn primary(state: &State) -> Result<&Server, Action<'_>> {
 
 fn following<'a>(
     state: &'a State,
-    first: &'a Server,
-    line: &'a [Server],
+    first: &'a Member,
+    line: &'a [Member],
     cuts_over: bool,
     last_write: &mut LastWrite,
 ) -> Action<'a> {
     let is_dissolved = state.members().all(|it| it.is_fenced() && !it.has_list());
     let is_one_silent = state.members().count() + 1 == state.group.len();
     let may_promote = |last: &LastWrite| {
-        last.is_on(&first.info) && line.iter().filter(|it| last.is_on(&it.info)).count() as u64 >= min_copies(first)
+        last.is_on(first.info()) && line.iter().filter(|it| last.is_on(it.info())).count() as u64 >= min_copies(first)
     };
     let promote = match cuts_over {
         true => Action::Promote(first),
@@ -149,7 +153,7 @@ fn following<'a>(
     };
     // Every member was in sync at the dissolution, so any of them can stand in for a primary that has failed since.
     let stands_in =
-        |it: &Server| it.info.is("loading", "0") && !it.info.is_linked() && may_promote(&LastWrite::of(&it.info));
+        |it: &Member| it.info().is("loading", "0") && !it.info().is_linked() && may_promote(&LastWrite::of(it.info()));
     let primary = match primary(state) {
         Ok(primary) => primary,
         Err(_) if is_dissolved && is_one_silent && state.members().any(stands_in) => return promote,
@@ -162,18 +166,19 @@ fn following<'a>(
                 "{} follows {source}, which is not in the group of {}",
                 first.name, primary.name
             ));
-        } else if primary.has_list() || !first.info.is_linked() {
+        } else if primary.has_list() || !first.info().is_linked() {
             return Action::Repoint { first, primary };
         }
     }
     if primary.is_fenced() {
-        last_write.update(&primary.info);
+        last_write.update(primary.info());
     }
     let behind =
-        line.iter().find(|it| !last_write.is_on(&it.info)).map(|it| format!("{} lacks the last write", it.name));
+        line.iter().find(|it| !last_write.is_on(it.info())).map(|it| format!("{} lacks the last write", it.name));
     if !primary.has_list() {
         // A failover could undo a dissolution that is not committed.
-        let is_committed = !primary.leads() || primary.info.number("durability_committed_offset") >= last_write.offset;
+        let is_committed =
+            !primary.leads() || primary.info().number("durability_committed_offset") >= last_write.offset;
         return match missing(state, first, line) {
             _ if is_dissolved && is_committed && may_promote(last_write) => promote,
             Some(why) => Action::Join(why),
@@ -186,7 +191,7 @@ fn following<'a>(
     if let Some(why) = missing(state, first, line) {
         return Action::Join(why);
     }
-    let is_whole = primary.info.number("durability_copies") >= state.group.len() as u64;
+    let is_whole = primary.info().number("durability_copies") >= state.group.len() as u64;
     let unwhole = (cuts_over && !is_whole).then(|| "a member of the group is not in sync".to_owned());
     if !primary.is_fenced() {
         let ready = if cuts_over { Action::Fence(primary) } else { Action::Ready };
@@ -200,24 +205,24 @@ fn following<'a>(
 }
 
 /// Why the nodes are not yet one cluster with all its replicas.
-fn missing(state: &State, first: &Server, line: &[Server]) -> Option<String> {
-    let (count, is_primary) = (state.nodes().count() as u64, |it: &&Server| it.info.is("role", "master"));
-    let stranger = state.nodes().find(|it| it.info.number("cluster_known_nodes") < count || !it.knows_slots());
+fn missing(state: &State, first: &Member, line: &[Member]) -> Option<String> {
+    let (count, is_primary) = (state.nodes().count() as u64, |it: &&Member| it.info().is("role", "master"));
+    let stranger = state.nodes().find(|it| it.info().number("cluster_known_nodes") < count || !it.has_slot_map());
     let loose = state.lines.iter().find_map(|it| it.iter().filter(is_primary).nth(usize::from(it != line)));
-    let unlinked = [first].into_iter().chain(state.nodes()).find(|it| !is_primary(it) && !it.info.is_linked());
+    let unlinked = [first].into_iter().chain(state.nodes()).find(|it| !is_primary(it) && !it.info().is_linked());
     silent(state.nodes()).or(stranger.or(loose).map(|it| format!("{} is joining", it.name))).or(unlinked.map(|it| {
-        match it.info.number("master_sync_in_progress") + it.info.number("loading") {
+        match it.info().number("master_sync_in_progress") + it.info().number("loading") {
             0 => format!("{} has no link to its primary; if that lasts, see its log", it.name),
-            _ => format!("{} is copying the data: {} MB", it.name, it.info.number("used_memory") >> 20),
+            _ => format!("{} is copying the data: {} MB", it.name, it.info().number("used_memory") >> 20),
         }
     }))
 }
 
 /// Why a pause that began now would be long, or would end with data that are not on disk.
-fn lagging(state: &State, line: &[Server], primary: &Server) -> Option<String> {
+fn lagging(state: &State, line: &[Member], primary: &Member) -> Option<String> {
     let problem = |info: &discovery::Fields| match () {
-        () if !info.is("master_replid", primary.info.text("master_replid")) => Some("is resynchronizing"),
-        () if primary.info.offset().saturating_sub(info.offset()) > MAX_LAG_BYTES => Some("is catching up"),
+        () if !info.is("master_replid", primary.info().text("master_replid")) => Some("is resynchronizing"),
+        () if primary.info().offset().saturating_sub(info.offset()) > MAX_LAG_BYTES => Some("is catching up"),
         () if info.is("aof_last_write_status", "err") || info.is("aof_last_bgrewrite_status", "err") => {
             Some("cannot write its AOF")
         }
@@ -226,15 +231,15 @@ fn lagging(state: &State, line: &[Server], primary: &Server) -> Option<String> {
         }
         () => None,
     };
-    let outdated = state.nodes().find(|it| it.info.number(VERSION) != primary.info.number(VERSION));
-    let copy = line.iter().find_map(|it| Some(format!("{} {}", it.name, problem(&it.info)?)));
+    let outdated = state.nodes().find(|it| it.info().number(VERSION) != primary.info().number(VERSION));
+    let copy = line.iter().find_map(|it| Some(format!("{} {}", it.name, problem(it.info())?)));
     copy.or(outdated.map(|it| format!("{} lacks the group's users and settings", it.name)))
 }
 
-fn silent<'a>(mut servers: impl Iterator<Item = &'a Server>) -> Option<String> {
-    servers.find(|it| !it.answers()).map(|it| format!("{} does not answer", it.name))
+fn silent<'a>(mut servers: impl Iterator<Item = &'a Member>) -> Option<String> {
+    servers.find(|it| !it.is_up()).map(|it| format!("{} does not answer", it.name))
 }
 
-fn min_copies(node: &Server) -> u64 {
-    node.info.number("durability_min_copies").max(2)
+fn min_copies(node: &Member) -> u64 {
+    node.info().number("durability_min_copies").max(2)
 }

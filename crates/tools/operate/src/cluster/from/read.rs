@@ -3,24 +3,20 @@
 use cluster_admin::apply::Network;
 use cluster_admin::execute::block_on;
 use cluster_admin::layout::Layout;
-use cluster_admin::planner::Command;
+use cluster_admin::planner::{Member, command};
 use discovery::Fields;
 
-use super::state::{Server, State};
+use super::state::{Reading, State, server};
 use crate::fence::{MAX_LAG, MIN_REPLICAS};
-
-pub fn command(words: &[&str]) -> Command {
-    words.iter().map(|word| word.as_bytes().to_vec()).collect()
-}
 
 /// `names` are the known members. They are replaced by the group's list, and kept when that is gone.
 pub fn read(network: &mut impl Network, names: &mut Vec<String>, layout: &Layout) -> State {
     let mut group = servers(network, names);
-    let listing = group.iter().filter(|it| it.info.get("group_members").is_some()).max_by_key(|it| it.leads());
+    let listing = group.iter().filter(|it| it.info().get("group_members").is_some()).max_by_key(|it| it.leads());
     let mut found =
-        Vec::from_iter(listing.iter().flat_map(|it| inspect::group::list(&it.info)).map(|it| it.to_string()));
+        Vec::from_iter(listing.iter().flat_map(|it| inspect::group::list(it.info())).map(|it| it.to_string()));
     if found.is_empty() {
-        let upstream = group.iter().find_map(|it| it.info.address("master_host", "master_port"));
+        let upstream = group.iter().find_map(|it| it.info().address("master_host", "master_port"));
         found.clone_from(names);
         found.extend(upstream.map(|it| it.to_string()).filter(|it| !names.contains(it)));
     }
@@ -36,14 +32,14 @@ pub fn read(network: &mut impl Network, names: &mut Vec<String>, layout: &Layout
     }
 }
 
-fn servers(network: &mut impl Network, names: &[String]) -> Vec<Server> {
+fn servers(network: &mut impl Network, names: &[String]) -> Vec<Member> {
     // The offset must be from after the fence was seen. The second reading of the directives shows a change in between.
     let directives = command(&["CONFIG", "GET", "group", MIN_REPLICAS, MAX_LAG]);
     let commands = vec![directives.clone(), command(&["INFO"]), command(&["CLUSTER", "INFO"]), directives];
-    let mut servers = Vec::from_iter(names.iter().map(|name| Server { name: name.clone(), info: Fields::default() }));
+    let mut servers = Vec::from_iter(names.iter().map(|name| server(name, Fields::default())));
     // A server closes its connections when its role changes, so one failure means nothing.
     for _ in 0..2 {
-        let unread = Vec::from_iter(servers.iter_mut().filter(|it| !it.answers()));
+        let unread = Vec::from_iter(servers.iter_mut().filter(|it| !it.is_up()));
         let requests = Vec::from_iter(unread.iter().map(|it| (it.name.clone(), commands.clone())));
         for (server, replies) in unread.into_iter().zip(block_on(network.exchange(&requests))) {
             let Ok([before, info, cluster, after]) = replies.as_deref() else { continue };
@@ -51,8 +47,11 @@ fn servers(network: &mut impl Network, names: &[String]) -> Vec<Server> {
             let is_whole =
                 !config.is_empty() && !info.is_empty() && (!info.is_cluster() || cluster.as_error().is_none());
             if is_whole && config == Fields::of_reply(after) {
-                server.info = info;
-                config.iter().chain(Fields::of_info(cluster).iter()).for_each(|(name, it)| server.info.set(name, it));
+                server.report.info = info;
+                config
+                    .iter()
+                    .chain(Fields::of_info(cluster).iter())
+                    .for_each(|(name, it)| server.report.info.set(name, it));
             }
         }
     }

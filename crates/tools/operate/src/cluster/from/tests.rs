@@ -1,9 +1,10 @@
 //! The decisions against a model of a group and a cluster, with crashes between any two of them.
 
+use cluster_admin::planner::Member;
 use discovery::Fields;
 
 use super::decide::{Action, next};
-use super::state::{FENCE, Server, State};
+use super::state::{FENCE, State, server};
 use crate::fence::LastWrite;
 
 /// The first three hosts are the group, and the next three the first shard.
@@ -82,7 +83,7 @@ impl Model {
         }
     }
 
-    fn server(&self, host: usize) -> Server {
+    fn server(&self, host: usize) -> Member {
         let (Data { id, offset, writes, version, is_fenced, is_dissolved }, upstream) =
             (self.data[host], self.upstream(host));
         let mut info = Fields::of_lines(&format!(
@@ -106,7 +107,7 @@ impl Model {
             None if host == FIRST && self.is_promoted => info.set("cluster_promoted_from", 0),
             _ => {}
         }
-        Server { name: host.to_string(), info: if self.down[host] == 0 { info } else { Fields::default() } }
+        server(&host.to_string(), if self.down[host] == 0 { info } else { Fields::default() })
     }
 
     fn state(&self) -> State {
@@ -228,7 +229,7 @@ fn another_group_is_refused() {
         model.run_until(true, reached);
         for member in &mut other {
             member.name.insert(0, 'x');
-            member.info.set("master_repl_history", "f".repeat(40));
+            member.report.info.set("master_repl_history", "f".repeat(40));
         }
         let state = State { group: other, ..model.state() };
         assert!(matches!(next(&state, true, &mut LastWrite::default()), Action::Blocked(_)), "{reached}");
@@ -240,7 +241,7 @@ fn a_promoted_cluster_does_not_vouch_for_an_unknown_address() {
     let mut model = Model::new();
     model.run_until(true, "Balance");
     for (name, is_known) in [("0", true), ("typo", false)] {
-        let state = State { group: vec![Server { name: name.to_owned(), info: Fields::default() }], ..model.state() };
+        let state = State { group: vec![server(name, Fields::default())], ..model.state() };
         assert_eq!(next(&state, true, &mut LastWrite::default()) == Action::Balance, is_known);
     }
 }
