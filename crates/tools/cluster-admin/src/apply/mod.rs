@@ -22,8 +22,7 @@ use std::net::IpAddr;
 use discovery::HostPort;
 
 pub use self::drive::{History, Host, Pass, Stop, converge, drive};
-pub use self::network::{Network, send};
-pub use self::pacer::Pacer;
+pub use self::network::Network;
 pub use self::read::read;
 pub use self::survey::{Survey, endpoint};
 use crate::Node;
