@@ -10,5 +10,6 @@ mod machine;
 mod operator;
 mod planned;
 mod relay;
+mod released_records;
 mod shards;
 mod tasks;
