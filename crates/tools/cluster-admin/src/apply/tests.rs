@@ -215,7 +215,7 @@ fn only_roster_members_take_over_and_only_with_witnesses() {
         .failed(&[1])
         .expect(NINE, "Wait(")
         .failed(&[4])
-        .with(&[3], |it| it.info = "durability_member:0\nmaster_repl_offset:9")
+        .with(&[3], |it| it.info = "durability_member:0\nslave_repl_offset:9")
         .expect(NINE, "[2 FAILOVER TAKEOVER, 6 FAILOVER TAKEOVER]")
         .failed(&[5])
         .expect(NINE, "RecoveryNeeded, the shard of 2 has no primary, and no majority of its witnesses");
@@ -303,7 +303,7 @@ fn a_leaving_shard_keeps_the_failed_copies_that_it_needs_to_commit() {
 #[test]
 fn without_witnesses_the_suspicion_of_a_minority_promotes_no_replica() {
     let (layout, info) =
-        ("10 2 3/4 5 6/7 8 9", "durability_state:off\ndurability_member:0\nloading:0\nmaster_repl_offset:1");
+        ("10 2 3/4 5 6/7 8 9", "durability_state:off\ndurability_member:0\nloading:0\nslave_repl_offset:1");
     Servers::formed()
         .with(&[10], |it| it.shard = 10)
         .with(&[2, 3, 7, 10], |it| it.info = info)
