@@ -5,8 +5,6 @@ use inspect::picture::{Picture, Server};
 use inspect::survey::survey;
 
 use crate::error::Result;
-use crate::recipe::Recipe;
-use crate::{cluster, grow, place};
 
 /// How the servers of a deployment belong together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,14 +52,6 @@ impl Kind {
             Kind::Cluster => "a cluster",
         }
     }
-
-    pub fn recipe(self) -> &'static Recipe {
-        match self {
-            Kind::One | Kind::Replicas | Kind::Sentinels => &place::RECIPE,
-            Kind::Cluster => &cluster::RECIPE,
-            Kind::Grow => &grow::RECIPE,
-        }
-    }
 }
 
 impl Deployment {
@@ -85,9 +75,4 @@ impl Deployment {
         };
         self.picture.data().filter(is_replaced)
     }
-}
-
-/// Whether its process runs on this machine, and not in a container with ports of its own.
-pub fn is_here(server: &Server) -> bool {
-    server.process.is("here", "yes")
 }

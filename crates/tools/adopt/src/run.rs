@@ -5,19 +5,21 @@ use std::collections::BTreeMap;
 use client::Address;
 use inspect::access::Access;
 use inspect::text::{shell_word, shown};
-use topology::interrupt::Interrupt;
+use operate::Error as Common;
+use operate::finding::{self, Finding, Weight};
+use operate::interrupt::Interrupt;
+use operate::screen::{self, Screen};
 
 use crate::checks;
 use crate::deployment::{Deployment, Kind};
 use crate::error::{Error, Result};
-use crate::finding::{self, Finding, Weight};
-use crate::recipe::Pair;
+use crate::pair::Pair;
+use crate::recipe::Recipe;
 use crate::record::{FINISHED, Record, State};
-use crate::screen::{self, Screen};
 use crate::step::{self, Step};
 use crate::words::{Request, Verb};
 use crate::work::Work;
-use crate::{grow, last_copy, ours, serving};
+use crate::{cluster, grow, last_copy, ours, place, serving};
 
 /// In the record: clients could read and write after the switchover. A later fault does not cause a rollback.
 const SERVED: &str = "served";
@@ -43,13 +45,25 @@ pub fn run(request: &Request) -> Result<()> {
         Verb::NewNode if is_finished && record.kind == Kind::Grow => new_node(request, record),
         Verb::NewNode => Err(Error::NotGrown),
         Verb::Finish if is_finished && request.stops_old => {
-            work(&request.access, record).and_then(|mut work| (work.record.kind.recipe().stop_old)(&mut work))
+            work(&request.access, record).and_then(|mut work| (recipe(work.record.kind).stop_old)(&mut work))
         }
         _ if is_finished => Err(Error::Finished(record.folder.clone())),
         Verb::Adopt if !request.apply => Err(Error::Unfinished(record.folder.clone())),
         Verb::Adopt => go_on(request, record),
         Verb::Back => go_back(request, record),
         Verb::Finish => finish(request, record),
+    }
+}
+
+fn print(text: &str) -> Result<()> {
+    Ok(screen::print(text)?)
+}
+
+fn recipe(kind: Kind) -> &'static Recipe {
+    match kind {
+        Kind::One | Kind::Replicas | Kind::Sentinels => &place::RECIPE,
+        Kind::Cluster => &cluster::RECIPE,
+        Kind::Grow => &grow::RECIPE,
     }
 }
 
@@ -60,7 +74,7 @@ fn place(record: &Record) -> String {
 /// Looks, tells, and goes on if it is told to.
 fn begin(request: &Request) -> Result<()> {
     let deployment = Deployment { grows: request.growth.shards > 0, ..Deployment::look(&request.access)? };
-    let recipe = if deployment.grows { Kind::Grow } else { deployment.kind }.recipe();
+    let recipe = recipe(if deployment.grows { Kind::Grow } else { deployment.kind });
     let mut findings = checks::findings(&deployment, request);
     let plan = (recipe.plan)(&deployment, request, &mut findings);
     findings.extend(plan.as_ref().err().map(|error| Finding::blocker(error.to_string(), "", "")));
@@ -69,7 +83,7 @@ fn begin(request: &Request) -> Result<()> {
     let mut text = format!("{} is {}.\n\n", shown(&address.to_string()), deployment.kind.title());
     text.extend(findings.iter().map(Finding::lines));
     let blocking = finding::blocking(&findings);
-    screen::print(&text)?;
+    print(&text)?;
     let Some(plan) = plan.ok().filter(|_| blocking == 0) else {
         let first = findings.into_iter().find(|finding| finding.weight == Weight::Blocker);
         let first =
@@ -91,16 +105,16 @@ fn begin(request: &Request) -> Result<()> {
     text.push_str(
         "Clients notice nothing before the switchover. You can roll back until you run `rubellite adopt finish`.\n\n",
     );
-    screen::print(&text)?;
+    print(&text)?;
     if !request.apply && !screen::agrees("Apply this plan? (type 'yes' to accept): ") {
-        return screen::print("Nothing was changed. Rerun with --apply to carry out the plan.\n");
+        return print("Nothing was changed. Rerun with --apply to carry out the plan.\n");
     }
     go_on(request, plan.create(&request.folder)?)
 }
 
 /// The files that the plan creates and rewrites, and what a reboot does.
 fn effects(deployment: &Deployment, plan: &Record, request: &Request) -> String {
-    let (recipe, folder) = (plan.kind.recipe(), std::path::absolute(&request.folder).unwrap_or_default());
+    let (recipe, folder) = (recipe(plan.kind), std::path::absolute(&request.folder).unwrap_or_default());
     let local = ours::all(plan).filter(|it| request.growth.nodes.is_empty() || it.is_proxy());
     let created = local.map(|it| {
         format!("creates {}: Rubellite's configuration, data, log and PID file", folder.join(it.node.name).display())
@@ -124,7 +138,7 @@ fn boot_advice(record: &Record) -> String {
 }
 
 fn work(access: &Access, record: Record) -> Result<Work> {
-    let (screen, interrupt) = (Screen::default(), Interrupt::listen().map_err(Error::process)?);
+    let (screen, interrupt) = (Screen::default(), Interrupt::listen()?);
     Ok(Work { access: access.clone(), record, screen, interrupt, busy: BTreeMap::new(), keeps_old_settings: false })
 }
 
@@ -134,13 +148,13 @@ fn same_folder(record: &Record) -> String {
 }
 
 fn go_on(request: &Request, record: Record) -> Result<()> {
-    let steps = (record.kind.recipe().steps)(&record);
+    let steps = (recipe(record.kind).steps)(&record);
     let mut work = work(&request.access, record)?;
     let words = format!("{}{}", same_folder(&work.record), request.access.flags);
     if !has_switched(&work.record, &steps) {
         serving::note_before(&mut work)?;
     }
-    let result = (work.record.kind.recipe().revive)(&mut work)
+    let result = (recipe(work.record.kind).revive)(&mut work)
         .and_then(|()| last_copy::before_apply(&mut work, request.force))
         .and_then(|()| last_copy::check_ours(&mut work))
         .and_then(|()| step::forward(&mut work, &steps))
@@ -149,7 +163,7 @@ fn go_on(request: &Request, record: Record) -> Result<()> {
     let may_roll_back = work.record.note(SERVED).or(work.record.note(last_copy::SOURCE_DEAD)).is_none();
     // A switchover can also fail after the address has changed hands.
     let result = result.map_err(|cause| match cause {
-        Error::TimedOut { .. } | Error::CannotFollow(_) if has_switched(&work.record, &steps) => {
+        Error::Common(Common::TimedOut { .. }) | Error::CannotFollow(_) if has_switched(&work.record, &steps) => {
             serving::refusal(&work).unwrap_or(cause)
         }
         cause => cause,
@@ -184,7 +198,7 @@ fn go_on(request: &Request, record: Record) -> Result<()> {
         }
         _ => "Rubellite has replaced the old servers on this host, which go on running as replicas.",
     };
-    screen::print(&format!(
+    print(&format!(
         "\n{state}\n  rubellite adopt status {words}\n  rubellite adopt back {words}    \
          roll back to the old servers, keeping all writes\n  rubellite adopt finish {words}  detach the old servers \
          (--stop-old also stops them)\n{}",
@@ -201,7 +215,7 @@ fn go_back(request: &Request, record: Record) -> Result<()> {
         place(&record)
     );
     roll_back(work(&request.access, record)?, if request.force { Rollback::Forced } else { Rollback::Requested })?;
-    screen::print(&text)
+    print(&text)
 }
 
 /// Whether a switchover was ever begun.
@@ -211,7 +225,7 @@ fn has_switched(record: &Record, steps: &[Box<dyn Step>]) -> bool {
 
 /// Rubellite is stopped only when the old servers serve. Until then it is their replica, and can take over again.
 fn roll_back(mut work: Work, kind: Rollback) -> Result<()> {
-    let (recipe, force) = (work.record.kind.recipe(), kind == Rollback::Forced);
+    let (recipe, force) = (recipe(work.record.kind), kind == Rollback::Forced);
     let steps = (recipe.steps)(&work.record);
     work.keeps_old_settings = kind == Rollback::Automatic;
     if let Err(error) = (recipe.revive)(&mut work) {
@@ -248,7 +262,7 @@ fn roll_back(mut work: Work, kind: Rollback) -> Result<()> {
 }
 
 fn finish(request: &Request, record: Record) -> Result<()> {
-    let recipe = record.kind.recipe();
+    let recipe = recipe(record.kind);
     if let Some(step) = (recipe.steps)(&record).iter().find(|step| record.state(&step.name()) != Some(State::Done)) {
         return Err(Error::StepIncomplete(step.plan()));
     }
@@ -270,7 +284,7 @@ fn finish(request: &Request, record: Record) -> Result<()> {
         true => Error::FinishStopped(cause.into()),
         false => Error::FinishNotBegun(cause.into()),
     })?;
-    screen::print("From here on there is no way back to the old servers.\n")?;
+    print("From here on there is no way back to the old servers.\n")?;
     work.record.set_state(FINISHED, State::Begun)?;
     let finished = step::forward(&mut work, &steps).and_then(|()| confirm(&mut work));
     finished.map_err(|cause| Error::FinishStopped(cause.into()))?;
@@ -285,7 +299,7 @@ fn finish(request: &Request, record: Record) -> Result<()> {
              rubellite adopt finish --stop-old {words}\n"
         ));
     }
-    screen::print(&(text + &boot_advice(&work.record)))
+    print(&(text + &boot_advice(&work.record)))
 }
 
 fn new_node(request: &Request, record: Record) -> Result<()> {
@@ -293,7 +307,7 @@ fn new_node(request: &Request, record: Record) -> Result<()> {
     let node = grow::new_node(&mut work, request.growth.nodes.first(), request.base_port)?;
     let (first, flags) = (work.record.pairs[0].ours(), &request.access.flags);
     let advice = if request.growth.nodes.is_empty() { boot_advice(&work.record) } else { String::new() };
-    screen::print(&format!(
+    print(&format!(
         "\n{node} is an empty node with the cluster's users and settings. To add it:\n  \
          rubellite cli{flags} --cluster add-node {node} {first}\n{advice}"
     ))
@@ -309,7 +323,7 @@ fn status(work: &mut Work) -> Result<()> {
         };
         format!("  {state}  {}\n", shown(&step.plan()))
     };
-    let recipe = record.kind.recipe();
+    let recipe = recipe(record.kind);
     let mut steps = (recipe.steps)(record);
     if record.state(FINISHED).is_some() {
         steps.extend((recipe.prepare)(record).into_iter().chain((recipe.farewell)(record)));
@@ -331,7 +345,7 @@ fn status(work: &mut Work) -> Result<()> {
             text += &format!("the old server at {address} is not in sync, so `back` has to wait; the logs say why\n");
         }
     }
-    screen::print(&text)?;
+    print(&text)?;
     let serves = serving::status(work)?;
     // A server that has restarted empty also serves. Other errors, such as a missing password, prove no loss.
     if work.record.state(FINISHED).is_none()
@@ -339,5 +353,34 @@ fn status(work: &mut Work) -> Result<()> {
     {
         return Err(lost);
     }
-    screen::print(&serves)
+    print(&serves)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each file is the record of an adoption that 0.7.0 has switched over. Any number of its lines is that of an interrupted one.
+    #[test]
+    fn an_adoption_that_0_7_0_has_begun_resumes_after_its_last_completed_step() {
+        for kind in [Kind::One, Kind::Replicas, Kind::Sentinels, Kind::Cluster, Kind::Grow] {
+            let text = std::fs::read_to_string(format!("fixtures/0.7.0/{}", kind.name())).unwrap();
+            let (directory, begun) = (tempfile::tempdir().unwrap(), text.match_indices("\nbegun "));
+            let open = |text: &str| {
+                std::fs::write(directory.path().join("adoption"), text).unwrap();
+                let record = Record::open(directory.path()).unwrap().unwrap();
+                let mut steps = (recipe(record.kind).steps)(&record).into_iter().map(|step| step.name());
+                (steps.find(|name| record.state(name) != Some(State::Done)), record)
+            };
+            for (at, _) in begun {
+                assert_eq!(
+                    open(&text[..=at]).0.map(|name| format!("begun {name}")).as_deref(),
+                    text[at + 1..].lines().next()
+                );
+            }
+            let (next, record) = open(&text);
+            assert_eq!((next, record.kind, record.note(SERVED)), (None, kind, Some("yes")));
+            assert_eq!(place::doors::noted(&record, &record.pairs[0]).is_some(), kind != Kind::Cluster);
+        }
+    }
 }

@@ -12,7 +12,6 @@ use crate::access::Failure;
 use crate::acl::User;
 use crate::facts::{Histogram, Slow};
 use crate::group;
-use crate::hosts::Hosts;
 use crate::login::Login;
 use crate::renames::Hidden;
 use crate::text::{shell_word, shown};
@@ -173,10 +172,6 @@ impl Picture {
         self.sentinels().filter_map(move |sentinel| Some((sentinel, sentinel.watched.iter().find(|it| is_it(it))?)))
     }
 
-    pub fn hosts(&self) -> Hosts {
-        Hosts::new(&self.servers)
-    }
-
     /// The cluster, in the words of the first node that told of it.
     pub fn cluster(&self) -> Option<Cluster> {
         let nodes = &self.data().find(|server| !server.nodes.is_empty())?.nodes;
@@ -326,6 +321,11 @@ impl Server {
     /// Its own line of `CLUSTER NODES`.
     pub fn myself(&self) -> Option<&Node> {
         self.nodes.iter().find(|node| node.has_flag("myself"))
+    }
+
+    /// Whether its process runs on this machine, and not in a container with ports of its own.
+    pub fn is_here(&self) -> bool {
+        self.process.is("here", "yes")
     }
 
     pub fn is_sentinel(&self) -> bool {

@@ -7,7 +7,7 @@ use crate::error::Usage;
 use crate::shape::{Shape, Wish};
 
 /// Where a topology lives when no folder is named.
-pub const FOLDER: &str = "rubellite-topology";
+const FOLDER: &str = operate::upgrade::directory::DEFAULT;
 
 pub const UP_HELP: &str = "\
 Usage: rubellite up group|primary-replica|sentinel|cluster|active-active [options]
@@ -108,7 +108,7 @@ impl Up {
                 _ => return Err(unknown(word, "up")),
             }
         }
-        up.shape = shape.ok_or(Usage::NoShape)?;
+        up.shape = shape.ok_or_else(|| Usage::NoShape { choices: Shape::names() })?;
         let has_failover = up.shape.has_failover();
         let conflicts = [
             (up.has_proxy && !has_failover, "--proxy", "the topology group, sentinel or cluster"),

@@ -3,13 +3,15 @@
 //! They are not reset, since that would empty them. Nobody of ours knows them from then on; they themselves go on to follow ours and
 //! to send clients there, until somebody stops them.
 
+use operate::wait::Seen;
+
 use super::hand_over::lead;
 use super::join::forget;
 use super::members::{self, Member, Side};
 use crate::error::{Error, Result};
 use crate::record::Record;
 use crate::step::Step;
-use crate::work::{Seen, Work, local_set};
+use crate::work::{Work, local_set};
 
 /// A `cluster-node-timeout` that never runs out: ten years. Valkey sends `MEET` to a node that has not connected to it for that long,
 /// and would be a member again as soon as its ban has ended.
@@ -24,7 +26,7 @@ pub fn steps(_: &Record) -> Vec<Box<dyn Step>> {
 pub fn stop_old(work: &mut Work) -> Result<()> {
     for member in members::all(work).into_iter().filter(|member| member.side == Side::Old) {
         // Another node may have got the address since.
-        if work.record.note(&format!("node-{}", member.pair)) == Some(member.node.id.as_str()) {
+        if work.record.note(&format!("node-{}", member.pair)) == Some(member.node().id.as_str()) {
             let link = work.connect(&member.address)?;
             work.shut_down(link)?;
         }
@@ -64,7 +66,7 @@ impl Step for Forget {
             let mut known = 0;
             for member in &ours {
                 for node in members::nodes(&mut work.connect(&member.address)?)? {
-                    let is_ours = ours.iter().any(|own| own.node.id == node.id);
+                    let is_ours = ours.iter().any(|own| own.node().id == node.id);
                     if !is_ours {
                         known += 1;
                         forget(work, member, &node.id)?;

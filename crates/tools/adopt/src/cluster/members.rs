@@ -3,12 +3,14 @@
 use std::net::{IpAddr, ToSocketAddrs};
 
 use client::Address;
-use cluster_admin::{Node, NodeId, Slot, SlotSet};
+use cluster_admin::planner::Report;
+use cluster_admin::{Node, NodeId};
 use discovery::Fields;
+use operate::link::Link;
 
 use crate::error::{Error, Result};
-use crate::recipe::Pair;
-use crate::work::{Link, Work};
+use crate::pair::Pair;
+use crate::work::Work;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
@@ -17,21 +19,24 @@ pub enum Side {
 }
 
 /// A node that answers.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Member {
     pub side: Side,
     /// The number of its pair.
     pub pair: usize,
     pub address: Address,
-    pub node: Node,
-    /// A replica that gets everything from its primary.
-    pub is_linked: bool,
+    /// It has the node's own line of `CLUSTER NODES`.
+    pub report: Report,
 }
 
 impl Member {
+    pub fn node(&self) -> &Node {
+        self.report.node().expect("a member has reported its own line")
+    }
+
     /// It serves slots.
     pub fn leads(&self) -> bool {
-        !self.node.is_replica() && !self.node.slots.is_empty()
+        !self.node().is_replica() && !self.node().slots.is_empty()
     }
 }
 
@@ -44,36 +49,24 @@ pub fn all(work: &Work) -> Vec<Member> {
 
 fn member(work: &Work, side: Side, pair: usize, address: Address) -> Result<Member> {
     let mut link = work.connect(&address)?;
-    let node = myself(&mut link)?;
-    let is_linked = link.info()?.is_linked();
-    Ok(Member { side, pair, address, node, is_linked })
+    let report = Report { nodes: nodes(&mut link)?, info: link.info()?, ..Report::default() };
+    report.node().ok_or_else(|| link.bad_reply("CLUSTER NODES"))?;
+    Ok(Member { side, pair, address, report })
 }
 
 /// Whom a node knows, itself included.
 pub fn nodes(link: &mut Link) -> Result<Vec<Node>> {
-    Node::parse_all(&link.ask(&["CLUSTER", "NODES"])?).map_err(|_| link.bad_reply("CLUSTER NODES"))
+    Node::parse_all(&link.ask(&["CLUSTER", "NODES"])?).map_err(|_| link.bad_reply("CLUSTER NODES").into())
 }
 
 /// A node's own line of `CLUSTER NODES`.
 pub fn myself(link: &mut Link) -> Result<Node> {
-    own(&nodes(link)?).ok_or_else(|| link.bad_reply("CLUSTER NODES"))
+    own(&nodes(link)?).ok_or_else(|| link.bad_reply("CLUSTER NODES").into())
 }
 
 /// What a node says of itself.
 pub fn own(nodes: &[Node]) -> Option<Node> {
     nodes.iter().find(|node| node.has_flag("myself")).cloned()
-}
-
-/// Slots that are on their way from one node to another.
-pub fn open_slots<'a>(nodes: impl Iterator<Item = &'a Node>) -> SlotSet {
-    nodes.flat_map(|node| node.migrating.iter().chain(&node.importing)).map(|(slot, _)| *slot).collect()
-}
-
-/// Slots that none of these leads.
-pub fn uncovered<'a>(nodes: impl Iterator<Item = &'a Node>) -> SlotSet {
-    let mut covered = SlotSet::default();
-    nodes.filter(|node| !node.is_replica()).for_each(|node| covered.unite(&node.slots));
-    Slot::all().filter(|slot| !covered.contains(*slot)).collect()
 }
 
 /// The id of an old node, noted while it lives, so that its shard is known afterwards.
