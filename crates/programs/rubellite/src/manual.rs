@@ -1,7 +1,7 @@
 //! Pages of the manual and completions for shells: `rubellite man`, `rubellite completions`.
 //!
 //! ```text
-//!   usage.rs: the programs ─┐
+//!   programs.rs ────────────┐
 //!   each program's --help ──┼─► help.rs ─┬─► roff.rs ─► rubellite-cli(1), …
 //!   config: the directives ─┤            │              rubellite.conf(5)
 //!   command: the commands ──┘            └─► complete.rs ─► words for bash, zsh and fish
@@ -14,80 +14,68 @@ mod complete;
 mod help;
 mod roff;
 
-use std::ffi::OsString;
 use std::fs;
 use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::usage::USAGE;
+use arguments::{Arguments, Failure, Grammar, flag};
+
+use crate::programs::{self, Program};
 use help::Help;
 
-/// The programs by their names, each with what it is for.
-fn programs() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let lines = USAGE.lines().filter_map(|line| line.strip_prefix("  "));
-    lines.filter_map(|line| {
-        let (name, rest) = line.split_once(' ')?;
-        Some((name, rest.trim_start().split(':').next()?.trim_end()))
-    })
-}
-
 /// What a program answers to `--help`. Those that have the names of Redis are called by them.
-fn ask(program: &str) -> Option<Help> {
-    let family = ["server", "sentinel", "cli", "benchmark", "check-rdb", "check-aof"];
-    let name = if family.contains(&program) { format!("redis-{program}") } else { format!("rubellite-{program}") };
+fn ask(program: &Program) -> Option<Help> {
+    let name = format!("{}-{}", if program.has_redis_name() { "redis" } else { "rubellite" }, program.name);
     let itself = std::env::current_exe().ok()?;
     let asked = Command::new(itself).arg0(name).arg("--help").stdin(Stdio::null()).stderr(Stdio::null()).output();
     Some(Help::read(&String::from_utf8_lossy(&asked.ok()?.stdout)))
 }
 
-const MAN: &str = "\
+pub const MAN: Grammar = Grammar {
+    usage: "\
 Usage: rubellite man [program] | --dir <directory>
 
 Prints the man page of a program, or of the configuration file (conf). To read it: rubellite man cli | man -l -
+",
+    flags: &[&[flag!("--dir", "<directory>", "Write all pages to man1/ and man5/ in this directory.")]],
+    operands: (1, "one page name, or --dir"),
+    ..Grammar::EMPTY
+};
 
-  --dir <directory>         Write all pages to man1/ and man5/ in this directory.
-";
-
-/// `rubellite man`: the exit code.
-pub fn man(args: &[OsString], out: &mut dyn Write, err: &mut dyn Write) -> i32 {
-    let words: Vec<&str> = args.iter().skip(1).filter_map(|word| word.to_str()).collect();
-    let text = match words.as_slice() {
-        ["-h" | "--help"] => MAN.to_owned(),
-        ["--dir", folder] => return write_all(Path::new(folder), err),
-        [] => roff::overview(programs()),
-        ["conf"] => roff::configuration(),
-        [name] => match programs().find(|(known, _)| known == name).and_then(|(name, what)| Some((what, ask(name)?))) {
-            Some((what, help)) => roff::program(name, what, &help),
-            None => return complain(err, "man", &format!("no man page for {name:?}")),
-        },
-        _ => return complain(err, "man", "expected one page name; see --help"),
-    };
-    // Who has stopped reading wants no more.
-    let _ = out.write_all(text.as_bytes());
-    0
+/// Runs `rubellite man`.
+pub fn man(mut arguments: Arguments) -> Result<(), Failure> {
+    match (arguments.path("--dir")?, arguments.operands.pop_front()) {
+        (Some(folder), None) => write_all(&folder),
+        (Some(_), Some(_)) => Err(MAN.expected().into()),
+        (None, name) => page(name.as_ref().map(|name| name.to_string_lossy()).as_deref()).map(|text| print(&text)),
+    }
 }
 
-fn write_all(folder: &Path, err: &mut dyn Write) -> i32 {
-    let mut pages = vec![
-        ("man1/rubellite.1".to_owned(), roff::overview(programs())),
-        ("man5/rubellite.conf.5".to_owned(), roff::configuration()),
-    ];
-    for (name, what) in programs() {
-        pages.extend(ask(name).map(|help| (format!("man1/rubellite-{name}.1"), roff::program(name, what, &help))));
+fn page(name: Option<&str>) -> Result<String, Failure> {
+    match name {
+        None => Ok(roff::overview(programs::all().map(|program| (program.name, program.summary)))),
+        Some("conf") => Ok(roff::configuration()),
+        Some(name) => programs::find(name)
+            .and_then(|program| Some(roff::program(name, program.summary, &ask(program)?)))
+            .ok_or_else(|| format!("no man page for {name:?}").into()),
     }
-    for (file, text) in pages {
-        let path = folder.join(file);
+}
+
+fn write_all(folder: &Path) -> Result<(), Failure> {
+    let general = [("man1/rubellite.1".to_owned(), None), ("man5/rubellite.conf.5".to_owned(), Some("conf"))];
+    let of_programs = programs::all().map(|program| (format!("man1/rubellite-{}.1", program.name), Some(program.name)));
+    for (file, name) in general.into_iter().chain(of_programs) {
+        let (path, text) = (folder.join(file), page(name)?);
         let written = fs::create_dir_all(path.parent().unwrap_or(folder)).and_then(|()| fs::write(&path, text));
-        if let Err(error) = written {
-            return complain(err, "man", &format!("cannot write {}: {error}", path.display()));
-        }
+        written.map_err(|error| Failure::of(format_args!("cannot write {}: {error}", path.display())))?;
     }
-    0
+    Ok(())
 }
 
-const COMPLETIONS: &str = "\
+pub const COMPLETIONS: Grammar = Grammar {
+    usage: "\
 Usage: rubellite completions bash|zsh|fish
 
 Prints a shell completion script for programs, options, server directives and CLI commands.
@@ -95,25 +83,25 @@ Prints a shell completion script for programs, options, server directives and CL
   bash: rubellite completions bash > ~/.local/share/bash-completion/completions/rubellite
   zsh:  rubellite completions zsh > \"${fpath[1]}/_rubellite\"
   fish: rubellite completions fish > ~/.config/fish/completions/rubellite.fish
-";
+",
+    flags: &[&[flag!("--words", "<word>...", "Print the completions of the last word. The scripts call this.")]],
+    operands: (1, "a shell: bash, zsh or fish"),
+    ..Grammar::EMPTY
+};
 
-/// `rubellite completions`: the exit code.
-pub fn completions(args: &[OsString], out: &mut dyn Write, err: &mut dyn Write) -> i32 {
-    let words: Vec<String> = args.iter().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
-    let text = match words.first().map(String::as_str) {
-        Some("-h" | "--help") => COMPLETIONS.to_owned(),
-        Some("--words") => complete::lines(&words[1..]),
-        Some(shell) if complete::script(shell).is_some() => complete::script(shell).unwrap_or_default().to_owned(),
-        _ => return complain(err, "completions", "specify a shell: bash, zsh or fish"),
-    };
-    let _ = out.write_all(text.as_bytes());
-    0
+/// Runs `rubellite completions`.
+pub fn completions(mut arguments: Arguments) -> Result<(), Failure> {
+    let words = Vec::from_iter(arguments.values("--words").iter().map(|word| word.to_string_lossy().into_owned()));
+    match words.is_empty() {
+        true => print(complete::script(&arguments.operand()?.to_string_lossy()).ok_or(COMPLETIONS.expected())?),
+        false => print(&complete::lines(&words)),
+    }
+    Ok(())
 }
 
-fn complain(err: &mut dyn Write, tool: &str, line: &str) -> i32 {
-    // Nobody may be there to read it.
-    let _ = writeln!(err, "rubellite {tool}: {line}");
-    1
+/// A closed pipe is not an error.
+fn print(text: &str) {
+    let _ = std::io::stdout().write_all(text.as_bytes());
 }
 
 #[cfg(test)]
@@ -121,25 +109,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_program_is_known_by_its_line_in_the_usage() {
-        let all: Vec<_> = programs().collect();
-        assert!(
-            all.contains(&("cli", "command-line client")) && all.contains(&("check-rdb", "check an RDB file")),
-            "{all:?}"
-        );
-        assert!(all.iter().all(|(name, _)| crate::Program::of(name).is_some()), "{all:?}");
-    }
-
-    #[test]
-    fn what_is_not_there_is_told() {
-        let run = |words: &[&str]| {
-            let args: Vec<OsString> = std::iter::once(&"rubellite").chain(words).map(OsString::from).collect();
-            let (mut out, mut err) = (Vec::new(), Vec::new());
-            let code = man(&args, &mut out, &mut err);
-            (code, String::from_utf8(out).unwrap() + &String::from_utf8(err).unwrap())
-        };
-        assert_eq!(run(&["nosuch"]), (1, "rubellite man: no man page for \"nosuch\"\n".to_owned()));
-        assert!(run(&["conf"]).1.contains(".B maxmemory"));
-        assert!(run(&[]).1.contains(".BR rubellite-cli (1)"));
+    fn a_page_is_found_by_its_name() {
+        assert_eq!(page(Some("nosuch")), Err(Failure::Usage("no man page for \"nosuch\"".to_owned())));
+        assert!(page(Some("conf")).unwrap().contains(".B maxmemory"));
+        assert!(page(None).unwrap().contains(".BR rubellite-cli (1)\ncommand\\-line client\n"));
     }
 }

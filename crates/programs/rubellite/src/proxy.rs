@@ -12,7 +12,7 @@ mod page;
 mod start;
 mod thread;
 
-pub use start::main;
+pub use start::{HELP, main};
 
 /// The core's clock.
 fn now() -> u64 {

@@ -1,6 +1,6 @@
 //! The text of `--help`.
 
-use crate::flag::{Action, Table};
+use crate::flag::{Action, Flag, Table};
 
 /// The column in which explanations begin, and where they are wrapped.
 const COLUMN: usize = 28;
@@ -10,21 +10,25 @@ impl<D> Table<D> {
     /// A paragraph for each flag, with `words` (a name in braces, and what it stands for) in the place of their names;
     /// at the end the flags that are missing.
     pub fn help(&self, words: &[(&str, &str)]) -> String {
-        let mut text = String::new();
-        let is_missing = |action: &Action<D>| matches!(action, Action::Missing(_));
-        for flag in self.flags().filter(|flag| !is_missing(&flag.action)) {
-            let argument = flag.argument.map(|argument| format!(" {argument}")).unwrap_or_default();
-            let help = words.iter().fold(flag.help.to_owned(), |help, (name, word)| help.replace(name, word));
-            wrap(&mut text, &format!("  {}{argument}", flag.names.join(", ")), &help);
-        }
-        let missing = self.flags().filter(|flag| is_missing(&flag.action));
-        let missing: Vec<&str> = missing.flat_map(|flag| flag.names.iter().copied()).collect();
-        if !missing.is_empty() {
-            text.push('\n');
-            wrap(&mut text, "  Not in this release:", &missing.join(" "));
-        }
-        text
+        describe(self.parts, words)
     }
+}
+
+pub(crate) fn describe<D>(parts: &[&[Flag<D>]], words: &[(&str, &str)]) -> String {
+    let mut text = String::new();
+    let (missing, flags): (Vec<_>, Vec<_>) =
+        parts.iter().copied().flatten().partition(|flag| matches!(flag.action, Action::Missing(_)));
+    for flag in flags {
+        let argument = flag.argument.map(|argument| format!(" {argument}")).unwrap_or_default();
+        let help = words.iter().fold(flag.help.to_owned(), |help, (name, word)| help.replace(name, word));
+        wrap(&mut text, &format!("  {}{argument}", flag.names.join(", ")), &help);
+    }
+    let missing: Vec<&str> = missing.iter().flat_map(|flag| flag.names.iter().copied()).collect();
+    if !missing.is_empty() {
+        text.push('\n');
+        wrap(&mut text, "  Not in this release:", &missing.join(" "));
+    }
+    text
 }
 
 /// Appends `label` and beside it, or below it where it is long, its explanation. At least two spaces separate them,
@@ -53,7 +57,6 @@ pub fn wrap(text: &mut String, label: &str, explanation: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Flag;
 
     #[test]
     fn explanations_stand_in_a_column_and_fit() {

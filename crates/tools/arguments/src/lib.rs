@@ -1,38 +1,43 @@
-//! Command-line parsing for the tools that connect to a server.
+//! Command-line parsing for the tools.
 //!
-//! Each tool has one table of flags, from which its parser and `--help` text derive. The connection and authentication
-//! flags are the same in every tool and are defined here.
+//! Each tool has one table of flags, from which its parser and `--help` text derive. The flags for the connection and the login
+//! are the same in every tool, and are defined here.
 //!
 //! ```text
-//!   words ──► Table::read ──► the tool's draft of its options          -h db -n 3   get key
-//!               │     └─────► where the command begins                 └──flags──┘ └command┘
-//!               └ Server::flags (-h -p -s -a --user -u --mptcp), TLS, the tool's own
+//!   Rubellite's own tools:   words ──► Grammar::parse ──► Arguments: flags by name, operands, the server
+//!   redis-cli, -benchmark:   words ──► Table::read ─────► the tool's options, and where the command begins
 //! ```
 //!
-//! Invariants
-//! 1. Flags precede the command, which starts at the first word that is neither a flag nor a flag's argument.
-//! 2. A flag's argument is the next word, whatever it looks like. A missing argument is an error.
-//! 3. `-h` followed by a word is a hostname; as the last word it requests help.
-//! 4. A usage error is one line and never repeats a password.
+//! A [`Grammar`] takes flags and operands in any order, and `--name=value` as well as `--name value`. A [`Table`] follows
+//! `redis-cli`: flags precede the command, and there is no `--name=value`.
 //!
-//! As in `redis-cli`, there are no abbreviations, no `--flag=value` and no flags after the command.
+//! Invariants
+//! 1. An unknown flag is an error. There are no abbreviations.
+//! 2. A flag's value is the next word, whatever it looks like. A missing value is an error.
+//! 3. In a tool that connects, `-h` followed by a word is a hostname. Otherwise it requests help.
+//! 4. A usage error is one line and never repeats a password.
 
 #![forbid(unsafe_code)]
 
 mod flag;
+mod grammar;
 mod help;
 mod invocation;
+pub mod login;
 pub mod number;
 mod server;
 pub mod uri;
+mod values;
 pub mod version;
 
 use std::ffi::OsString;
 
 pub use flag::{Action, Ended, Flag, Table, path};
+pub use grammar::{Failure, Flags, Grammar, Parsed};
 pub use help::wrap;
 pub use invocation::invocation;
 pub use server::{Login, Server, tls};
+pub use values::Arguments;
 
 /// A word of a command line as bytes.
 pub fn bytes(word: &OsString) -> &[u8] {

@@ -20,6 +20,14 @@ pub enum Product {
     Valkey,
 }
 
+/// The line of a client that is called by this name, such as `redis-cli` or `rubellite cli`.
+pub fn client_line(name: &str) -> String {
+    match Product::of(name.as_ref()) {
+        Some(product) => format!("{name} {} (rubellite {OWN})", product.version()),
+        None => format!("{name} {OWN}"),
+    }
+}
+
 impl Product {
     /// By a program's name, which may have a path. `None` for Rubellite's own names.
     pub fn of(program: &OsStr) -> Option<Product> {
@@ -28,11 +36,6 @@ impl Product {
             "valkey" => Some(Product::Valkey),
             _ => None,
         }
-    }
-
-    /// The line of a client, such as `redis-cli 8.2.0 (rubellite 0.7.0)`.
-    pub fn client_line(self, name: &str) -> String {
-        format!("{name} {} (rubellite {OWN})", self.version())
     }
 
     /// The line of a server or a file checker, such as `Redis server v=8.2.0 sha=… (rubellite 0.7.0)`.

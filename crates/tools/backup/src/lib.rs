@@ -17,7 +17,7 @@ mod report;
 mod router;
 mod snapshots;
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsStr;
 use std::path::Path;
 
 use archive::catalog::Catalog;
@@ -25,35 +25,30 @@ use archive::format::BaseInfo;
 use archive::plan::Point;
 use archive::{Error, Store};
 use archive_store::Retries;
+use arguments::{Arguments, Failure, Grammar};
 use command::registry::Registry;
 use node::server::Server;
 
 use self::job::Job;
 use self::live::Writer;
 use self::options::Options;
+pub use self::options::RESTORE;
 use self::output::{complain, failed, say};
 
 /// Builds an empty server without threads or sockets, which can hold this base and saves to `dump`. A cluster node
 /// keeps its own state in the directory `scratch`. The binary supplies it, because it implements the platform.
 pub type Offline = fn(Registry, &BaseInfo, dump: &Path, scratch: Option<&Path>) -> Result<Server, String>;
 
-const ARCHIVE: &str = "\
+pub const ARCHIVE: Grammar = Grammar {
+    usage: "\
 Usage: rubellite archive list|verify <url or directory>
 
 'list' shows the times that an archive can restore, its gaps, its bases, and when FLUSHALL or FLUSHDB ran. 'verify' checks every
 object and rehearses a restore in a temporary directory; it exits with 1 if anything is damaged.
-
-  --help                    Show this help.
-";
-
-fn fail(program: &str, cause: impl std::fmt::Display) -> i32 {
-    complain(format_args!("rubellite {program}: {cause}"));
-    1
-}
-
-fn wants_help(args: &[OsString]) -> bool {
-    args.iter().skip(1).any(|word| word == "--help" || word == "-h")
-}
+",
+    operands: (2, "'list' or 'verify' and a URL"),
+    ..Grammar::EMPTY
+};
 
 fn open(url: &OsStr) -> Result<(Box<dyn Store>, Catalog), Error> {
     let retries = Retries::Patient(|error| complain(format_args!("Waiting for the store: {error}")));
@@ -68,14 +63,9 @@ fn open(url: &OsStr) -> Result<(Box<dyn Store>, Catalog), Error> {
     Ok((store, catalog))
 }
 
-/// `rubellite restore`: the exit code.
-pub fn restore_main(args: &[OsString], offline: Offline) -> i32 {
-    if wants_help(args) {
-        say(options::help().trim_end());
-        return 0;
-    }
-    let result = Options::parse(&args[1..]).map_err(Error::Local).and_then(|options| restore(&options, offline));
-    result.map_or_else(|cause| fail("restore", cause), |()| 0)
+/// Runs `rubellite restore`.
+pub fn restore_main(arguments: Arguments, offline: Offline) -> Result<(), Failure> {
+    restore(&Options::read(arguments)?, offline).map_err(Failure::of)
 }
 
 fn restore(options: &Options, offline: Offline) -> Result<(), Error> {
@@ -109,9 +99,9 @@ pub fn restore_shard(
     directory: &Path,
     offline: Offline,
 ) -> Result<(), Error> {
-    let mut words: Vec<OsString> = vec![url.into(), directory.into()];
-    words.extend(time.into_iter().flat_map(|time| ["--to-time".into(), time.into()]));
-    let mut options = Options::parse(&words).map_err(Error::Local)?;
+    let words = time.into_iter().flat_map(|time| ["--to-time", time]).chain(["--", url]).map(OsStr::new);
+    let arguments = RESTORE.arguments(words.chain([directory.as_os_str()]));
+    let mut options = arguments.and_then(Options::read).map_err(Error::Local)?;
     let (store, catalog) = open(options.url())?;
     let whole = Job::new(&*store, &catalog, &options, options.point.unwrap_or(Point::Latest), &[]).map_err(
         |error| match error {
@@ -149,7 +139,7 @@ fn run_jobs(options: &Options, mut run: impl FnMut(&mut Job<'_>) -> Result<(), E
             Error::Damaged { key, .. }
                 if catalog.exclude(key) && (point != Point::Latest || options.allows_partial) =>
             {
-                fail("restore", format_args!("{error}; trying without it"));
+                complain(format_args!("rubellite restore: {error}; trying without it"));
                 damaged.push(key.clone());
                 continue;
             }
@@ -166,18 +156,13 @@ fn run_jobs(options: &Options, mut run: impl FnMut(&mut Job<'_>) -> Result<(), E
     }
 }
 
-/// `rubellite archive`: the exit code.
-pub fn archive_main(args: &[OsString], offline: Offline) -> i32 {
-    if wants_help(args) {
-        say(ARCHIVE.trim_end());
-        return 0;
-    }
-    let result = match args {
-        [_, action, url] if action == "list" => open(url).and_then(|(store, catalog)| report::list(&*store, catalog)),
-        [_, action, url] if action == "verify" => {
-            open(url).and_then(|(store, catalog)| report::verify(&*store, catalog, offline))
-        }
-        _ => return fail("archive", "expected 'list' or 'verify' and a URL; see --help"),
+/// Runs `rubellite archive`.
+pub fn archive_main(mut arguments: Arguments, offline: Offline) -> Result<(), Failure> {
+    let (action, url) = (arguments.operand()?, arguments.operand()?);
+    let is_sound = match action.to_str() {
+        Some("list") => open(&url).and_then(|(store, catalog)| report::list(&*store, catalog)),
+        Some("verify") => open(&url).and_then(|(store, catalog)| report::verify(&*store, catalog, offline)),
+        _ => return Err(ARCHIVE.expected().into()),
     };
-    result.map_or_else(|cause| fail("archive", cause), |is_sound| i32::from(!is_sound))
+    is_sound.map_err(Failure::of)?.then_some(()).ok_or(Failure::Reported(1))
 }

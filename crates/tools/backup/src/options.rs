@@ -1,22 +1,22 @@
 //! The command line of `rubellite restore`.
 
 use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
 
 use archive::Error;
 use archive::plan::Point;
 use archive::time::{BadTime, Local};
-use arguments::Action::{Help, Switch, Value, Words};
-use arguments::{Flag, Server, Table};
+use arguments::login::{LOGIN, TLS};
+use arguments::{Arguments, Flags, Grammar, Server, bytes, flag};
 use command::registry::{Mode, Registry};
 use service::drive::restore::{Selection, Ttls};
 
 use super::output::now;
 use super::snapshots;
 
-const USAGE: &str = "\
+pub const RESTORE: Grammar = Grammar {
+    usage: "\
 Usage: rubellite restore <url> <directory> [options]
        rubellite restore <url> --into <server> [options]
        rubellite restore <file.rdb> --into <server> [options]
@@ -25,8 +25,12 @@ Restores an archive (see archive-url) into a new or empty directory: a dump.rdb,
 one subdirectory per shard with dump.rdb and nodes.conf. With --into it writes the keys into a
 running deployment instead. Without options it restores everything, to the latest archived time.
 With --into the source can also be an RDB file, or the directory of a --cluster backup.
-
-";
+",
+    flags: &[OWN, LOGIN, TLS],
+    notes: "The options for the login and TLS apply to the server of --into.\n",
+    operands: (2, "a URL and a directory"),
+    usage_code: 1,
+};
 
 #[derive(Default)]
 pub struct Options {
@@ -45,148 +49,88 @@ pub struct Options {
     holds_ttls: bool,
     extra_ttl_seconds: u32,
     drops_ttls: bool,
-    renames: Vec<[Vec<u8>; 2]>,
-    is_live: bool,
+    /// Each old name, followed by the new one.
+    renames: Vec<OsString>,
     pub server: Server,
     pub replaces: bool,
     pub is_dry_run: bool,
 }
 
-impl AsMut<Server> for Options {
-    fn as_mut(&mut self) -> &mut Server {
-        &mut self.server
-    }
-}
-
-macro_rules! value {
-    ($name:literal, $argument:literal, $help:literal, |$options:ident, $value:ident| $effect:expr) => {
-        Flag::new(
-            &[$name],
-            Some($argument),
-            $help,
-            Value(|$options, $value| {
-                $effect;
-                Ok(())
-            }),
-        )
-    };
-}
-
-const FLAGS: &[Flag<Options>] = &[
-    value!(
+const OWN: Flags = &[
+    flag!(
         "--to-time",
         "<time>",
         "Restore the writes made before this time: 2026-03-01T14:05:00Z, a local '2026-03-01 14:05:00' or 14:05, Unix \
-         seconds or milliseconds, or a time as the server's log or date shows it.",
-        |options, value| options.set_point(Point::Time(time(&text(value))?))?
+         seconds or milliseconds, or a time as the server's log or date shows it."
     ),
-    value!(
-        "--to-offset",
-        "<offset>",
-        "Restore the writes up to this replication offset. For one shard only.",
-        |options, value| options.set_point(Point::Offset(number("offset", value)?))?
-    ),
-    value!(
-        "--history",
-        "<id>",
-        "Follow this replication ID, even after a replica has replaced its primary.",
-        |options, value| options.history = Some(text(value))
-    ),
-    value!(
+    flag!("--to-offset", "<offset>", "Restore the writes up to this replication offset. For one shard only."),
+    flag!("--history", "<id>", "Follow this replication ID, even after a replica has replaced its primary."),
+    flag!(
         "--shard",
         "<shard>",
-        "Restore only this shard: its number from 1, or at least 6 characters of its ID. Repeatable.",
-        |options, value| options.shards.push(text(value))
+        "Restore only this shard: its number from 1, or 6 or more characters of its ID. Repeatable."
     ),
-    Flag::new(
-        &["--partial"],
-        None,
-        "Restore a shard that does not cover the time to its last earlier time, or leave it out.",
-        Switch(|options| options.allows_partial = true),
-    ),
-    value!("--db", "<number>", "Restore only this database. Repeatable.", |options, value| options
-        .selection
-        .databases
-        .push(number("database", value)?)),
-    value!(
-        "--match",
-        "<pattern>",
-        "Restore only the keys that match this glob pattern. Repeatable.",
-        |options, value| options.selection.patterns.push(value.to_vec())
-    ),
-    value!(
+    flag!("--partial", "Restore a shard that does not cover the time to its last earlier time, or leave it out."),
+    flag!("--db", "<number>", "Restore only this database. Repeatable."),
+    flag!("--match", "<pattern>", "Restore only the keys that match this glob pattern. Repeatable."),
+    flag!(
         "--address",
         "<shard=host:port>",
-        "The new address of a shard in nodes.conf, optionally with @bus-port. Repeatable.",
-        |options, value| options.addresses.push(address(&text(value))?)
+        "The new address of a shard in nodes.conf, optionally with @bus-port. Repeatable."
     ),
-    Flag::new(
-        &["--hold-ttls"],
-        None,
-        "Give keys and hash fields the TTLs that they had at the restored time, counted from now.",
-        Switch(|options| options.holds_ttls = true),
+    flag!("--hold-ttls", "Give keys and hash fields the TTLs that they had at the restored time, counted from now."),
+    flag!("--extend-ttls", "<seconds>", "Add this to every TTL."),
+    flag!("--drop-ttls", "Remove all TTLs."),
+    flag!(
+        "--rename-command",
+        "<name> <new-name>",
+        "A rename-command line of the server, if an earlier release archived an unknown command. Repeatable."
     ),
-    value!("--extend-ttls", "<seconds>", "Add this to every TTL.", |options, value| options.extra_ttl_seconds =
-        number("number of seconds", value)?),
-    Flag::new(&["--drop-ttls"], None, "Remove all TTLs.", Switch(|options| options.drops_ttls = true)),
-    Flag::new(
-        &["--rename-command"],
-        Some("<name> <new-name>"),
-        "A rename-command line of the server, if an earlier release archived an unknown command. Repeatable.",
-        Words(|options, words| {
-            let [from, to, ..] = words else { return Err("--rename-command needs two names".to_owned()) };
-            options.renames.push([from, to].map(|name| name.as_bytes().to_vec()));
-            Ok(2)
-        }),
+    flag!(
+        "--into",
+        "<server>",
+        "Write the keys to this primary, cluster or proxy: host:port, a socket or a redis:// URI. Existing keys stay."
     ),
-    Flag::new(
-        &["--into"],
-        Some("<server>"),
-        "Write the keys to this primary, cluster or proxy: host:port, a socket or a redis:// URI. Existing keys stay.",
-        Value(|options, value| {
-            options.is_live = true;
-            options.server.take_place(value)
-        }),
-    ),
-    Flag::new(&["--replace"], None, "With --into: overwrite existing keys.", Switch(|options| options.replaces = true)),
-    Flag::new(&["--dry-run"], None, "With --into: only count the keys.", Switch(|options| options.is_dry_run = true)),
-    value!("--user", "<name>", "With --into: the ACL user.", |options, value| options.server.user =
-        Some(value.to_vec())),
-    Flag::new(
-        &["-a", "--pass"],
-        Some("<password>"),
-        "With --into: the password. The default is REDISCLI_AUTH or VALKEYCLI_AUTH.",
-        Value(|options, value| {
-            options.server.password = Some(value.to_vec());
-            Ok(())
-        }),
-    ),
+    flag!("--replace", "With --into: overwrite existing keys."),
+    flag!("--dry-run", "With --into: only count the keys."),
 ];
 
-const TABLE: Table<Options> = Table {
-    parts: &[FLAGS, &arguments::tls(), &[Flag::new(&["--help"], None, "Show this help.", Help)]],
-    unknown,
-    ends_with_dashes: false,
-    claim: |options, words| {
-        options.places.push(words[0].clone());
-        1
-    },
-};
-
-pub fn help() -> String {
-    format!("{USAGE}{}", TABLE.help(&[("{scheme}", "redis")]))
-}
-
 impl Options {
-    pub fn parse(words: &[OsString]) -> Result<Options, String> {
-        let mut options = Options::default();
-        TABLE.read(&mut options, &words.iter().flat_map(split_at_equals).collect::<Vec<_>>())?;
+    pub fn read(mut arguments: Arguments) -> Result<Options, String> {
+        let mut texts = |flag| Vec::from_iter(arguments.values(flag).iter().map(|value| text(bytes(value))));
+        let point = match (&texts("--to-time")[..], &texts("--to-offset")[..]) {
+            ([], []) => None,
+            ([at], []) => Some(Point::Time(time(at)?)),
+            ([], [offset]) => Some(Point::Offset(offset.parse().map_err(|_| format!("invalid offset {offset:?}"))?)),
+            _ => return Err("give only one --to-time or --to-offset".to_owned()),
+        };
+        let database = |number: &String| number.parse().map_err(|_| format!("invalid database {number:?}"));
+        let databases = texts("--db").iter().map(database).collect::<Result<_, _>>()?;
+        let mut options = Options {
+            point,
+            history: texts("--history").pop(),
+            shards: texts("--shard"),
+            addresses: texts("--address").iter().map(|value| address(value)).collect::<Result<_, _>>()?,
+            allows_partial: arguments.is_set("--partial"),
+            holds_ttls: arguments.is_set("--hold-ttls"),
+            extra_ttl_seconds: arguments.number("--extend-ttls", 0..=u32::MAX)?.unwrap_or(0),
+            drops_ttls: arguments.is_set("--drop-ttls"),
+            renames: arguments.values("--rename-command"),
+            replaces: arguments.is_set("--replace"),
+            is_dry_run: arguments.is_set("--dry-run"),
+            places: arguments.operands.drain(..).collect(),
+            ..Options::default()
+        };
+        options.selection.databases = databases;
+        options.selection.patterns = arguments.values("--match").into_iter().map(OsString::into_vec).collect();
+        let into = arguments.value("--into");
+        into.iter().try_for_each(|server| arguments.server.take_place(bytes(server)))?;
         options.snapshots = match options.places.first() {
             Some(path) => snapshots::at(Path::new(path), options.allows_partial).map_err(|error| error.to_string())?,
             None => Vec::new(),
         };
         let has_snapshots = !options.snapshots.is_empty();
-        let Options { is_live, replaces, is_dry_run, .. } = options;
+        let (Options { replaces, is_dry_run, .. }, is_live) = (&options, into.is_some());
         let mistakes = [
             (!is_live && options.places.len() != 2, "expected a URL and a directory; see --help"),
             (is_live && options.places.len() != 1, "expected a URL, and no directory beside --into; see --help"),
@@ -195,9 +139,9 @@ impl Options {
                 has_snapshots && options.needs_archive(),
                 "options for times, shards and TTLs need an archive, not an RDB file",
             ),
-            (!is_live && (replaces || is_dry_run), "--replace and --dry-run need --into"),
+            (!is_live && (*replaces || *is_dry_run), "--replace and --dry-run need --into"),
             (is_live && !options.addresses.is_empty(), "--address cannot be used with --into"),
-            (options.server.db != 0, "--into takes no database: keys return to their own, which --db selects"),
+            (arguments.server.db != 0, "--into takes no database: keys return to their own, which --db selects"),
             (
                 options.drops_ttls && options.extends_ttls(),
                 "--drop-ttls cannot be used with --hold-ttls or --extend-ttls",
@@ -206,12 +150,8 @@ impl Options {
         if let Some((_, mistake)) = mistakes.iter().find(|(is_made, _)| *is_made) {
             return Err((*mistake).to_owned());
         }
-        if options.server.password.is_none() {
-            let password = ["REDISCLI_AUTH", "VALKEYCLI_AUTH"].into_iter().find_map(std::env::var_os);
-            options.server.password = password.map(OsString::into_vec);
-        }
-        options.server.prepare()?;
         options.registry()?;
+        (options.server, _) = arguments.login(cli::ask_password)?;
         Ok(options)
     }
 
@@ -246,8 +186,8 @@ impl Options {
     /// The commands of the archived server.
     pub fn registry(&self) -> Result<Registry, String> {
         let mut registry = Registry::new(Mode::Server);
-        for [from, to] in &self.renames {
-            registry.rename(from, to).map_err(|_| format!("cannot rename the command {:?}", text(from)))?;
+        for [from, to] in self.renames.as_chunks().0 {
+            registry.rename(bytes(from), bytes(to)).map_err(|_| format!("cannot rename the command {from:?}"))?;
         }
         Ok(registry)
     }
@@ -260,38 +200,10 @@ impl Options {
     fn extends_ttls(&self) -> bool {
         self.holds_ttls || self.extra_ttl_seconds > 0
     }
-
-    fn set_point(&mut self, point: Point) -> Result<(), String> {
-        self.point.replace(point).map_or(Ok(()), |_| Err("give only one --to-time or --to-offset".to_owned()))
-    }
-}
-
-fn takes_value(word: &[u8]) -> bool {
-    TABLE.flags().any(|flag| flag.argument.is_some() && flag.names.iter().any(|name| name.as_bytes() == word))
-}
-
-fn unknown(word: &[u8]) -> String {
-    match takes_value(word) {
-        true => format!("{} needs a value", text(word)),
-        false => format!("unknown option {:?}; see --help", text(word).split('=').next().unwrap_or_default()),
-    }
-}
-
-/// `--name=value` is two words.
-fn split_at_equals(word: &OsString) -> Vec<OsString> {
-    let parts: Vec<&[u8]> = word.as_bytes().splitn(2, |byte| *byte == b'=').collect();
-    match takes_value(parts[0]) {
-        true => parts.iter().map(|part| OsStr::from_bytes(part).to_owned()).collect(),
-        false => vec![word.clone()],
-    }
 }
 
 fn text(value: &[u8]) -> String {
     String::from_utf8_lossy(value).into_owned()
-}
-
-fn number<T: FromStr>(what: &str, value: &[u8]) -> Result<T, String> {
-    text(value).parse().map_err(|_| format!("invalid {what} {:?}", text(value)))
 }
 
 fn address(value: &str) -> Result<(String, String), String> {

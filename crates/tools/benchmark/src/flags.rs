@@ -7,7 +7,6 @@ mod table;
 
 use std::ffi::OsString;
 
-use arguments::version::Product;
 use arguments::{Ended, Flag, Server, Table, bytes, wrap};
 
 use crate::options::{End, Fuzz, Options};
@@ -89,14 +88,11 @@ fn unknown(word: &[u8]) -> String {
 }
 
 fn version(tool: &str) -> String {
-    match Product::of(tool.as_ref()) {
-        Some(Product::Redis) => Product::Redis.client_line("redis-benchmark") + "\n",
-        _ => Product::Valkey.client_line("valkey-benchmark") + "\n",
-    }
+    arguments::version::client_line(tool) + "\n"
 }
 
 fn help(tool: &str) -> String {
-    let scheme = if tool.starts_with("redis") { "redis" } else { "valkey" };
+    let scheme = if tool.starts_with("valkey") { "valkey" } else { "redis" };
     let mut text = format!("{}\nUsage: {tool} [OPTIONS] [--] [COMMAND ARGS...]\n\n", version(tool));
     text.push_str(&TABLE.help(&[("{scheme}", scheme)]));
     text.push_str(

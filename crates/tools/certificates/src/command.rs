@@ -1,16 +1,18 @@
 //! The command line, and what a run prints.
 
-use std::ffi::OsString;
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+
+use arguments::{Arguments, Failure, Grammar, flag};
 
 use crate::authority::Terms;
 use crate::directory::{self, Action, Report};
 use crate::name::Name;
 use crate::{CA_CERTIFICATE, CA_KEY, CERTIFICATE, Error, KEY};
 
-const USAGE: &str = "\
+pub const GRAMMAR: Grammar = Grammar {
+    usage: "\
 Usage: rubellite certificates <directory> [host...] [options]
 
 Creates a private CA in the directory, and for each host a subdirectory with ca.crt, node.crt and node.key.
@@ -19,55 +21,46 @@ for all names, because any member of a group can answer for another.
 
 Run it again to add hosts or names. That reissues the other certificates for their existing keys. No key is
 ever overwritten.
-
-  --name <name>             Another name that clients dial, such as a load balancer's. Can be repeated.
-  --days <days>             The lifetime of the hosts' certificates, also in later runs, which renew those with
-                            less than a third left. By default they expire with the CA, after ten years.
-  --renew                   Reissue the hosts' certificates now.
-  --renew-ca                Extend the CA to ten years from now, with the same key.
-  --help                    Show this help.
-
+",
+    flags: &[&[
+        flag!("--name", "<name>", "Another name that clients dial, such as a load balancer's. Can be repeated."),
+        flag!(
+            "--days",
+            "<days>",
+            "The lifetime of the hosts' certificates, also in later runs, which renew those with less than a third \
+             left. By default they expire with the CA, after ten years."
+        ),
+        flag!("--renew", "Reissue the hosts' certificates now."),
+        flag!("--renew-ca", "Extend the CA to ten years from now, with the same key."),
+    ]],
+    notes: "\
 Examples:
   rubellite certificates tls db1 db2 db3 --name shop.example.com
   rubellite certificates tls db4
-";
+",
+    operands: (usize::MAX, "a directory and host names"),
+    usage_code: 1,
+};
 
-/// Returns the exit code.
-pub fn main(args: &[OsString]) -> i32 {
-    let result = run(&args[1..], SystemTime::now());
+/// Runs `rubellite certificates`.
+pub fn main(arguments: Arguments) -> Result<(), Failure> {
+    let text = run(arguments, SystemTime::now()).map_err(Failure::of)?;
     // The output may have no reader.
-    let _ = match &result {
-        Ok(text) => io::stdout().write_all(text.as_bytes()),
-        Err(error) => writeln!(io::stderr(), "rubellite certificates: {error}"),
-    };
-    i32::from(result.is_err())
+    let _ = io::stdout().write_all(text.as_bytes());
+    Ok(())
 }
 
 /// Returns the text to print.
-pub fn run(args: &[OsString], now: SystemTime) -> Result<String, Error> {
-    let (mut directory, mut hosts, mut names) = (None, Vec::new(), Vec::new());
-    let (mut words, mut terms) = (args.iter(), Terms::default());
-    while let Some(word) = words.next() {
-        match &*word.to_string_lossy() {
-            "-h" | "--help" => return Ok(USAGE.to_owned()),
-            "--name" => {
-                let name = words.next().ok_or_else(|| Error::Usage("--name needs a value".to_owned()))?;
-                names.push(Name::parse(&name.to_string_lossy())?);
-            }
-            "--days" => {
-                let days = words.next().map(|word| word.to_string_lossy()).unwrap_or_default();
-                terms.days = Some(directory::parse_days(&days).map_err(Error::Usage)?);
-            }
-            "--renew" => terms.renews_hosts = true,
-            "--renew-ca" => terms.renews_ca = true,
-            flag if flag.starts_with('-') => return Err(Error::Usage(format!("unknown option {flag:?}"))),
-            host if directory.is_some() => hosts.push(Name::of_host(host)?),
-            _ => directory = Some(Path::new(word)),
-        }
-    }
-    let directory = directory.filter(|directory| !directory.as_os_str().is_empty());
-    let directory = directory.ok_or_else(|| Error::Usage("expected a directory and host names".to_owned()))?;
-    Ok(describe(directory, terms, &directory::update(directory, &hosts, &names, terms, now)?))
+pub fn run(mut arguments: Arguments, now: SystemTime) -> Result<String, Error> {
+    let days = arguments.value("--days").map(|days| directory::parse_days(&days.to_string_lossy()));
+    let days = days.transpose().map_err(Error::Usage)?;
+    let terms = Terms { days, renews_hosts: arguments.is_set("--renew"), renews_ca: arguments.is_set("--renew-ca") };
+    let directory = arguments.operands.pop_front().filter(|directory| !directory.is_empty());
+    let directory = PathBuf::from(directory.ok_or_else(|| Error::Usage(format!("expected {}", GRAMMAR.operands.1)))?);
+    let names = arguments.values("--name").into_iter().map(|name| Name::parse(&name.to_string_lossy()));
+    let hosts = arguments.operands.iter().map(|host| Name::of_host(&host.to_string_lossy()));
+    let (names, hosts) = (names.collect::<Result<Vec<_>, _>>()?, hosts.collect::<Result<Vec<_>, _>>()?);
+    Ok(describe(&directory, terms, &directory::update(&directory, &hosts, &names, terms, now)?))
 }
 
 fn describe(directory: &Path, terms: Terms, report: &Report) -> String {

@@ -26,7 +26,7 @@ mod name;
 #[cfg(test)]
 mod tests;
 
-pub use command::main;
+pub use command::{GRAMMAR, main};
 pub use directory::create_for_localhost;
 pub use error::Error;
 

@@ -38,7 +38,7 @@ impl Directory {
         let mut args = vec![OsString::from(self.0.path())];
         args.extend(words.split_whitespace().map(OsString::from));
         let shorten = |text: String| text.replace(&format!("{}/", self.0.path().display()), "");
-        command::run(&args, now).map(shorten).map_err(|error| shorten(error.to_string()))
+        command::run(command::GRAMMAR.arguments(args)?, now).map(shorten).map_err(|error| shorten(error.to_string()))
     }
 
     fn contents(&self) -> BTreeMap<PathBuf, Vec<u8>> {

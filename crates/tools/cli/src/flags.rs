@@ -145,10 +145,10 @@ fn unknown(word: &[u8]) -> String {
 
 /// The text of `--help`.
 fn help(vocabulary: &Vocabulary) -> String {
-    let tool = vocabulary.command;
+    let tool = vocabulary.tool;
     let mut text = format!("{}\n\nUsage: {tool} [OPTIONS] [cmd [arg [arg ...]]]\n\n", vocabulary.version_line());
     text.push_str(&TABLE.help(&[
-        ("{env}", vocabulary.env[0]),
+        ("{env}", &format!("{}CLI", vocabulary.scheme.to_uppercase())),
         ("{scheme}", vocabulary.scheme),
         ("{primary}", vocabulary.primary),
     ]));

@@ -1,24 +1,20 @@
 //! Who we are called as, and so which words we use.
 //!
-//! The tool is one program under several names. Called `redis-cli` it speaks Redis' published texts,
-//! under any other name Valkey's; both spellings of every option and environment variable are
-//! understood everywhere, the one of the name first.
+//! The tool is one program under several names. As `redis-cli` it prints the texts of Redis, and as `valkey-cli` those of Valkey.
+//! As `rubellite cli` it has Valkey's formats with its own name. Both spellings of every option and environment variable work
+//! under every name.
 
-use arguments::version::Product;
+use arguments::version::client_line;
 
 /// The words that differ between the two families.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Vocabulary {
-    /// How messages name the tool.
+    /// The command that starts the tool, for messages, usage and examples.
     pub tool: &'static str,
-    /// The command that starts the tool, for usage and examples.
-    pub command: &'static str,
     /// How messages name the server.
     pub server: &'static str,
     /// How messages name the server that a replica follows.
     pub primary: &'static str,
-    /// The product whose behaviour this name promises.
-    pub product: Product,
     /// The scheme of connection strings in examples.
     pub scheme: &'static str,
     /// What stands around a key that a report names, besides its own quotes.
@@ -39,10 +35,8 @@ pub struct Vocabulary {
 
 pub const REDIS: Vocabulary = Vocabulary {
     tool: "redis-cli",
-    command: "redis-cli",
     server: "Redis",
     primary: "master",
-    product: Product::Redis,
     scheme: "redis",
     key_quote: "",
     summary: "-------- summary -------",
@@ -55,10 +49,8 @@ pub const REDIS: Vocabulary = Vocabulary {
 
 pub const VALKEY: Vocabulary = Vocabulary {
     tool: "valkey-cli",
-    command: "valkey-cli",
     server: "Valkey",
     primary: "primary",
-    product: Product::Valkey,
     scheme: "valkey",
     key_quote: "'",
     summary: "-------- Summary --------",
@@ -69,6 +61,9 @@ pub const VALKEY: Vocabulary = Vocabulary {
     version_field: "valkey_version",
 };
 
+const OWN: Vocabulary =
+    Vocabulary { tool: "rubellite cli", server: "Rubellite", scheme: "redis", socket_prompt: "rubellite", ..VALKEY };
+
 impl Vocabulary {
     /// The words for a program name, which may carry a path.
     pub fn of(program: &str) -> Self {
@@ -78,7 +73,8 @@ impl Vocabulary {
         } else if name.starts_with("valkey") {
             VALKEY
         } else {
-            Vocabulary { command: "rubellite cli", ..VALKEY }
+            let has_valkey_file = std::env::home_dir().is_some_and(|home| home.join(VALKEY.rc_file).exists());
+            Vocabulary { rc_file: if has_valkey_file { VALKEY.rc_file } else { REDIS.rc_file }, ..OWN }
         }
     }
 
@@ -89,7 +85,7 @@ impl Vocabulary {
 
     /// What `--version` prints.
     pub fn version_line(&self) -> String {
-        self.product.client_line(self.tool)
+        client_line(self.tool)
     }
 }
 
@@ -101,6 +97,6 @@ mod tests {
     fn the_name_chooses_the_words() {
         assert_eq!(Vocabulary::of("/usr/bin/redis-cli"), REDIS);
         assert_eq!(Vocabulary::of("valkey-cli"), VALKEY);
-        assert_eq!(Vocabulary::of("rubellite"), Vocabulary { command: "rubellite cli", ..VALKEY });
+        assert_eq!(Vocabulary { rc_file: OWN.rc_file, ..Vocabulary::of("rubellite") }, OWN);
     }
 }

@@ -11,9 +11,6 @@ use crate::json::legible;
 
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The message of the argument parser.
-    #[error("{0}")]
-    Usage(String),
     #[error("cannot log in to {}: {}", .0, explain_failure(.1))]
     Login(Address, Failure),
     #[error("port {0} is already in use; choose another with --port, or omit it for a free one")]
@@ -115,7 +112,7 @@ fn refusal(text: &[u8]) -> String {
 pub fn explain_failure(failure: &Failure) -> String {
     match failure {
         Failure::Login(text) | Failure::Info(text) if text.starts_with("NOAUTH") => {
-            "a password is required (REDISCLI_AUTH, -a PASSWORD or redis://USER:PASSWORD@HOST)"
+            "a password is required (--askpass, REDISCLI_AUTH, -a PASSWORD or redis://USER:PASSWORD@HOST)"
         }
         Failure::Login(text) if text.starts_with("WRONGPASS") => "wrong username or password",
         Failure::NotListening => "connection refused",

@@ -49,6 +49,7 @@ mod keys;
 mod link;
 mod lobby;
 mod node;
+mod options;
 mod pages;
 mod permit;
 mod plans;
@@ -61,55 +62,27 @@ mod timeline;
 mod value;
 mod view;
 mod watch;
-mod words;
 
-use std::ffi::OsString;
 use std::io::{self, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use arguments::Server;
-use inspect::access::{Access, SentinelLogin};
+use arguments::{Arguments, Failure, Server};
 
 use auth::{Auth, Entry};
 use error::{StartError, explain_failure};
 use lobby::Lobby;
 pub use lobby::RemoteRules;
+pub use options::GRAMMAR;
+use options::Settings;
 use pages::Room;
 use watch::Watch;
-
-/// What a console shows, and to whom.
-#[derive(Clone, Debug)]
-struct Settings {
-    /// One of the servers, and as whom to speak to all of them. It has been prepared.
-    pub server: Server,
-    pub sentinel: SentinelLogin,
-    pub bind: IpAddr,
-    /// 0 takes one that is free.
-    pub port: u16,
-    pub may_write: bool,
-}
-
-impl Default for Settings {
-    fn default() -> Self {
-        let (server, sentinel) = Default::default();
-        Settings { server, sentinel, bind: IpAddr::V4(Ipv4Addr::LOCALHOST), port: 0, may_write: false }
-    }
-}
-
-impl Settings {
-    fn access(&self) -> Access {
-        let mut access = link::access(self.server.clone());
-        access.sentinel = self.sentinel.clone().or_from_environment();
-        access
-    }
-}
 
 /// Serves a console as long as the process lives. `invite` is told each address that lets one browser in: the first now, the next
 /// when that was used.
 fn start(settings: Settings, invite: impl Fn(&str) + Send + Sync + 'static) -> Result<SocketAddr, StartError> {
-    let Settings { bind, port, may_write, .. } = settings;
+    let Settings { access, bind, port, may_write } = settings;
     let refused = |why: io::Error| match why.kind() {
         io::ErrorKind::AddrInUse => StartError::PortInUse(port),
         io::ErrorKind::PermissionDenied => StartError::PortPrivileged(port),
@@ -117,7 +90,7 @@ fn start(settings: Settings, invite: impl Fn(&str) + Send + Sync + 'static) -> R
     };
     let listener = TcpListener::bind((bind, port)).map_err(refused)?;
     let address = listener.local_addr().map_err(refused)?;
-    let room = Room::new(Watch::begin(settings.access(), u64::MAX), may_write, "");
+    let room = Room::new(Watch::begin(access, u64::MAX), may_write, "");
     let auth = Auth::new();
     // Who serves all addresses is reached here by this machine's own.
     let host = if bind.is_unspecified() { IpAddr::V4(Ipv4Addr::LOCALHOST) } else { bind };
@@ -142,29 +115,14 @@ pub fn attend(server: Server, rules: impl RemoteRules, listeners: Vec<TcpListene
     http::serve("console-page", listeners, move |request: &http::Request| lobby.answer(request))
 }
 
-/// Runs `rubellite console`: `args` begins with the program's name. The result is the exit code.
-pub fn main(args: &[OsString]) -> i32 {
-    match run(args.get(1..).unwrap_or_default()) {
-        Ok(()) => 0,
-        Err(line) => {
-            // Nobody may be there to read it.
-            let _ = writeln!(io::stderr(), "rubellite: {line}");
-            1
-        }
-    }
+/// Runs `rubellite console`, until the process is killed.
+pub fn main(arguments: Arguments) -> Result<(), Failure> {
+    run(options::read(arguments)?).map_err(Failure::of)
 }
 
-fn run(words: &[OsString]) -> Result<(), StartError> {
-    let password = ["REDISCLI_AUTH", "VALKEYCLI_AUTH"].into_iter().find_map(std::env::var_os);
-    let settings = match words::parse(words, password.map(|word| arguments::bytes(&word).to_vec()))? {
-        words::Request::Help(text) => {
-            say(&text);
-            return Ok(());
-        }
-        words::Request::Run(settings) => *settings,
-    };
-    let place = settings.server.address();
-    match link::check_login(&settings.access()) {
+fn run(settings: Settings) -> Result<(), StartError> {
+    let place = settings.access.server.address();
+    match link::check_login(&settings.access) {
         Err(why) if !why.is_down() => return Err(StartError::Login(place, why)),
         Err(why) => {
             let line =

@@ -11,7 +11,7 @@ use crate::error::Error;
 /// The client name of consoles.
 pub const NAME: &str = "rubellite-console";
 
-const TIMEOUT: Duration = Duration::from_secs(3);
+pub const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How the console connects to every server. `server` has been prepared.
 pub fn access(server: arguments::Server) -> Access {

@@ -8,29 +8,32 @@
 mod find;
 pub mod in_use;
 
-use std::ffi::OsString;
 use std::fmt;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use arguments::{Arguments, Failure, Grammar, flag};
 use runtime::files;
 use statefile::{FORMER, Identity, SENTINEL, StateFile};
 
-const USAGE: &str = "\
+pub const GRAMMAR: Grammar = Grammar {
+    usage: "\
 Usage: rubellite reset-identity <directory> [options]
 
 Gives the copied or restored directory of a stopped server or Sentinel a new identity. It keeps its data and configuration, and
 gives up its node ID, its place in a durability roster, its Sentinels, its AOF's replication offset and its claim on an archive.
 The files that held them get the suffix .former.
-
-  --keep-node-id            Keep nodes.conf and a Sentinel's ID, for a restore in place.
-  --dry-run                 Only print what would change.
-  --help                    Show this help.
-";
+",
+    flags: &[&[
+        flag!("--keep-node-id", "Keep nodes.conf and a Sentinel's ID, for a restore in place."),
+        flag!("--dry-run", "Only print what would change."),
+    ]],
+    operands: (1, "one directory"),
+    ..Grammar::EMPTY
+};
 
 #[derive(Debug)]
 pub enum Error {
-    Usage,
     InUse(PathBuf),
     File(PathBuf, String),
 }
@@ -44,9 +47,6 @@ impl Error {
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Error::Usage => {
-                f.write_str("expected one directory, and optionally --keep-node-id or --dry-run; see --help")
-            }
             Error::InUse(path) => {
                 write!(f, "a running server uses {}; stop it first. Nothing was changed", path.display())
             }
@@ -55,28 +55,10 @@ impl fmt::Display for Error {
     }
 }
 
-/// Returns the exit code.
-pub fn main(args: &[OsString]) -> i32 {
-    let Err(error) = run(&args[1..]) else { return 0 };
-    let _ = writeln!(io::stderr(), "rubellite reset-identity: {error}");
-    1
-}
-
-fn run(args: &[OsString]) -> Result<(), Error> {
-    let (mut directory, mut keeps_node, mut is_dry_run) = (None, false, false);
-    for word in args {
-        match word.as_encoded_bytes() {
-            b"-h" | b"--help" => {
-                say(USAGE.trim_end());
-                return Ok(());
-            }
-            b"--keep-node-id" => keeps_node = true,
-            b"--dry-run" => is_dry_run = true,
-            name if directory.is_none() && !name.starts_with(b"-") => directory = Some(Path::new(word)),
-            _ => return Err(Error::Usage),
-        }
-    }
-    reset_directory(directory.ok_or(Error::Usage)?, keeps_node, is_dry_run)
+/// Runs `rubellite reset-identity`.
+pub fn main(mut arguments: Arguments) -> Result<(), Failure> {
+    let [keeps_node, is_dry_run] = ["--keep-node-id", "--dry-run"].map(|flag| arguments.is_set(flag));
+    reset_directory(Path::new(&arguments.operand()?), keeps_node, is_dry_run).map_err(Failure::of)
 }
 
 /// Prints what it changes.

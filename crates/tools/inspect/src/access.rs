@@ -6,8 +6,8 @@ use std::io::ErrorKind;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use arguments::Action::Value;
-use arguments::{Flag, Login, Server, bytes};
+use arguments::login::SentinelLogin;
+use arguments::{Arguments, Login, Server};
 use client::{Address, Client, Error, Options};
 use resp::error::common::is_unknown_command;
 use resp::error::proxy::is_connection_limit;
@@ -34,48 +34,6 @@ pub struct Access {
     pub sentinel: SentinelLogin,
     /// Whether a Sentinel answers at an address. Clones share this.
     kinds: Arc<Mutex<BTreeMap<Address, bool>>>,
-}
-
-/// `--sentinel-user` and `--sentinel-pass`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SentinelLogin {
-    user: Option<Vec<u8>>,
-    password: Option<Vec<u8>>,
-}
-
-impl SentinelLogin {
-    pub const fn flags<D: AsMut<SentinelLogin>>() -> [Flag<D>; 2] {
-        [
-            Flag::new(
-                &["--sentinel-user"],
-                Some("<user>"),
-                "ACL user at Sentinels, if it is not that of the servers.",
-                Value(|draft, value| {
-                    draft.as_mut().user = Some(value.to_vec());
-                    Ok(())
-                }),
-            ),
-            Flag::new(
-                &["--sentinel-pass"],
-                Some("<password>"),
-                "Password at Sentinels, or set RUBELLITE_SENTINEL_AUTH. An empty one sends none.",
-                Value(|draft, value| {
-                    draft.as_mut().password = Some(value.to_vec());
-                    Ok(())
-                }),
-            ),
-        ]
-    }
-
-    /// With the password of the environment, unless the flags have one.
-    pub fn or_from_environment(self) -> SentinelLogin {
-        let variable = || std::env::var_os("RUBELLITE_SENTINEL_AUTH").map(|value| bytes(&value).to_vec());
-        SentinelLogin { password: self.password.or_else(variable), ..self }
-    }
-
-    fn is_given(&self) -> bool {
-        *self != SentinelLogin::default()
-    }
 }
 
 /// Why a server could not be read.
@@ -152,7 +110,7 @@ impl Access {
     /// `server` is prepared, and has its password.
     pub fn new(server: Server, patience: Duration) -> Access {
         Access {
-            flags: flags_by_hand(&server, false),
+            flags: flags_by_hand(&server, server.password.is_some()),
             server,
             patience,
             client_name: None,
@@ -162,17 +120,12 @@ impl Access {
         }
     }
 
-    /// From what the flags have said. A password that they do not tell is asked for, or stands in the environment.
-    pub fn prepare(mut server: Server, asks_password: bool, patience: Duration) -> Result<Access, String> {
-        server.prepare()?;
-        let flags = flags_by_hand(&server, asks_password);
-        if asks_password {
-            server.password = Some(cli::ask_password("Please input password: ").map_err(|error| error.to_string())?);
-        } else if server.password.is_none() {
-            let variables = ["REDISCLI_AUTH", "VALKEYCLI_AUTH"];
-            server.password = variables.iter().find_map(std::env::var_os).map(|value| bytes(&value).to_vec());
-        }
-        Ok(Access { flags, ..Access::new(server, patience) })
+    /// From the login flags, and the next operand if there is one.
+    pub fn from_arguments(arguments: &mut Arguments, patience: Duration) -> Result<Access, String> {
+        arguments.take_server()?;
+        let (server, is_password_given) = arguments.login(cli::ask_password)?;
+        let flags = flags_by_hand(&server, is_password_given);
+        Ok(Access { flags, sentinel: arguments.sentinel_login(), ..Access::new(server, patience) })
     }
 
     /// Connects and authenticates.
@@ -182,7 +135,7 @@ impl Access {
 
     /// The same, with limits on the size of replies.
     pub fn connect_with(&self, address: &Address, limits: Limits) -> Result<Client, Failure> {
-        if self.sentinel.is_given() && !self.kinds().contains_key(address) {
+        if self.has_sentinel_login() && !self.kinds().contains_key(address) {
             return self.identify(address, limits);
         }
         // After a failure, another kind of process may take the address.
@@ -239,6 +192,10 @@ impl Access {
         self.kinds().entry(address.clone()).or_insert(is_sentinel);
     }
 
+    fn has_sentinel_login(&self) -> bool {
+        self.sentinel != SentinelLogin::default()
+    }
+
     fn kinds(&self) -> MutexGuard<'_, BTreeMap<Address, bool>> {
         self.kinds.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -250,13 +207,13 @@ impl Access {
     }
 
     fn for_kind(&self, is_sentinel: bool) -> Access {
-        if !is_sentinel || !self.sentinel.is_given() {
+        if !is_sentinel || !self.has_sentinel_login() {
             return self.clone();
         }
         let password = self.sentinel.password.clone().or_else(|| self.server.password.clone());
         let password = password.filter(|password| !password.is_empty());
         let server = Server { user: self.sentinel.user.clone(), password, ..self.server.clone() };
-        Access { flags: flags_by_hand(&server, false), server, ..self.clone() }
+        Access { flags: flags_by_hand(&server, server.password.is_some()), server, ..self.clone() }
     }
 
     /// Whether it has a password for servers or for Sentinels.
@@ -279,7 +236,7 @@ impl Access {
 /// What `rubellite cli` needs to be told as well, without secrets.
 fn flags_by_hand(server: &Server, asks_password: bool) -> String {
     let mut flags: String = server.flags_again().iter().map(|word| format!(" {}", shell_word(word))).collect();
-    if asks_password || server.password.is_some() {
+    if asks_password {
         flags.push_str(" --askpass");
     }
     flags

@@ -16,10 +16,10 @@ pub use checks::{Finding, Gravity, Remedy};
 pub use repeat::{Glance, repeat};
 pub use verdict::Verdict;
 
+use crate::options::Request;
 use crate::sites;
 use crate::survey::Surveyor;
 use crate::text::shown;
-use crate::words::Request;
 
 /// The text for standard output and the exit code. The error says why the server could not be inspected.
 pub(crate) fn run(request: &Request) -> Result<(String, i32), String> {

@@ -23,7 +23,6 @@ pub mod access;
 mod acl;
 pub mod compare;
 pub mod doctor;
-pub mod draft;
 pub mod durability;
 pub mod facts;
 pub mod group;
@@ -31,6 +30,7 @@ mod hello;
 pub mod hosts;
 pub mod login;
 pub mod machine;
+mod options;
 pub mod picture;
 pub mod probe;
 pub mod renames;
@@ -41,46 +41,27 @@ pub mod survey;
 pub mod text;
 mod top;
 pub mod traffic;
-mod words;
 
-use std::ffi::OsString;
 use std::io::Write;
 
-/// Runs `rubellite doctor`: `args` begins with the program's name. The result is the exit code: 0 when nothing was found, 1 when
-/// something was, 2 when nobody could look.
-pub fn doctor_main(args: &[OsString]) -> i32 {
-    match words::doctor(args.get(1..).unwrap_or_default()) {
-        Err(line) => complain("doctor", &line),
-        Ok(words::Parsed::Print(text)) => print(&text),
-        Ok(words::Parsed::Run(request)) => match doctor::run(&request) {
-            Err(line) => complain("doctor", &line),
-            Ok((text, code)) => print(&text).max(code),
-        },
-    }
+use arguments::{Arguments, Failure};
+
+pub use options::{DOCTOR, TOP};
+
+/// Runs `rubellite doctor`.
+pub fn doctor_main(arguments: Arguments) -> Result<(), Failure> {
+    let (text, code) = doctor::run(&options::doctor(arguments)?).map_err(|line| Failure::Error(2, line))?;
+    print(&text);
+    if code == 0 { Ok(()) } else { Err(Failure::Reported(code)) }
 }
 
-/// Runs `rubellite top`. The exit code is 0 when it was left, or has shown a server; 2 when there was nothing to show.
-pub fn top_main(args: &[OsString]) -> i32 {
-    let request = match words::top(args.get(1..).unwrap_or_default()) {
-        Err(line) => return complain("top", &line),
-        Ok(words::Parsed::Print(text)) => return print(&text),
-        Ok(words::Parsed::Run(request)) => request,
-    };
-    match top::run(&request) {
-        Err(line) => complain("top", &line),
-        Ok(text) => print(&text),
-    }
+/// Runs `rubellite top`.
+pub fn top_main(arguments: Arguments) -> Result<(), Failure> {
+    top::run(&options::top(arguments)?).map(|text| print(&text)).map_err(|line| Failure::Error(2, line))
 }
 
-/// Who has stopped reading wants no more.
-fn print(text: &str) -> i32 {
+/// A closed pipe is not an error.
+fn print(text: &str) {
     let mut out = std::io::stdout().lock();
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
-    0
-}
-
-fn complain(tool: &str, line: &str) -> i32 {
-    // Nobody may be there to read it.
-    let _ = writeln!(std::io::stderr(), "rubellite {tool}: {line}");
-    2
 }

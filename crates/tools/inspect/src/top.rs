@@ -21,8 +21,8 @@ use std::time::{Duration, Instant};
 
 use crossterm::event::{Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
 
+use crate::options::Request;
 use crate::text::shown;
-use crate::words::Request;
 use board::Board;
 use screen::Screen;
 use view::{Choice, View};

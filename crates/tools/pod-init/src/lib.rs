@@ -17,13 +17,13 @@ mod primary;
 mod restore;
 mod settings;
 
-use std::ffi::OsString;
 use std::fs;
 use std::io::ErrorKind;
 use std::net::ToSocketAddrs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use arguments::{Arguments, Failure, Grammar};
 use backup::Offline;
 use client::{Address, Caller, Client, Options, Security};
 use runtime::files;
@@ -32,15 +32,17 @@ use self::error::Error;
 use self::primary::Silence;
 use self::settings::Settings;
 
-const HELP: &str = "\
+pub const GRAMMAR: Grammar = Grammar {
+    usage: "\
 Usage: rubellite pod-init <host> <settings> <directory>
 
 Writes rubellite.conf into a pod's data directory, from the settings directory that the Kubernetes operator provides. It keeps the
 role that the pod has learned. With an empty data directory it asks the other pods for the primary, or restores a backup. A copy of
 another deployment's directory gets a new identity.
-
-  --help                    Show this help.
-";
+",
+    operands: (3, "a host, a settings directory and a data directory"),
+    ..Grammar::EMPTY
+};
 
 const CONFIG: &str = "rubellite.conf";
 const RESTORED: &str = "# Restored from ";
@@ -63,22 +65,10 @@ const LEARNED: &[&str] = &[
 /// After this time a wait fails, so that its cause appears in the pod's status. The kubelet then starts it again.
 const TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 0 } else { 60 });
 
-/// Returns the exit code.
-pub fn main(args: &[OsString], offline: Offline) -> i32 {
-    match args {
-        [_, flag] if flag == "--help" || flag == "-h" => {
-            print!("{HELP}");
-            0
-        }
-        [_, host, settings, directory] => {
-            let result = run(&host.to_string_lossy(), Path::new(settings), Path::new(directory), offline);
-            i32::from(result.inspect_err(|error| eprintln!("rubellite pod-init: {error}")).is_err())
-        }
-        _ => {
-            eprint!("{HELP}");
-            1
-        }
-    }
+/// Runs `rubellite pod-init`.
+pub fn main(mut arguments: Arguments, offline: Offline) -> Result<(), Failure> {
+    let (host, settings, directory) = (arguments.operand()?, arguments.operand()?, arguments.operand()?);
+    run(&host.to_string_lossy(), Path::new(&settings), Path::new(&directory), offline).map_err(Failure::of)
 }
 
 fn run(host: &str, mount: &Path, directory: &Path, offline: Offline) -> Result<(), Error> {

@@ -35,7 +35,17 @@ pub enum Error {
     OtherPort { config: PathBuf, node: String, port: u16, expected: u16 },
     #[error("{} lacks \"{directive}\"; add it while the node is stopped, or {OTHER_DIRECTORY}", config.display())]
     MissingDirective { config: PathBuf, directive: String },
+    #[error(
+        "{} sets dir {}, which may hold another server's data; correct it, or set pidfile to the absolute path of server.pid beside \
+         that file",
+        config.display(),
+        dir.display()
+    )]
+    ForeignDirectory { config: PathBuf, dir: PathBuf },
 
+    /// With what [`crate::process::stranger`] says.
+    #[error("{0} has no process in this directory, but {1}")]
+    Stranger(String, String),
     #[error("port {port} of {node} cannot be used: {}; choose others with {flag}", os_text(source))]
     PortInUse { node: String, port: u16, flag: &'static str, source: io::Error },
     #[error("{node} failed to start:\n{output}")]
@@ -81,18 +91,10 @@ const GROWTH: &str = ", and can only grow, while all its nodes are healthy";
 /// A command line that asks for something impossible.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Usage {
-    #[error("unknown argument {word:?}; try rubellite {verb} --help")]
-    UnknownArgument { word: String, verb: &'static str },
-    #[error("{0} needs a value")]
-    NoValue(&'static str),
-    #[error("{flag} needs a number up to 65535, not {value:?}")]
-    NotANumber { flag: &'static str, value: String },
     #[error("specify a topology: {}", Shape::names())]
     NoShape,
     #[error("unknown topology {:?}; choose one of: {}", .0, Shape::names())]
     UnknownShape(String),
-    #[error("{flag} needs {what}")]
-    Needs { flag: &'static str, what: &'static str },
     #[error("this topology has one primary; set the number of replicas with --replicas")]
     SeveralPrimaries,
     #[error("a cluster needs at least {0} primaries for automatic failover")]

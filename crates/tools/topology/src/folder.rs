@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use crate::error::{Damage, Error};
 use crate::shape::{Shape, Sizes};
 
-const FILE: &str = "topology";
+pub const FILE: &str = "topology";
 
 const HEAD: &str = "# Made by `rubellite up`; `rubellite down` and the next `rubellite up` read it.\n";
 

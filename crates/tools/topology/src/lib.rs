@@ -7,11 +7,11 @@
 //!                        processes in the background ──► INFO until healthy ──► a table
 //! ```
 //!
-//! Each node has an ordinary configuration file and could be started by hand.
+//! Each node has an ordinary configuration file and could be started by hand, in its directory.
 //!
 //! Invariants
-//! 1. An existing configuration file is never overwritten: `up` on an existing directory starts the stopped nodes as they
-//!    are configured.
+//! 1. An existing configuration file is kept: `up` on an existing directory starts the stopped nodes as they are configured.
+//!    Only paths into the directory's former place are changed (`relocate.rs`).
 //! 2. A process is signalled only after it is identified as part of this deployment, by its INFO (process ID and
 //!    configuration file) or its working directory.
 //! 3. Waits poll for a state and time out when there is no progress (`PATIENCE`).
@@ -40,20 +40,22 @@ mod health;
 pub mod interrupt;
 mod monitoring;
 pub mod node;
+mod options;
 mod probe;
 pub mod process;
 mod proxy;
+mod relocate;
 mod screen;
 mod shape;
 mod status;
 mod up;
-mod words;
 
-use std::ffi::OsString;
-use std::io::Write;
 use std::time::Duration;
 
+use arguments::{Arguments, Failure};
+
 pub use error::Error;
+pub use options::{DOWN, STATUS, UP};
 
 /// How long nothing may change before waiting ends.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -61,37 +63,17 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// How often is looked.
 const INTERVAL: Duration = Duration::from_millis(25);
 
-/// Runs `up`: `args` begins with the program's name. The result is the exit code.
-pub fn up_main(args: &[OsString]) -> i32 {
-    finish(words::Up::parse(args.get(1..).unwrap_or_default()).map_err(Error::from).and_then(|request| match request {
-        words::Request::Help => screen::print(words::UP_HELP),
-        words::Request::Run(up) => up::run(&up),
-    }))
+/// Runs `rubellite up`.
+pub fn up_main(arguments: Arguments) -> Result<(), Failure> {
+    up::run(&options::Up::read(arguments)?).map_err(Failure::of)
 }
 
-/// Runs `status`.
-pub fn status_main(args: &[OsString]) -> i32 {
-    finish(words::Down::parse(args.get(1..).unwrap_or_default(), "status").map_err(Error::from).and_then(|request| {
-        match request {
-            words::Request::Help => screen::print(words::STATUS_HELP),
-            words::Request::Run(asked) => status::run(&asked.folder),
-        }
-    }))
+/// Runs `rubellite status`.
+pub fn status_main(mut arguments: Arguments) -> Result<(), Failure> {
+    status::run(&options::folder(&mut arguments)?).map_err(Failure::of)
 }
 
-/// Runs `down`.
-pub fn down_main(args: &[OsString]) -> i32 {
-    finish(words::Down::parse(args.get(1..).unwrap_or_default(), "down").map_err(Error::from).and_then(|request| {
-        match request {
-            words::Request::Help => screen::print(words::DOWN_HELP),
-            words::Request::Run(down) => down::run(&down),
-        }
-    }))
-}
-
-fn finish(result: Result<(), Error>) -> i32 {
-    let Err(error) = result else { return 0 };
-    // Nobody may be there to read it.
-    let _ = writeln!(std::io::stderr(), "rubellite: {error}");
-    1
+/// Runs `rubellite down`.
+pub fn down_main(mut arguments: Arguments) -> Result<(), Failure> {
+    down::run(&options::folder(&mut arguments)?).map_err(Failure::of)
 }

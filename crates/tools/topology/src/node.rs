@@ -93,12 +93,12 @@ impl Node {
             return Ok(());
         }
         fs::create_dir_all(&files.folder)?;
-        fs::write(&files.config, self.config(files))
+        fs::write(&files.config, self.config())
     }
 
     /// The lines that make it accept only TLS.
-    fn tls_directives(&self, topology: &Path) -> [String; 8] {
-        let file = |name: &str| quoted(&tls_directory(topology).join(name));
+    fn tls_directives(&self) -> [String; 8] {
+        let file = |name: &str| quoted(&tls_directory(Path::new("..")).join(name));
         [
             "port 0".to_owned(),
             format!("tls-port {}", self.port),
@@ -111,23 +111,19 @@ impl Node {
         ]
     }
 
-    fn config(&self, files: &Files) -> String {
+    fn config(&self) -> String {
         let head = match self.program {
             Program::Server | Program::Proxy => "# Generated once by `rubellite up`. Your edits are kept.",
             Program::Sentinel => "# Generated once by `rubellite up`. Sentinel rewrites this file to store its state.",
         };
-        let mut lines = vec![head.to_owned()];
-        match files.folder.parent().filter(|_| self.is_secure) {
-            Some(topology) => lines.extend(self.tls_directives(topology)),
-            None => lines.push(format!("port {}", self.port)),
+        let mut lines = vec![head.to_owned(), "# Paths are relative, so start the node in this directory.".to_owned()];
+        match self.is_secure {
+            true => lines.extend(self.tls_directives()),
+            false => lines.push(format!("port {}", self.port)),
         }
-        lines.extend([
-            "bind 127.0.0.1".to_owned(),
-            format!("dir {}", quoted(&files.folder)),
-            "daemonize yes".to_owned(),
-            format!("pidfile {}", quoted(&files.pid)),
-            format!("logfile {}", quoted(&files.log)),
-        ]);
+        // Unlike `dir .`, this fails in another directory, where the node would start without its data.
+        lines.push(format!("dir ../{}", self.name));
+        lines.extend(["bind 127.0.0.1", "daemonize yes", "pidfile server.pid", "logfile server.log"].map(String::from));
         lines.extend(self.metrics_port.map(|port| format!("metrics-port {port}")));
         if self.program == Program::Server {
             lines.push("appendonly yes".to_owned());
@@ -143,10 +139,10 @@ impl Files {
         self.directive("requirepass").filter(|password| !password.is_empty())
     }
 
-    /// The user and the password for administration. A group's shared users may differ from those in its files.
+    /// The user and the password for administration. Shared users may differ from those in the files.
     pub fn login(&self) -> (Option<Vec<u8>>, Option<Vec<u8>>) {
         let member_password = fs::read(&self.config).ok().and_then(|text| config::member_password::in_file(&text));
-        match member_password.filter(|_| self.directive("group").is_some()) {
+        match member_password.filter(|_| self.directive("group").or(self.directive("cluster")).is_some()) {
             Some(password) => (Some(b"_member".to_vec()), Some(password)),
             None => (None, self.password()),
         }
@@ -174,17 +170,21 @@ impl Files {
     /// How the node is called with TLS, if it speaks that alone.
     pub fn tls(&self) -> Option<tls::Flags> {
         let is_alone = self.directive("port").is_some_and(|port| port == b"0") && self.directive("tls-port").is_some();
-        let path = |name| self.directive(name).map(|path| PathBuf::from(OsStr::from_bytes(&path)));
         is_alone.then(|| tls::Flags {
-            ca_file: path("tls-ca-cert-file"),
-            cert_file: path("tls-cert-file"),
-            key_file: path("tls-key-file"),
+            ca_file: self.path("tls-ca-cert-file"),
+            cert_file: self.path("tls-cert-file"),
+            key_file: self.path("tls-key-file"),
             ..tls::Flags::default()
         })
     }
 
+    /// The value of a directive that names a file, as a node that was started in its directory finds it.
+    pub(crate) fn path(&self, name: &str) -> Option<PathBuf> {
+        self.directive(name).map(|path| self.folder.join(OsStr::from_bytes(&path)))
+    }
+
     /// The value of a directive in the configuration file, where the last one counts.
-    fn directive(&self, name: &str) -> Option<Vec<u8>> {
+    pub(crate) fn directive(&self, name: &str) -> Option<Vec<u8>> {
         let text = fs::read(&self.config).ok()?;
         let lines = text.rsplit(|byte| *byte == b'\n');
         let mut lines = lines.filter_map(|line| inline::split_owned(line).ok());

@@ -1,8 +1,9 @@
 //! Starting, recognising and stopping the process of a node.
 
-use std::net::TcpListener;
+use std::fmt;
+use std::net::{TcpListener, TcpStream};
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -89,6 +90,37 @@ pub fn running(node: &Node, files: &Files) -> Result<Option<i32>, Error> {
             process_id,
             pid_file: files.pid.clone(),
         }),
+    }
+}
+
+/// Like [`running`], but also finds a node whose pid file is missing or wrong.
+pub(crate) fn find(node: &Node, files: &Files) -> Result<Option<i32>, Error> {
+    let by_port = || {
+        let Stranger { process_id, config, .. } = stranger(node, files)?;
+        process_id.filter(|id| works_in(*id, &files.folder).unwrap_or(config.as_ref() == Some(&files.config)))
+    };
+    Ok(running(node, files)?.or_else(by_port))
+}
+
+/// A process that listens on a node's port, and that the node's pid file does not name.
+pub(crate) struct Stranger {
+    port: u16,
+    process_id: Option<i32>,
+    pub config: Option<PathBuf>,
+}
+
+pub(crate) fn stranger(node: &Node, files: &Files) -> Option<Stranger> {
+    TcpStream::connect(("127.0.0.1", node.port)).ok()?;
+    let info = probe::info(node, files).unwrap_or_default();
+    let config = info.get("config_file").filter(|path| !path.is_empty()).map(PathBuf::from);
+    Some(Stranger { port: node.port, process_id: probe::process_id(&info), config })
+}
+
+impl fmt::Display for Stranger {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let process = self.process_id.map_or("another process".to_owned(), |id| format!("process {id}"));
+        write!(f, "{process} listens on port {}", self.port)?;
+        self.config.iter().try_for_each(|config| write!(f, ", and was started with {}", config.display()))
     }
 }
 

@@ -18,21 +18,35 @@ pub fn run(path: &Path) -> Result<(), Error> {
     let mut nodes = (recipe.nodes)(&folder.sizes)?;
     nodes.extend(proxy::existing(&folder.path));
     let files: Vec<Files> = nodes.iter().map(|node| node.files(&folder.path)).collect();
-    let answers: Vec<_> = nodes.iter().zip(&files).map(|(node, files)| probe::info(node, files)).collect();
+    // In a copy, the ports may belong to the original's nodes.
+    let answer = |(node, files)| probe::info(node, files).filter(|_| !matches!(process::find(node, files), Ok(None)));
+    let answers: Vec<_> = nodes.iter().zip(&files).map(answer).collect();
     let lacks = |at: usize| match health::lack(recipe, at, &nodes, &answers)? {
         Lack::Silent => Some("is not running".to_owned()),
         lack => Some(lack.to_string()),
     };
     let problems: Vec<Option<String>> = (0..nodes.len()).map(lacks).collect();
     screen::print(&(table(&nodes, &files, &answers, &problems) + &weakened(&nodes, &answers)))?;
-    let stopped = nodes.iter().zip(&answers).filter(|(_, info)| info.is_none());
+    match summary(&nodes, &answers, &problems) {
+        wrong if wrong.is_empty() => Ok(()),
+        wrong => Err(Error::Unhealthy(wrong)),
+    }
+}
+
+/// What is wrong. A node that serves is ready, even if it reports that others are missing.
+fn summary(nodes: &[Node], answers: &Answers, problems: &[Option<String>]) -> Vec<String> {
+    let stopped = nodes.iter().zip(answers).filter(|(_, info)| info.is_none());
     let mut wrong: Vec<String> = stopped.map(|(node, _)| format!("{} is not running", node.name)).collect();
-    match problems.iter().flatten().count() - wrong.len() {
-        0 => {}
+    let troubled = answers.iter().zip(problems).filter_map(|(info, problem)| problem.as_ref().and(info.as_ref()));
+    let (serving, unready): (Vec<_>, Vec<_>) = troubled.partition(|info| info.readiness().is_ok());
+    match unready.len() {
+        0 if serving.is_empty() => {}
+        0 if wrong.is_empty() => wrong.push("all nodes serve, but some report a problem".to_owned()),
+        0 => wrong.push("but the other nodes serve".to_owned()),
         1 => wrong.push("1 running node is not ready".to_owned()),
         count => wrong.push(format!("{count} running nodes are not ready")),
     }
-    if wrong.is_empty() { Ok(()) } else { Err(Error::Unhealthy(wrong)) }
+    wrong
 }
 
 /// A warning for each member whose settings protect less than the defaults of a group.
@@ -67,4 +81,25 @@ pub fn table(nodes: &[Node], files: &[Files], answers: &Answers, problems: &[Opt
     };
     let rows: Vec<Row> = (0..answers.len()).map(row).collect();
     screen::table(&rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::probe::answer;
+
+    #[test]
+    fn a_node_that_serves_is_not_counted_as_unready() {
+        let nodes = [Node::new("a", 1), Node::new("b", 2)];
+        let [serves, refuses] = ["yes", "no"].map(|ready| answer(&format!("role:master ready:{ready}")));
+        for (answers, expected) in [
+            ([None, serves.clone()], "a is not running, but the other nodes serve"),
+            ([None, refuses.clone()], "a is not running, 1 running node is not ready"),
+            ([serves.clone(), refuses], "1 running node is not ready"),
+            ([serves.clone(), serves], "all nodes serve, but some report a problem"),
+        ] {
+            let problems = vec![Some("has a problem".to_owned()); 2];
+            assert_eq!(summary(&nodes, &answers, &problems).join(", "), expected);
+        }
+    }
 }

@@ -11,6 +11,7 @@
 //! the first answer should be the whole one.
 
 use std::ops::Range;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use discovery::{Fields, Unready};
@@ -19,11 +20,11 @@ use crate::folder::Folder;
 use crate::health::{self, Lack};
 use crate::interrupt::Interrupt;
 use crate::node::{Files, Node, Program, tls_directory};
+use crate::options::Up;
 use crate::probe::{self, Answers};
 use crate::screen::{self, Progress};
-use crate::shape::{Recipe, Shape};
-use crate::words::Up;
-use crate::{Error, INTERVAL, PATIENCE, durable, grow, monitoring, process, proxy, status};
+use crate::shape::{Recipe, Shape, Sizes, cluster};
+use crate::{Error, INTERVAL, PATIENCE, durable, grow, monitoring, process, proxy, relocate, status};
 
 /// The state of a node that is where it should be.
 const READY: &str = "is ready";
@@ -49,19 +50,17 @@ pub fn run(up: &Up) -> Result<(), Error> {
     let folder = match Folder::open(&up.folder)? {
         Some(folder) => check_same(up, folder)?,
         None => {
-            let sizes = up.wish.over(&recipe.sizes);
+            let replicas = if up.name.is_some() { cluster::NAMED_REPLICAS } else { recipe.sizes.replicas };
+            let sizes = up.wish.over(&Sizes { replicas, ..recipe.sizes });
             // Before anything is written, so that the next try may choose other ports.
-            let mut nodes = (recipe.nodes)(&sizes)?;
-            monitoring::assign(&mut nodes, &up.folder, up.metrics_port)?;
+            let mut nodes = plan(up, &sizes, &up.folder)?;
             nodes.extend(up.has_proxy.then(|| proxy::new(&nodes)).transpose()?);
             nodes.iter().try_for_each(process::check_port)?;
             nodes.iter().try_for_each(|node| check_configured(node, &node.files(&up.folder)))?;
             Folder::create(&up.folder, up.shape, sizes)?
         }
     };
-    let mut nodes = (recipe.nodes)(&folder.sizes)?;
-    monitoring::assign(&mut nodes, &folder.path, up.metrics_port)?;
-    durable::assign(&mut nodes, &folder.path, up.is_durable)?;
+    let mut nodes = plan(up, &folder.sizes, &folder.path)?;
     let tls = tls_directory(&folder.path);
     if up.is_secure {
         let is_plain =
@@ -100,6 +99,15 @@ pub fn run(up: &Up) -> Result<(), Error> {
     }
 }
 
+/// The nodes, with the directives that the flags or the existing files ask for.
+fn plan(up: &Up, sizes: &Sizes, path: &Path) -> Result<Vec<Node>, Error> {
+    let mut nodes = (up.shape.recipe().nodes)(sizes)?;
+    cluster::assign_name(&mut nodes, path, up.name.as_deref())?;
+    monitoring::assign(&mut nodes, path, up.metrics_port)?;
+    durable::assign(&mut nodes, path, up.is_durable)?;
+    Ok(nodes)
+}
+
 /// A folder that exists is taken as it is, so wishes that contradict it are refused. A cluster may grow.
 fn check_same(up: &Up, mut folder: Folder) -> Result<Folder, Error> {
     if folder.shape != up.shape {
@@ -111,12 +119,10 @@ fn check_same(up: &Up, mut folder: Folder) -> Result<Folder, Error> {
     }
     let is_more =
         wished.base_port == is.base_port && wished.primaries >= is.primaries && wished.replicas >= is.replicas;
-    let (before, mut nodes) = ((up.shape.recipe().nodes)(&is)?.len(), (up.shape.recipe().nodes)(&wished)?);
+    let before = (up.shape.recipe().nodes)(&is)?.len();
     let is_whole = folder.is_formed && folder.members.is_none_or(|members| members >= before);
     if is_more && folder.shape == Shape::Cluster && is_whole {
-        monitoring::assign(&mut nodes, &folder.path, up.metrics_port)?;
-        durable::assign(&mut nodes, &folder.path, up.is_durable)?;
-        nodes[before..].iter().try_for_each(process::check_port)?;
+        plan(up, &wished, &folder.path)?[before..].iter().try_for_each(process::check_port)?;
         folder.grow(wished, before)?;
         return Ok(folder);
     }
@@ -134,11 +140,12 @@ fn check_configured(node: &Node, files: &Files) -> Result<(), Error> {
 }
 
 impl Topology {
-    /// Writes the files that are missing.
+    /// Writes the files that are missing, and corrects those that were moved.
     fn configure(&self) -> Result<(), Error> {
         for (node, files) in self.nodes.iter().zip(&self.files) {
             node.configure(files).map_err(Error::file(&files.config))?;
             check_configured(node, files)?;
+            relocate::relocate(files)?;
         }
         monitoring::write(&self.folder.path, &self.nodes)
     }
@@ -166,8 +173,10 @@ impl Topology {
         for hint in through_proxy.chain((self.recipe.hints)(nodes, &answers[..self.own])) {
             text.push_str(&format!("  rubellite cli {secure}{hint}\n"));
         }
-        // A proxy or a Sentinel comes last, and knows all other nodes.
-        let known = self.nodes.last().filter(|node| node.program != Program::Server).or(self.nodes.first());
+        // A proxy or a Sentinel comes last, and knows all other nodes. A group's hints have stopped its primary.
+        let is_replica = |at: &usize| answers[*at].as_ref().is_some_and(|info| info.primary().is_some());
+        let survivor = (0..self.own).find(is_replica).map(|at| &nodes[at]).filter(|node| node.member_ports.is_some());
+        let known = self.nodes.last().filter(|node| node.program != Program::Server).or(survivor).or(nodes.first());
         text.extend(known.map(|node| format!("  rubellite console {secure}127.0.0.1:{}\n", node.port)));
         text.extend(monitoring::hint(&self.folder.path, &self.nodes).map(|hint| format!("  {hint}\n")));
         text.push_str(&format!("  rubellite down --dir {}\n", screen::shell_word(&self.folder.path)));

@@ -1,6 +1,6 @@
 //! What may stand where the cursor is. A shell's part is only to ask.
 
-use crate::Program;
+use crate::programs::{self, Entry, Program};
 
 use super::help::Help;
 
@@ -57,16 +57,16 @@ pub fn lines(words: &[String]) -> String {
 }
 
 /// `ask` is how a program is asked for its help.
-fn candidates(before: &[String], typed: &str, ask: impl Fn(&str) -> Option<Help>) -> Vec<Candidate> {
+fn candidates(before: &[String], typed: &str, ask: impl Fn(&Program) -> Option<Help>) -> Vec<Candidate> {
     let Some((called, rest)) = before.split_first() else { return Vec::new() };
     let called = called.rsplit('/').next().unwrap_or(called);
-    let by_name = ["redis-", "valkey-", "rubellite-"].iter().find_map(|family| called.strip_prefix(family));
-    let (program, rest) = match (by_name, rest.split_first()) {
-        (Some(program), _) => (program, rest),
-        (None, Some((program, rest))) => (program.as_str(), rest),
-        (None, None) => return super::programs().map(|(name, what)| (name.to_owned(), what.to_owned())).collect(),
+    let (program, rest) = match (programs::of_link(called), rest) {
+        (Some(program), _) => (Some(program), rest),
+        (None, [name, rest @ ..]) if name != "help" => (programs::find(name), rest),
+        _ => return programs::all().map(|program| (program.name.to_owned(), program.summary.to_owned())).collect(),
     };
-    if matches!(Program::of(program), Some(Program::Server | Program::Sentinel)) {
+    let Some(program) = program else { return Vec::new() };
+    if matches!(program.entry, Entry::Server(_)) {
         return if typed.starts_with('-') { directives() } else { Vec::new() };
     }
     let Some(help) = ask(program) else { return Vec::new() };
@@ -88,9 +88,9 @@ fn candidates(before: &[String], typed: &str, ask: impl Fn(&str) -> Option<Help>
         let flags = help.flags().flat_map(|flag| flag.names.iter().map(|name| (name.clone(), first(&flag.help))));
         return flags.collect();
     }
-    match Program::of(program) {
+    match program.name {
         _ if has_command => Vec::new(),
-        Some(Program::Cli) => commands(typed),
+        "cli" => commands(typed),
         _ => choices(&help),
     }
 }
@@ -132,8 +132,9 @@ mod tests {
     fn complete(line: &str) -> String {
         let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         let typed = words.pop().unwrap_or_default();
-        let ask = |program: &str| {
-            let usage = if program == "up" { "primary-replica|sentinel|cluster [options]" } else { "[OPTIONS] [cmd]" };
+        let ask = |program: &Program| {
+            let usage =
+                if program.name == "up" { "primary-replica|sentinel|cluster [options]" } else { "[OPTIONS] [cmd]" };
             Some(Help::read(&format!(
                 "Usage: x {usage}\n\n  -h <host>                 Host. More.\n  --scan                    Keys.\n"
             )))
@@ -146,6 +147,7 @@ mod tests {
     fn the_place_decides_what_may_stand_there() {
         for (line, expect) in [
             ("rubellite benc", "benchmark=benchmark a server"),
+            ("rubellite help benc", "benchmark"),
             ("rubellite up s", "sentinel="),
             ("rubellite cli --s", "--scan=Keys"),
             ("/usr/bin/redis-cli -", "-h=Host --scan=Keys"),

@@ -1,7 +1,6 @@
 //! From arguments to a running proxy, and its shutdown.
 
 use std::ffi::{OsStr, OsString};
-use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::ExitCode;
@@ -27,7 +26,7 @@ use crate::server::start::{self, Files, VERSION, during};
 /// Lower than a server's limit: all threads of a proxy are active, and each has its own connections to every server.
 const MOST_DEFAULT_THREADS: usize = 8;
 
-const HELP: &str = "\
+pub const HELP: &str = "\
 Usage: rubellite proxy [/path/to/proxy.conf] [options] [-]
 
 Serves one address in front of a cluster, a Sentinel group or a standalone server, for applications that know a single
@@ -67,12 +66,8 @@ Examples:
 
 /// Runs the proxy with these arguments, its name first.
 pub fn main(args: &[OsString]) -> ExitCode {
-    if args.get(1).is_some_and(|word| word == "-h" || word == "--help") {
-        let _ = io::stdout().write_all(HELP.as_bytes());
-        return ExitCode::SUCCESS;
-    }
     let name = args.first().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    let line = CommandLine::parse(&args.iter().skip(1).map(|word| word.as_bytes()).collect::<Vec<_>>());
+    let line = CommandLine::parse(&Vec::from_iter(args.iter().skip(1).flat_map(|word| split_flag(word.as_bytes()))));
     alloc::begin();
     title::init();
     // Before `dir` changes the working directory.
@@ -92,6 +87,12 @@ pub fn main(args: &[OsString]) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// `--directive=value` is two words.
+fn split_flag(word: &[u8]) -> Vec<&[u8]> {
+    let parts = Vec::from_iter(word.splitn(2, |byte| *byte == b'='));
+    if parts[0].strip_prefix(b"--").and_then(config::directives::find).is_some() { parts } else { vec![word] }
 }
 
 /// The configuration, the commands, and warnings for the log.

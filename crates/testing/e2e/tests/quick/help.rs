@@ -18,6 +18,14 @@ fn printed(line: &str) -> String {
     Output::of(shell(line, Path::new("/"))).stdout
 }
 
+/// The programs that the help lists.
+fn programs() -> Vec<String> {
+    let usage = printed("rubellite help");
+    let programs = usage.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    assert!(programs.clone().any(|program| program == "check-rdb"), "{usage}");
+    programs.map(str::to_owned).collect()
+}
+
 /// The indented lines after "Examples:". Each one must start the program the way the user did.
 fn examples(command: &str) -> Vec<String> {
     let help = printed(&format!("{command} --help"));
@@ -88,14 +96,40 @@ fn client_examples_succeed() {
 fn every_program_prints_its_subcommand_and_the_version() {
     let version = printed("rubellite --version");
     let version = version.trim().strip_prefix("rubellite ").expect("the name, then the version");
-    let usage = printed("rubellite --help");
-    let programs: Vec<&str> = usage.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
-    assert!(programs.contains(&"check-rdb"), "{usage}");
-    for program in programs {
+    for program in programs() {
         let help = printed(&format!("rubellite {program} --help"));
         assert!(help.contains(&format!("Usage: rubellite {program}")), "{help}");
         let line = printed(&format!("rubellite {program} --version")).to_lowercase();
         assert!(line.contains("rubellite") && line.contains(version), "{program}: {line}");
+    }
+}
+
+#[test]
+fn every_program_has_help_and_refuses_an_unknown_flag() {
+    let directory = tempfile::tempdir().unwrap();
+    let run = |words: &str| Output::of(shell(&format!("rubellite {words}"), directory.path()));
+    for program in programs() {
+        let help = run(&format!("help {program}")).success();
+        assert!(help.contains(&format!("Usage: rubellite {program}")), "{help}");
+        let refused = run(&format!("{program} --no-such-flag"));
+        let code = if ["adopt", "upgrade", "group", "cluster", "doctor", "top"].contains(&&*program) { 2 } else { 1 };
+        assert_eq!(refused.status.code(), Some(code), "{program}: {refused:?}");
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0, "{program} has left a file");
+    }
+    assert_eq!(run("version").success(), printed("rubellite --version"));
+    assert!(run("help nonsense").stderr.starts_with("Unknown program \"nonsense\""));
+    for program in ["server", "sentinel", "proxy"] {
+        assert!(run(&format!("{program} missing.conf --help")).success().starts_with("Usage: "), "{program}");
+    }
+    assert!(run("proxy --read-from=nowhere").stderr.contains("read-from \"nowhere\""));
+}
+
+#[test]
+fn the_client_says_valkey_only_under_that_name() {
+    for words in ["-s missing PING", "--cluster help", "--version", "--help"] {
+        let [own, valkey] = ["rubellite cli", "valkey-cli"].map(|name| printed(&format!("{name} {words} 2>&1")));
+        assert!(!own.is_empty() && !own.to_lowercase().contains("valkey"), "{own}");
+        assert!(valkey.to_lowercase().contains("valkey") || words == "--cluster help", "{valkey}");
     }
 }
 

@@ -1,9 +1,9 @@
 //! `rubellite up` and `down`: a primary with replicas from one command, stopped and resumed with its data.
 
 use std::io::{BufRead, BufReader};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
-use e2e::{Connection, ports, wait};
+use e2e::{Connection, Program, ports, wait};
 use rustix::process::{Pid, Signal};
 
 use crate::support::topology::Topology;
@@ -70,14 +70,54 @@ fn only_what_is_missing_is_started_and_only_ours_is_stopped() {
     assert_eq!(topology.process_id("server-1"), primary);
 
     // A pid file that names a process that is not the node's: this test.
-    let file = topology.path().join("server-3/server.pid");
-    let real = std::fs::read_to_string(&file).expect("a pid file");
-    std::fs::write(&file, std::process::id().to_string()).expect("a file of ours");
-    let output = topology.run(&["down"]);
-    assert!(output.stdout.contains("server-1 stopped") && !output.stdout.contains("server-3 stopped"), "{output:?}");
-    std::fs::write(&file, real).expect("a file of ours");
-    let output = topology.run(&["down"]);
-    assert!(output.status.success() && output.stdout.contains("server-3 stopped"), "{output:?}");
+    let real = topology.process_id("server-3");
+    std::fs::write(topology.path().join("server-3/server.pid"), std::process::id().to_string())
+        .expect("a file of ours");
+    let output = topology.run(&["down"]).success();
+    assert!(output.contains(&format!("server-3 stopped (process {real})")), "{output}");
+}
+
+#[test]
+fn a_copy_or_a_moved_directory_has_its_own_data() {
+    let (Some(mut original), Some(mut copy)) = (Topology::new(), Topology::new()) else { return };
+    original.start(&Program::ours(), 3, "primary-replica");
+    copy.base_port = original.base_port;
+    original.connect(0).expect("SET owner original", "OK");
+    // One file gets an absolute `dir`, one has the paths of 0.7.0, and one stays as it is.
+    original.connect(0).expect("CONFIG REWRITE", "OK");
+    let node = original.path().canonicalize().unwrap().join("server-2");
+    let [pid, log, config] = ["server.pid", "server.log", "redis.conf"].map(|name| node.join(name));
+    let text = std::fs::read_to_string(&config).unwrap();
+    std::fs::write(config, format!("{text}dir {node:?}\npidfile {pid:?}\nlogfile {log:?}\n")).unwrap();
+    let run = |program: &str, flag: &str, from: &Topology, to: &Topology| {
+        assert!(Command::new(program).arg(flag).args([from.path(), to.path()]).status().unwrap().success());
+    };
+
+    // The original's nodes are not taken for those of the copy.
+    run("cp", "-R", &original, &copy);
+    assert!(copy.run(&["status"]).stderr.contains("server-1 is not running"));
+    let said = copy.run(&["down"]).success();
+    assert!(said.contains(&format!("process {} listens on port", original.process_id("server-1"))), "{said}");
+    assert!(copy.run(&["upgrade"]).stderr.contains("server-1 has no process in this directory"));
+    original.connect(0).expect("PING", "PONG");
+    original.run(&["down"]).success();
+
+    copy.up().success();
+    for (at, node) in (0..).zip(NODES) {
+        let dir = copy.connect(at).run("CONFIG GET dir").items()[1].text();
+        assert_eq!(std::path::Path::new(&dir), copy.path().canonicalize().unwrap().join(node));
+    }
+    copy.connect(0).expect("SET owner copy", "OK");
+
+    // A directory that is moved while its nodes run.
+    let mut moved = Topology::new().unwrap();
+    moved.base_port = copy.base_port;
+    run("mv", "-f", &copy, &moved);
+    assert_eq!(moved.run(&["down"]).success().matches(" stopped (process ").count(), 3);
+    for (topology, owner) in [(moved, "copy"), (original, "original")] {
+        topology.up().success();
+        assert_eq!(topology.connect(0).run("GET owner").text(), owner);
+    }
 }
 
 #[test]
@@ -97,7 +137,7 @@ fn ctrl_c_leaves_nothing_running() {
     assert_eq!(output.status.code(), Some(1));
     assert_eq!(
         String::from_utf8_lossy(&output.stderr),
-        "rubellite: interrupted; the nodes started so far were stopped\n"
+        "rubellite up: interrupted; the nodes started so far were stopped\n"
     );
     for node in 0..6 {
         assert!(Connection::open(topology.base_port + node).is_err(), "node {node}");
@@ -119,7 +159,7 @@ fn what_cannot_be_done_is_one_line_and_leaves_nothing() {
         (&["up", "ring"], "unknown topology \"ring\""),
         (&["up", "primary-replica", "--base-port", "65535"], "need ports outside"),
         (&["up", "primary-replica", "--base-port", &base_port], &used),
-        (&["up", "primary-replica", "--replicas", "-1"], "--replicas needs a number up to 65535, not \"-1\""),
+        (&["up", "primary-replica", "--replicas", "-1"], "--replicas needs a number from 0 to 65535, not \"-1\""),
         (&["up", "cluster", "--primaries", "65535", "--replicas", "65535"], "need ports outside"),
         (&["down"], "there is no topology in"),
     ] {

@@ -58,8 +58,9 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
         manager.info(&format!(
             "Requested to create a cluster with {primaries} primaries and {replicas} replicas per primary.\n"
         ))?;
-        let question = "Valkey cluster requires at least 3 primary nodes for automatic failover. Are you sure?";
-        if primaries > 0 && !manager.request.dry_run && !manager.confirm(question, false)? {
+        let question =
+            format!("{} cluster requires at least 3 primary nodes for automatic failover. Are you sure?", words.server);
+        if primaries > 0 && !manager.request.dry_run && !manager.confirm(&question, false)? {
             return Err(FAILED);
         }
     }

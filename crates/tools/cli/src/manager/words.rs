@@ -1,6 +1,6 @@
 //! The texts in which the two families differ. Everything else is in the file of the subcommand that says it.
 
-use crate::vocabulary::{VALKEY, Vocabulary};
+use crate::vocabulary::{REDIS, Vocabulary};
 
 /// What the manager calls things.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,29 +15,12 @@ pub struct Words {
     pub replicas: &'static str,
 }
 
-const OF_REDIS: Words = Words {
-    is_redis: true,
-    server: "Redis",
-    tool: "redis-cli",
-    primary: "master",
-    primaries: "masters",
-    replica: "slave",
-    replicas: "slaves",
-};
-
-const OF_VALKEY: Words = Words {
-    is_redis: false,
-    server: "Valkey",
-    tool: "valkey-cli",
-    primary: "primary",
-    primaries: "primaries",
-    replica: "replica",
-    replicas: "replicas",
-};
-
 impl Words {
     pub fn of(vocabulary: &Vocabulary) -> Words {
-        if vocabulary.server == VALKEY.server { OF_VALKEY } else { OF_REDIS }
+        let (Vocabulary { server, tool, primary, .. }, is_redis) = (*vocabulary, *vocabulary == REDIS);
+        let [primaries, replica, replicas] =
+            if is_redis { ["masters", "slave", "slaves"] } else { ["primaries", "replica", "replicas"] };
+        Words { is_redis, server, tool, primary, primaries, replica, replicas }
     }
 
     /// The name of the role with a capital letter.

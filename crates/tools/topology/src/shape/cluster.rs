@@ -4,6 +4,8 @@
 //! that is interrupted, the next `up` resumes it. Later changes, such as resharding and failovers, are left alone: a node is healthy
 //! if it reports that every slot is served and, as a replica, has its link up.
 
+use std::path::Path;
+
 use cluster_admin::create::Layout;
 use cluster_admin::planner::{assign, meet, replicate};
 
@@ -20,6 +22,9 @@ pub const RECIPE: Recipe = Recipe {
     lacks,
     hints,
 };
+
+/// With these, a shard of a named cluster takes writes while one of its nodes is down.
+pub const NAMED_REPLICAS: u16 = 2;
 
 /// Fewer could not elect anybody when one of them fails.
 const LEAST_PRIMARIES: u16 = 3;
@@ -42,6 +47,20 @@ pub fn nodes(sizes: &Sizes) -> Result<Vec<Node>, Usage> {
         Some(_) => Ok(nodes),
         None => Err(Usage::BusPort(discovery::BUS_PORT_OFFSET)),
     }
+}
+
+/// Makes it a named cluster if that is requested, or if the first node is configured so. The files are the only record of it.
+pub fn assign_name(nodes: &mut [Node], topology: &Path, requested: Option<&str>) -> Result<(), Error> {
+    let name_of = |node: &Node| String::from_utf8(node.files(topology).directive("cluster")?).ok();
+    let Some(name) = requested.map(str::to_owned).or_else(|| name_of(nodes.first()?)) else { return Ok(()) };
+    for node in nodes {
+        let (config, directive) = (node.files(topology).config, format!("cluster {name}"));
+        if requested.is_some() && config.exists() && name_of(node).as_ref() != Some(&name) {
+            return Err(Error::MissingDirective { config, directive });
+        }
+        node.directives = vec![directive];
+    }
+    Ok(())
 }
 
 pub fn connect(nodes: &[Node], files: &[Files]) -> Result<Admin, Error> {
@@ -89,7 +108,6 @@ mod tests {
     use super::*;
     use crate::health::lack;
     use e2e::{Server, ports, wait};
-    use std::path::Path;
 
     #[test]
     fn every_node_is_told_that_it_is_one() {

@@ -75,9 +75,8 @@ fn hints(nodes: &[Node], answers: &Answers) -> Vec<String> {
     let primary = discovery::HostPort::parse(group.text("address")).map(|primary| primary.port);
     let mut hints = vec![format!("-p {port} SENTINEL GET-PRIMARY-ADDR-BY-NAME {NAME}")];
     hints.extend(primary.map(|primary| format!("-p {primary} SET greeting hello")));
-    hints.push(format!("-p {port} SENTINEL FAILOVER {NAME}"));
     hints.push(format!("-p {port} SENTINEL REPLICAS {NAME}"));
-    hints.push(format!("-p {port} SUBSCRIBE +switch-master"));
+    hints.push(format!("-p {port} SENTINEL FAILOVER {NAME}"));
     hints
 }
 

@@ -1,6 +1,9 @@
 //! `rubellite up` and `down` with failovers, resharding and shutdown timeouts.
 
-use e2e::{Connection, Program, ports, wait};
+use std::io::{BufRead, BufReader, Read};
+use std::process::{Command, Stdio};
+
+use e2e::{Connection, Output, Program, ports, wait};
 
 use crate::support::topology::Topology;
 
@@ -97,6 +100,80 @@ fn a_durable_cluster_stays_durable_as_it_grows() {
     topology.run(&["up", "cluster", "--primaries", "4"]).success();
     let info = topology.connect(6).run("INFO durability").text();
     assert!(info.contains("durability_state:leading\r") && info.contains("durability_copies:2\r"), "{info}");
+}
+
+#[test]
+fn a_named_cluster_keeps_its_name_as_it_grows_and_moves() {
+    let (Some(mut first), Some(mut moved)) = (Topology::new(), Topology::new()) else { return };
+    first.start(&Program::ours(), 12, "cluster --name shop");
+    // The slot of `b` belongs to the first node.
+    first.connect(0).expect("SET b v", "OK");
+    first.run(&["down"]).success();
+    std::fs::rename(first.path(), moved.path()).unwrap();
+    moved.base_port = first.base_port;
+    assert!(moved.run(&["up", "cluster", "--name", "other"]).stderr.contains("lacks \"cluster other\""));
+    moved.run(&["up", "cluster", "--primaries", "4"]).success();
+    let mut keys = 0;
+    for node in 0..12 {
+        let info = moved.connect(node).run("INFO cluster durability").text();
+        assert!(info.contains("cluster_name:shop\r") && info.contains("durability_member:1\r"), "{info}");
+        keys += moved.connect(node).run("DBSIZE").integer();
+    }
+    assert_eq!(keys, 3, "the key on a primary and two replicas");
+}
+
+#[test]
+fn the_hints_work_in_their_order() {
+    for words in [
+        "group",
+        "group --tls",
+        "primary-replica",
+        "sentinel",
+        "cluster --proxy",
+        "cluster --name shop --tls",
+        "active-active",
+    ] {
+        let Some(mut topology) = Topology::new() else { return };
+        // A proxy takes the port below the first node.
+        let claim = if words.starts_with("group") { ports::claim_member_row } else { ports::claim_row };
+        let base_port = (claim(10) + 1).to_string();
+        topology.base_port = base_port.parse().unwrap();
+        let up = Vec::from_iter(["up", "--base-port", &base_port].into_iter().chain(words.split(' ')));
+        let printed = topology.run(&up).success();
+        let hints = printed.split_once("Try next:\n").expect("hints").1;
+        assert!(hints.contains("rubellite console") && hints.contains("rubellite down"), "{hints}");
+        for hint in hints.lines().map(str::trim) {
+            let mut shell = Command::new("/bin/sh");
+            // With `-e`, an error reply fails the command.
+            let line = format!("exec {}", hint.replace("rubellite cli", "rubellite cli -e"));
+            shell.args(["-c", &line]).env("PATH", Program::ours().folder()).stdin(Stdio::null());
+            if !hint.starts_with("rubellite console") {
+                let output = Output::of(shell);
+                assert!(output.status.success(), "{words}: {hint}: {output:?}");
+                continue;
+            }
+            let mut console = shell.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+            let mut lines = BufReader::new(console.stdout.take().unwrap()).lines();
+            let has_url = lines.any(|line| line.unwrap().contains("http://"));
+            console.kill().unwrap();
+            let mut errors = String::new();
+            console.stderr.take().unwrap().read_to_string(&mut errors).unwrap();
+            console.wait().unwrap();
+            assert!(has_url && errors.is_empty(), "{words}: {hint}: {errors}");
+        }
+    }
+}
+
+#[test]
+fn status_says_that_a_group_serves_after_a_failover() {
+    let Some(mut topology) = Topology::new() else { return };
+    topology.start(&Program::ours(), 3, "group");
+    assert!(Command::new("kill").args(["-9", &topology.process_id("server-1")]).status().unwrap().success());
+    let output = wait::until_some("a serving group", || {
+        Some(topology.run(&["status"])).filter(|it| it.stdout.contains(" primary ") && !it.stderr.contains("not ready"))
+    });
+    assert_eq!(output.stderr, "rubellite status: server-1 is not running, but the other nodes serve\n");
+    assert_eq!(output.status.code(), Some(1));
 }
 
 #[test]
