@@ -60,7 +60,7 @@ const LOCAL: &[Program] = &[
 const OPERATIONS: &[Program] = &[
     row("group", "run a group's routine tasks", Own(&operate::GROUP, |it| operate::group_main(it, BACKUPS))),
     row("cluster", "form or change a cluster", Own(&operate::CLUSTER, operate::cluster_main)),
-    row("upgrade", "upgrade running servers", Own(&operate::UPGRADE, |it| operate::upgrade_main(it, SOURCE_ID))),
+    row("upgrade", "upgrade running servers", Own(&operate::UPGRADE, upgrade)),
     row("adopt", "migrate from Redis or Valkey", Own(&adopt::GRAMMAR, adopt::main)),
     row("certificates", "create TLS certificates", Own(&certificates::GRAMMAR, certificates::main)),
     row("pod-init", "prepare an operator's pod", Own(&pod_init::GRAMMAR, |it| pod_init::main(it, offline))),
@@ -80,14 +80,16 @@ const INSTALLATION: &[Program] = &[
     row("completions", "print shell completions", Own(&manual::COMPLETIONS, manual::completions)),
 ];
 
-const SOURCE_ID: &str = env!("RUBELLITE_SOURCE_ID");
-
 const BACKUPS: operate::Backups = operate::Backups {
     past_time: backup::past_time,
     restore: |url, time, directory| {
         backup::restore_shard(url, Some(time), 0, &[], directory, offline).map_err(|error| error.to_string())
     },
 };
+
+fn upgrade(arguments: Arguments) -> Result<(), Failure> {
+    operate::upgrade_main(arguments, env!("RUBELLITE_SOURCE_ID"), topology::open_directory)
+}
 
 const fn row(name: &'static str, summary: &'static str, entry: Entry) -> Program {
     Program { name, summary, entry }

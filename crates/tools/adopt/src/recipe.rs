@@ -3,13 +3,13 @@
 use std::net::TcpListener;
 
 use client::Address;
+use operate::finding::Finding;
 
 use crate::deployment::Deployment;
 use crate::error::{Error, Result};
-use crate::finding::Finding;
+use crate::options::Request;
 use crate::record::Record;
 use crate::step::Step;
-use crate::words::Request;
 use crate::work::Work;
 
 /// How a kind of deployment is taken over.

@@ -165,7 +165,7 @@ mod tests {
             assert_eq!(arguments.number("--count", 1..=9), Ok(Some(5)), "{line}");
             assert_eq!(arguments.values("--pair"), ["a=1", "--loud"]);
             assert_eq!((arguments.server.port, arguments.is_set("--loud")), (7, false));
-            assert_eq!((arguments.operand(), arguments.unread()), (Ok("f".into()), None));
+            assert_eq!((arguments.operand(), arguments.unread(OWN)), (Ok("f".into()), None));
             assert_eq!(arguments.operand(), Err("expected a file; see --help".to_owned()));
         }
     }
@@ -174,7 +174,7 @@ mod tests {
     fn a_value_or_a_word_after_two_dashes_may_look_like_a_flag() {
         let mut arguments = read("-a --count=1 -- --loud").unwrap();
         assert_eq!(arguments.server.password.as_deref(), Some(&b"--count=1"[..]));
-        assert_eq!((arguments.operand(), arguments.unread()), (Ok("--loud".into()), None));
+        assert_eq!((arguments.operand(), arguments.unread(OWN)), (Ok("--loud".into()), None));
         assert_eq!(read("--rest a --help --").unwrap().values("--rest"), ["a", "--help", "--"]);
     }
 

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use crate::{Grammar, Server};
+use crate::{Flags, Grammar, Server};
 
 /// Flags by name, and operands. Reading a flag removes it, so those that remain do not belong to the requested task.
 pub struct Arguments {
@@ -77,9 +77,9 @@ impl Arguments {
         self.parsed(name, &what, |text| text.parse().ok().filter(|number| range.contains(number)))
     }
 
-    /// A flag that was given and has not been read.
-    pub fn unread(&self) -> Option<&'static str> {
-        self.values.keys().next().copied()
+    /// One of these flags that was given and has not been read.
+    pub fn unread(&self, flags: Flags) -> Option<&'static str> {
+        flags.iter().map(|flag| flag.names[0]).find(|name| self.values.contains_key(name))
     }
 
     #[doc(hidden)]

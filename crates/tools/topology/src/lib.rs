@@ -34,10 +34,9 @@ mod down;
 mod durable;
 mod error;
 mod folder;
-pub mod group;
+mod group;
 mod grow;
 mod health;
-pub mod interrupt;
 mod monitoring;
 pub mod node;
 mod options;
@@ -55,6 +54,7 @@ use std::time::Duration;
 use arguments::{Arguments, Failure};
 
 pub use error::Error;
+pub use group::open_directory;
 pub use options::{DOWN, STATUS, UP};
 
 /// How long nothing may change before waiting ends.

@@ -9,7 +9,7 @@ use crate::error::Usage;
 use crate::shape::{Shape, Wish};
 
 /// Where a topology lives when no folder is named.
-pub const FOLDER: &str = "rubellite-topology";
+const FOLDER: &str = operate::upgrade::directory::DEFAULT;
 
 const UP_FLAGS: Flags = &[
     flag!("--dir", "<directory>", "Directory for configuration, logs and data (default ./rubellite-topology)."),

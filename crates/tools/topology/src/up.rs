@@ -15,10 +15,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use discovery::{Fields, Unready};
+use operate::interrupt::Interrupt;
 
 use crate::folder::Folder;
 use crate::health::{self, Lack};
-use crate::interrupt::Interrupt;
 use crate::node::{Files, Node, Program, tls_directory};
 use crate::options::Up;
 use crate::probe::{self, Answers};

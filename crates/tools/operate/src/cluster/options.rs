@@ -1,0 +1,94 @@
+//! The command line of `rubellite cluster`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use arguments::login::{LOGIN, SERVER, TLS};
+use arguments::{Arguments, Flags, Grammar, flag};
+use client::Address;
+use inspect::access::Access;
+
+use super::traffic::Sampling;
+use crate::upgrade::options::within;
+
+/// How long a node may take to answer.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub struct Request {
+    pub access: Access,
+    pub apply: bool,
+    pub may_remove: bool,
+    pub within: Duration,
+    pub from: FromGroup,
+}
+
+/// `--from` and its options.
+#[derive(Default, PartialEq)]
+pub struct FromGroup {
+    /// Any member of the group.
+    pub member: Option<Address>,
+    pub cuts_over: bool,
+    pub traffic: Sampling,
+}
+
+const OWN: Flags = &[
+    flag!("--apply", "Carry out the plan. Without this option nothing is changed."),
+    flag!("--remove", "Drain, reset and forget the nodes that the layout lacks."),
+    flag!("--within", "<seconds>", "How long a step may go without progress (300)."),
+    flag!("--print", "Print the layout of the cluster at HOST:PORT."),
+    flag!("--from", "<host:port>", "Copy the group of this member to blank nodes. The group keeps serving."),
+    flag!("--cut-over", "With --from: dissolve the group, and let the cluster take writes. This cannot be undone."),
+    flag!(
+        "--sample-seconds",
+        "<seconds>",
+        "With --from: how long to watch the traffic with MONITOR, which slows the group (5). 0 skips it."
+    ),
+    flag!(
+        "--cross-slot",
+        "<refuse|split>",
+        "With --from: the cross-slot directive that the proxies will have (refuse)."
+    ),
+    flag!("--allow-failures", "With --from: go on although some of the watched commands would fail."),
+];
+
+pub const GRAMMAR: Grammar = Grammar {
+    usage: "\
+Usage: rubellite cluster LAYOUT [--apply] [--remove] [options]
+       rubellite cluster LAYOUT --from HOST:PORT [--apply] [--cut-over] [options]
+       rubellite cluster --print HOST:PORT [options]
+
+Forms, grows, shrinks or repairs a cluster so that it matches LAYOUT, a file with the host:port addresses of one shard on each line.
+It prints its plan, and --apply carries it out. If it is interrupted, rerun the command to resume.
+",
+    flags: &[OWN, SERVER, LOGIN, TLS],
+    notes: "\
+Example:
+  rubellite cluster shop.shards --user _member --apply
+
+Log in with --user _member if there is a member-password.
+Exit code: 0 if the cluster matches the layout and serves, or the plan has no blocker; 1 on a blocker or a failed step; 2 on bad
+arguments or an unreadable layout.
+",
+    operands: (1, "one layout file, or --print HOST:PORT"),
+    usage_code: 2,
+};
+
+/// The request, and the path of its layout unless it is `--print`.
+pub fn read(mut arguments: Arguments) -> Result<(Request, Option<PathBuf>), String> {
+    let [apply, may_remove, print, cuts_over] =
+        ["--apply", "--remove", "--print", "--cut-over"].map(|flag| arguments.is_set(flag));
+    let member = arguments.parsed("--from", "the HOST:PORT of a member", Address::parse)?;
+    let from = FromGroup { member, cuts_over, traffic: Sampling::read(&mut arguments)? };
+    let (within, word) = (within(&mut arguments)?, arguments.operand()?);
+    if (print || from.member.is_none()) && from != FromGroup::default() {
+        return Err("--cut-over, --sample-seconds, --cross-slot and --allow-failures need a layout and --from".into());
+    }
+    if print {
+        if apply || may_remove {
+            return Err("--print takes neither --apply nor --remove".to_owned());
+        }
+        arguments.server.take_place(arguments::bytes(&word))?;
+    }
+    let access = Access::from_arguments(&mut arguments, REPLY_TIMEOUT)?;
+    Ok((Request { access, apply, may_remove, within, from }, (!print).then(|| word.into())))
+}

@@ -1,0 +1,62 @@
+//! The frame of the tools that change a running deployment, and three of them. `adopt`, `topology` and the operator build on it.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | [`link`], `redial` | the connection to a server; replacing one that was closed while it was idle |
+//! | [`wait`], [`interrupt`] | waiting for progress; Ctrl-C |
+//! | [`screen`], [`finding`], `error` | output, the results of preflight checks, and errors |
+//! | [`compare`] | whether two servers hold the same data |
+//! | [`settings`], [`config_file`], [`renames`] | a server's settings and users; its files; its renamed commands |
+//! | `fence` | stopping the writes of a group |
+//! | [`upgrade`] | `rubellite upgrade`: a rolling restart |
+//! | `group` | `rubellite group`: the routine tasks of a group, built from the parts of `upgrade` |
+//! | [`cluster`] | `rubellite cluster`: makes a cluster match a layout |
+//!
+//! The exit code of each tool is 0 on success, 1 on a blocker or a failed step, and 2 on bad arguments or an unreachable server.
+
+#![forbid(unsafe_code)]
+
+pub mod cluster;
+pub mod compare;
+pub mod config_file;
+mod error;
+mod fence;
+pub mod finding;
+mod group;
+pub mod interrupt;
+pub mod link;
+#[cfg(any(test, feature = "mock"))]
+pub mod mock;
+mod redial;
+pub mod renames;
+pub mod screen;
+pub mod settings;
+pub mod upgrade;
+pub mod wait;
+
+use arguments::{Arguments, Failure};
+
+pub use cluster::GRAMMAR as CLUSTER;
+pub use error::{Error, Result};
+pub use group::{Backups, GRAMMAR as GROUP};
+use upgrade::directory::OpenDirectory;
+pub use upgrade::options::GRAMMAR as UPGRADE;
+
+/// Runs `rubellite upgrade`. `source` is this program's `rubellite_source_id`.
+pub fn upgrade_main(arguments: Arguments, source: &str, open_directory: OpenDirectory) -> Result<(), Failure> {
+    upgrade::main(arguments, source, open_directory).map_err(failure)
+}
+
+/// Runs `rubellite group`.
+pub fn group_main(arguments: Arguments, backups: Backups) -> Result<(), Failure> {
+    group::main(arguments, backups).map_err(failure)
+}
+
+/// Runs `rubellite cluster`.
+pub fn cluster_main(arguments: Arguments) -> Result<(), Failure> {
+    cluster::main(arguments).map_err(failure)
+}
+
+fn failure(error: Error) -> Failure {
+    Failure::Error(error.exit_code(), error.to_string())
+}

@@ -1,0 +1,130 @@
+//! The command line of `upgrade`.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use arguments::login::{LOGIN, ONE_SERVER, SENTINEL, SERVER, TLS};
+use arguments::{Arguments, Flags, Grammar, flag};
+use inspect::access::Access;
+
+use super::directory;
+
+#[derive(Debug)]
+pub struct Request {
+    pub target: Target,
+    /// Do it, instead of telling what would be done.
+    pub apply: bool,
+    /// How long a step may go without progress.
+    pub within: Duration,
+    /// Whoever is a primary now is one in the end.
+    pub same_primaries: bool,
+}
+
+/// Whose servers these are.
+#[derive(Debug)]
+pub enum Target {
+    /// Those that `rubellite up` started in a folder.
+    Folder(PathBuf),
+    /// Those that belong to a server, and the command that restarts one of them.
+    Servers(Box<Access>, Option<OsString>),
+}
+
+const OWN: Flags = &[
+    flag!("--apply", "Carry out the plan. Without this option nothing is changed."),
+    flag!("--dir", "<directory>", "The directory given to `rubellite up` (./rubellite-topology)."),
+    flag!(
+        "--restart",
+        "<command>",
+        "Shell command that restarts one server. It is run for each server, with RUBELLITE_HOST and RUBELLITE_PORT in its \
+         environment."
+    ),
+    flag!(
+        "--within",
+        "<seconds>",
+        "How long a step may go without progress in a load, a sync or an index build (300)."
+    ),
+    flag!(
+        "--same-primaries",
+        "Fail back to the original primaries at the end. This is always done without Sentinel or Cluster."
+    ),
+];
+
+pub const GRAMMAR: Grammar = Grammar {
+    usage: "\
+Usage: rubellite upgrade [--dir <directory>] [--apply] [options]
+       rubellite upgrade HOST:PORT --restart <command> [--apply] [options]
+
+Rolling upgrade of running Rubellite servers to this version. Sentinels and replicas are restarted first, each after the previous one is in
+sync; then each primary fails over and is restarted as a replica. It prints the versions, the plan and any blockers; --apply carries out
+the plan. It stops at the first error; rerun the command to resume.
+",
+    flags: &[OWN, SERVER, LOGIN, SENTINEL, TLS],
+    notes: "\
+Example:
+  rubellite upgrade db1:6379 --restart 'ssh \"$RUBELLITE_HOST\" sudo systemctl restart \"rubellite@$RUBELLITE_PORT\"'
+
+The command must restart that one process. This one suits units that are named after their port.
+
+An older version loads the files of this one unless they hold data types that it lacks; see docs/guide/upgrade.md.
+Exit code: 0 on success, or if the plan has no blocker; 1 on a blocker or a failed step; 2 on bad arguments or an unreachable server.
+",
+    operands: ONE_SERVER,
+    usage_code: 2,
+};
+
+/// The argument of `--within`.
+pub fn within(arguments: &mut Arguments) -> Result<Duration, String> {
+    Ok(Duration::from_secs(arguments.number("--within", 1..=1_000_000)?.unwrap_or(300)))
+}
+
+pub fn read(mut arguments: Arguments) -> Result<Request, String> {
+    let [apply, same_primaries] = ["--apply", "--same-primaries"].map(|flag| arguments.is_set(flag));
+    let (within, restart) = (within(&mut arguments)?, arguments.value("--restart"));
+    let target = match (arguments.path("--dir")?, arguments.take_server()?) {
+        (Some(_), true) => return Err("give a directory or a server, not both".to_owned()),
+        (None, true) if apply && restart.is_none() => {
+            return Err("--apply needs --restart <command>; see --help for an example".to_owned());
+        }
+        (None, true) => {
+            Target::Servers(Box::new(Access::from_arguments(&mut arguments, Duration::from_secs(10))?), restart)
+        }
+        (_, false) if restart.is_some() => return Err("--restart is for servers that are named as HOST:PORT".into()),
+        (folder, false) => Target::Folder(folder.unwrap_or_else(|| directory::DEFAULT.into())),
+    };
+    Ok(Request { target, apply, within, same_primaries })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(line: &str) -> Result<Request, String> {
+        super::read(GRAMMAR.arguments(line.split_whitespace())?)
+    }
+
+    #[test]
+    fn a_folder_or_a_server() {
+        assert!(matches!(read("").unwrap().target, Target::Folder(path) if *path == *directory::DEFAULT));
+        assert!(matches!(read("--dir /d --apply").unwrap().target, Target::Folder(path) if *path == *"/d"));
+        let request = read("db:7000 --restart ./again --within 5 --apply").unwrap();
+        assert!(matches!(request.target, Target::Servers(access, Some(command))
+            if access.server.address().to_string() == "db:7000" && command == "./again"));
+        assert_eq!(request.within, Duration::from_secs(5));
+        assert!(matches!(read("-p 7000").unwrap().target, Target::Servers(_, None)));
+    }
+
+    #[test]
+    fn what_does_not_belong_together_is_one_line() {
+        for (line, expect) in [
+            ("db --apply", "--restart"),
+            ("db --dir /d", "not both"),
+            ("--restart x", "HOST:PORT"),
+            ("a b", "expected one server"),
+            ("--within 0", "from 1 to"),
+            ("--nosuch", "--nosuch"),
+        ] {
+            assert!(read(line).unwrap_err().contains(expect), "{line}");
+        }
+    }
+}
