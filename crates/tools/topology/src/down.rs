@@ -21,7 +21,8 @@ pub fn run(path: &Path) -> Result<(), Error> {
     nodes.sort_by_cached_key(|node| (node.program != Program::Sentinel, hands_over(node)));
     for node in proxy::existing(&folder.path).iter().chain(&nodes) {
         match stop(node, &node.files(&folder.path)) {
-            Ok(what) => screen::print(&format!("{} {what}\n", node.name))?,
+            // A closed pipe must not leave the other nodes running.
+            Ok(what) => _ = screen::print(&format!("{} {what}\n", node.name)),
             Err(error) => failed.push(error),
         }
     }

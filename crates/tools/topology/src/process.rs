@@ -97,7 +97,7 @@ pub fn running(node: &Node, files: &Files) -> Result<Option<i32>, Error> {
 pub(crate) fn find(node: &Node, files: &Files) -> Result<Option<i32>, Error> {
     let by_port = || {
         let Stranger { process_id, config, .. } = stranger(node, files)?;
-        process_id.filter(|id| works_in(*id, &files.folder).unwrap_or(config.as_ref() == Some(&files.config)))
+        process_id.filter(|id| config.as_ref() == Some(&files.config) || works_in(*id, &files.folder) == Some(true))
     };
     Ok(running(node, files)?.or_else(by_port))
 }
