@@ -17,8 +17,8 @@ use operate::link::Link;
 use operate::settings;
 
 use crate::deployment::Deployment;
+use crate::options::Request;
 use crate::record::Record;
-use crate::words::Request;
 
 /// Commands that are named.
 const NAMED: usize = 8;

@@ -23,7 +23,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `words`, `error` | command line and errors |
+//! | `options`, `error` | command line and errors |
 //! | `deployment`, `pair` | the surveyed deployment and its kind; an old server with its replacement |
 //! | `checks`, `inherit` | checks common to all kinds; configuration and users to carry over |
 //! | `record`, `step`, `recipe` | the progress file; doing and undoing steps; the interface of a deployment kind |
@@ -48,6 +48,7 @@ mod inherit;
 mod last_copy;
 mod link_tls;
 mod mirror;
+mod options;
 mod ours;
 mod pair;
 mod place;
@@ -56,21 +57,13 @@ mod record;
 mod run;
 mod serving;
 mod step;
-mod words;
 mod work;
 
-use std::ffi::OsString;
-use std::io::Write;
+use arguments::{Arguments, Failure};
 
-/// Runs `rubellite adopt`: `args` begins with the program's name. The exit code is 0 when what was asked for is done, 1 when
-/// something is in the way, 2 when nobody could look.
-pub fn main(args: &[OsString]) -> i32 {
-    let result =
-        words::parse(args.get(1..).unwrap_or_default()).map_err(error::Error::from).and_then(|parsed| match parsed {
-            words::Parsed::Print(text) => Ok(operate::screen::print(&text)?),
-            words::Parsed::Run(request) => run::run(&request),
-        });
-    let Err(error) = result else { return 0 };
-    let _ = writeln!(std::io::stderr(), "rubellite adopt: {error}");
-    error.exit_code()
+pub use options::GRAMMAR;
+
+/// Runs `rubellite adopt`.
+pub fn main(arguments: Arguments) -> Result<(), Failure> {
+    run::run(&options::read(arguments)?).map_err(|error| Failure::Error(error.exit_code(), error.to_string()))
 }

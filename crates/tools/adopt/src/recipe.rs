@@ -4,9 +4,9 @@ use operate::finding::Finding;
 
 use crate::deployment::Deployment;
 use crate::error::Result;
+use crate::options::Request;
 use crate::record::Record;
 use crate::step::Step;
-use crate::words::Request;
 use crate::work::Work;
 
 /// How a kind of deployment is taken over.

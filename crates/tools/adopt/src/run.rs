@@ -13,11 +13,11 @@ use operate::screen::{self, Screen};
 use crate::checks;
 use crate::deployment::{Deployment, Kind};
 use crate::error::{Error, Result};
+use crate::options::{Request, Verb};
 use crate::pair::Pair;
 use crate::recipe::Recipe;
 use crate::record::{FINISHED, Record, State};
 use crate::step::{self, Step};
-use crate::words::{Request, Verb};
 use crate::work::Work;
 use crate::{cluster, grow, last_copy, ours, place, serving};
 

@@ -34,30 +34,29 @@ pub mod settings;
 pub mod upgrade;
 pub mod wait;
 
-use std::ffi::OsString;
-use std::io::Write;
+use arguments::{Arguments, Failure};
 
+pub use cluster::GRAMMAR as CLUSTER;
 pub use error::{Error, Result};
-pub use group::Backups;
+pub use group::{Backups, GRAMMAR as GROUP};
 use upgrade::directory::OpenDirectory;
+pub use upgrade::options::GRAMMAR as UPGRADE;
 
-/// Runs `rubellite upgrade`. `args` begins with the program's name, and `source` is this program's `rubellite_source_id`.
-pub fn upgrade_main(args: &[OsString], source: &str, open_directory: OpenDirectory) -> i32 {
-    exit_code("upgrade", upgrade::main(args.get(1..).unwrap_or_default(), source, open_directory))
+/// Runs `rubellite upgrade`. `source` is this program's `rubellite_source_id`.
+pub fn upgrade_main(arguments: Arguments, source: &str, open_directory: OpenDirectory) -> Result<(), Failure> {
+    upgrade::main(arguments, source, open_directory).map_err(failure)
 }
 
 /// Runs `rubellite group`.
-pub fn group_main(args: &[OsString], backups: Backups) -> i32 {
-    exit_code("group", group::main(args.get(1..).unwrap_or_default(), backups))
+pub fn group_main(arguments: Arguments, backups: Backups) -> Result<(), Failure> {
+    group::main(arguments, backups).map_err(failure)
 }
 
 /// Runs `rubellite cluster`.
-pub fn cluster_main(args: &[OsString]) -> i32 {
-    exit_code("cluster", cluster::main(args.get(1..).unwrap_or_default()))
+pub fn cluster_main(arguments: Arguments) -> Result<(), Failure> {
+    cluster::main(arguments).map_err(failure)
 }
 
-fn exit_code(tool: &str, result: Result<()>) -> i32 {
-    let Err(error) = result else { return 0 };
-    let _ = writeln!(std::io::stderr(), "rubellite {tool}: {error}");
-    error.exit_code()
+fn failure(error: Error) -> Failure {
+    Failure::Error(error.exit_code(), error.to_string())
 }

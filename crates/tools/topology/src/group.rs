@@ -8,7 +8,7 @@ use operate::{Error, Result};
 
 use crate::folder::Folder;
 use crate::node::{Files, Node};
-use crate::{probe, process};
+use crate::{probe, process, relocate};
 
 struct Group {
     /// In the order in which `up` starts them.
@@ -19,6 +19,13 @@ struct Group {
 pub fn open_directory(path: &Path) -> Result<Box<dyn Directory>> {
     let folder = Folder::existing(path).map_err(Error::process)?;
     let nodes = (folder.shape.recipe().nodes)(&folder.sizes).map_err(Error::process)?;
+    for node in &nodes {
+        // In a copy, the ports may belong to the original's nodes.
+        let files = node.files(&folder.path);
+        if let (Ok(None), Some(stranger)) = (process::find(node, &files), process::stranger(node, &files)) {
+            return Err(Error::process(crate::Error::Stranger(node.name.clone(), stranger.to_string())));
+        }
+    }
     let nodes = nodes.into_iter().map(|node| (node.files(&folder.path), node)).map(|(files, node)| (node, files));
     Ok(Box::new(Group { nodes: nodes.collect(), _folder: folder }))
 }
@@ -30,7 +37,8 @@ impl Directory for Group {
 
     fn restart(&self, at: usize) -> Result<()> {
         let Some((node, files)) = self.nodes.get(at) else { return Ok(()) };
-        if let Some(process_id) = process::running(node, files).map_err(Error::process)? {
+        relocate::relocate(files).map_err(Error::process)?;
+        if let Some(process_id) = process::find(node, files).map_err(Error::process)? {
             process::stop(node, process_id).map_err(Error::process)?;
         }
         process::start(node, files).map_err(Error::process)

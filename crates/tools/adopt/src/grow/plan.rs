@@ -28,10 +28,10 @@ use super::{CROSS_SLOT, EXTERNAL, INHERITED, OLD_REPLICAS, PROXY, SHARDS, nodes,
 use crate::cluster::members::digits;
 use crate::deployment::{Deployment, Kind};
 use crate::error::{Error, Result};
+use crate::options::{Growth, Request};
 use crate::pair::{self, Pair};
 use crate::place::members;
 use crate::record::Record;
-use crate::words::{Growth, Request};
 use crate::{guard, mirror};
 
 /// Settings of one server that cannot be copied to the nodes of a cluster, each with the remedy.

@@ -12,32 +12,27 @@ mod run;
 pub mod sizes;
 pub mod traffic;
 
-use std::ffi::OsString;
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use arguments::Arguments;
 use client::os_text;
 use cluster_admin::layout::Layout;
 
-use self::options::Parsed;
+pub use self::options::GRAMMAR;
 use crate::error::Error::Usage;
 use crate::error::Result;
-use crate::screen;
 
 const MAX_LAYOUT_BYTES: u64 = 1 << 20;
 
-pub(crate) fn main(words: &[OsString]) -> Result<()> {
-    match options::parse(words).map_err(Usage)? {
-        Parsed::Help(text) => screen::print(&text),
-        Parsed::Print(request) => print::run(&request.access),
-        Parsed::Run(path, request) => {
-            let layout = load(&path).map_err(|reason| Usage(format!("{}: {reason}", path.display())))?;
-            match &request.from.member {
-                Some(member) => from::run(&request, &layout, member),
-                None => run::run(&request, &layout),
-            }
-        }
+pub(crate) fn main(arguments: Arguments) -> Result<()> {
+    let (request, path) = options::read(arguments).map_err(Usage)?;
+    let Some(path) = path else { return print::run(&request.access) };
+    let layout = load(&path).map_err(|reason| Usage(format!("{}: {reason}", path.display())))?;
+    match &request.from.member {
+        Some(member) => from::run(&request, &layout, member),
+        None => run::run(&request, &layout),
     }
 }
 

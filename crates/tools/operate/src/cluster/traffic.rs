@@ -28,17 +28,15 @@ pub struct Sampling {
 }
 
 impl Sampling {
-    pub fn set_sample(&mut self, value: &[u8]) -> Result<(), String> {
-        let seconds =
-            str::from_utf8(value).ok().and_then(|text| text.parse().ok()).filter(|seconds| *seconds <= 86_400);
-        let seconds = seconds.ok_or("--sample-seconds takes a number from 0 to 86400")?;
-        self.sample = Duration::from_secs(seconds);
-        Ok(())
-    }
-
-    pub fn set_cross_slot(&mut self, value: &[u8]) -> Result<(), String> {
-        self.splits = value == b"split";
-        (self.splits || value == b"refuse").then_some(()).ok_or("--cross-slot takes refuse or split".into())
+    /// From `--sample-seconds`, `--cross-slot` and `--allow-failures`.
+    pub fn read(arguments: &mut arguments::Arguments) -> Result<Sampling, String> {
+        let seconds = arguments.number("--sample-seconds", 0..=86_400)?;
+        let splits = |mode: &str| ["refuse", "split"].contains(&mode).then_some(mode == "split");
+        Ok(Sampling {
+            sample: seconds.map_or(Sampling::default().sample, Duration::from_secs),
+            splits: arguments.parsed("--cross-slot", "refuse or split", splits)?.unwrap_or(false),
+            allows_failures: arguments.is_set("--allow-failures"),
+        })
     }
 }
 

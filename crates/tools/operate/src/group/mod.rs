@@ -26,23 +26,20 @@ mod shell;
 mod switch;
 mod wait;
 
-use std::ffi::OsString;
+use arguments::Arguments;
 
-use self::options::{Parsed, Task};
+pub use self::options::GRAMMAR;
+use self::options::Task;
 pub use self::restore::Backups;
-use crate::error::Result;
-use crate::screen;
+use crate::error::{Error, Result};
 
-pub fn main(words: &[OsString], backups: Backups) -> Result<()> {
-    let (task, request) = match options::parse(words)? {
-        Parsed::Print(text) => return screen::print(&text),
-        Parsed::Run(task, request) => (task, request),
-    };
+pub fn main(arguments: Arguments, backups: Backups) -> Result<()> {
+    let (task, request) = options::read(arguments).map_err(Error::Usage)?;
     match task {
         Task::Wait => wait::run(&request),
         Task::Restart => restart::run(&request),
         Task::Replace { old, new } => replace::run(&request, &old, &new),
-        Task::RotatePassword { file } => rotate::run(*request, &file),
+        Task::RotatePassword { file } => rotate::run(request, &file),
         Task::Restore { time } => restore::run(&request, &time, backups),
         Task::Switch { is_group_lost } => switch::run(&request, is_group_lost),
         Task::Forget { standby } => forget::run(&request, &standby),

@@ -13,7 +13,7 @@ use inspect::text::{shown, shown_bytes};
 
 use super::command::Hook;
 use super::directory::{Directory, OpenDirectory};
-use super::words::Target;
+use super::options::Target;
 use crate::error::{Error, Result};
 use crate::link::Link;
 

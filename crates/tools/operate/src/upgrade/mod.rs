@@ -24,19 +24,15 @@ pub(crate) mod fleet;
 mod hand_over;
 pub(crate) mod members;
 pub(crate) mod operation;
+pub(crate) mod options;
 mod release;
 mod run;
-pub(crate) mod words;
 
-use std::ffi::OsString;
+use arguments::Arguments;
 
 use self::directory::OpenDirectory;
-use crate::error::Result;
-use crate::screen;
+use crate::error::{Error, Result};
 
-pub(crate) fn main(words: &[OsString], source: &str, open_directory: OpenDirectory) -> Result<()> {
-    match words::parse(words)? {
-        words::Parsed::Print(text) => screen::print(&text),
-        words::Parsed::Run(request) => run::run(&request, release::Release::ours(source), open_directory),
-    }
+pub(crate) fn main(arguments: Arguments, source: &str, open_directory: OpenDirectory) -> Result<()> {
+    run::run(&options::read(arguments).map_err(Error::Usage)?, release::Release::ours(source), open_directory)
 }

@@ -8,8 +8,8 @@ use super::effects;
 use super::fleet::Fleet;
 use super::members::{self, Outdated};
 use super::operation::{Operation, line};
+use super::options::{Request, Target};
 use super::release::Release;
-use super::words::{Request, Target};
 use crate::error::{Error, Result};
 use crate::screen;
 
