@@ -152,7 +152,7 @@ fn run(
     args: Args<'_>,
 ) -> Option<String> {
     let (mut router, mut clients) = (Router::new(shared.clone(), 0), Slab::default());
-    let key = clients.insert(|key| Client::new(key, 1, true, router.pools.get(Profile::default())));
+    let key = clients.insert_with_key(|key| Client::new(key, 1, true, router.pools.get(Profile::default())));
     let client = clients.get_mut(key)?;
     client.access = Access::Granted;
     (client.transaction, client.watch) = std::mem::take(session);

@@ -120,7 +120,9 @@ impl Worker {
         let (shared, now) = (self.router.shared.clone(), self.router.now);
         let id = shared.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         let pool = self.router.pools.get(Profile::default());
-        let key = self.connections.insert(|key| Connection::new(Client::new(key, id, peer.is_local, pool), token, now));
+        let key = self
+            .connections
+            .insert_with_key(|key| Connection::new(Client::new(key, id, peer.is_local, pool), token, now));
         self.set_socket(token, Socket::Client(key));
         shared.infos.lock().insert(
             id,

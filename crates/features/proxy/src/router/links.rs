@@ -101,7 +101,7 @@ impl Router {
     }
 
     fn open_address(&mut self, pool: &Rc<Pool>, address: Address, endpoint: Endpoint) -> &mut Link {
-        let key = self.links.insert(|key| Link::new(key, address, endpoint, pool.clone(), self.now));
+        let key = self.links.insert_with_key(|key| Link::new(key, address, endpoint, pool.clone(), self.now));
         self.to_connect.push(key);
         self.stats.add(Stat::Links, 1);
         self.links.get_mut(key).expect("just inserted")
