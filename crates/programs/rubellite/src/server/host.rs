@@ -90,7 +90,7 @@ impl ProcessHost {
             boot_id: usage::boot_id(),
         };
         let (lazy_free, elsewhere, migrator) =
-            (LazyFree::new(alloc::used), Lane::new("elsewhere"), Migrator::default());
+            (LazyFree::new(alloc::used), Lane::new("elsewhere"), Migrator::new());
         let (heap, backlog) = (alloc::DefragHeap::new(), Lane::new("backlog"));
         // More threads than cores, so that a few long queries do not keep shorter ones in the queue.
         alloc::release_large_c_blocks();

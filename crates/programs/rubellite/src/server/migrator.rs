@@ -4,23 +4,24 @@
 //!   submit ─► jobs ─► one of a few threads: take or make the target's connection, write all, read a reply per key, put it back
 //! ```
 //!
-//! Threads are started when they are needed and end when for some seconds there is neither a job nor a connection to keep; so
-//! a server that does not migrate has none. A target that does not answer holds up one thread, not the migrations to others.
+//! A target that does not answer holds up one thread, not the migrations to others. A server that does not migrate has no threads.
 //!
 //! A connection is kept for [`KEPT_FOR`] after its last use. What is said on it, and what the answers mean, is told in
 //! `node::migrate::conversation`.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::io::ErrorKind;
 use std::sync::Arc;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use client::{Client, Limits};
 use node::migrate::conversation::{Delivered, Delivery, Lost, Way};
 use node::migrate::{Order, Sent};
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Mutex, MutexGuard};
 use resp::error;
 use runtime::dial::Dial;
+use runtime::pool::Pool;
 
 use super::tls::keys;
 
@@ -30,30 +31,24 @@ const KEPT_FOR: Duration = Duration::from_secs(10);
 const MOST_KEPT: usize = 64;
 /// How many migrations are under way at once; more wait.
 const MOST_THREADS: usize = 16;
-const STACK: usize = 256 * 1024;
 
-type Job = Box<dyn FnOnce(&Shared) + Send>;
 /// Host, port, user and source address: connections of one user are not for another.
 type Target = (Vec<u8>, Vec<u8>, Vec<u8>, Option<Vec<u8>>);
 
 /// See the head of this file.
-#[derive(Default)]
 pub struct Migrator {
-    shared: Arc<Shared>,
+    threads: Pool,
+    connections: Connections,
 }
 
-#[derive(Default)]
-struct Shared {
-    state: Mutex<State>,
-    work: Condvar,
-}
+#[derive(Clone, Default)]
+struct Connections(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    jobs: VecDeque<Job>,
     kept: HashMap<Target, Kept>,
-    threads: usize,
-    idle: usize,
+    /// A thread is running that closes them when they expire.
+    has_reaper: bool,
 }
 
 struct Kept {
@@ -64,73 +59,28 @@ struct Kept {
 }
 
 impl Migrator {
+    pub fn new() -> Self {
+        Migrator { threads: Pool::new("migrate", MOST_THREADS), connections: Connections::default() }
+    }
+
     /// Sends on a thread of its own.
     pub fn submit(&self, order: Order, done: Box<dyn FnOnce(Sent) + Send>) {
-        let mut state = self.shared.state.lock();
-        state.jobs.push_back(Box::new(move |shared| done(shared.send(order))));
-        if state.idle < state.jobs.len() && state.threads < MOST_THREADS {
-            Shared::start(&self.shared, &mut state);
-        }
-        let stranded = if state.threads == 0 { state.jobs.pop_front() } else { None };
-        drop(state);
-        self.shared.work.notify_one();
-        // No thread to be had: it is done here and now, late as that is for the caller's others.
-        if let Some(job) = stranded {
-            job(&self.shared);
-        }
+        let connections = self.connections.clone();
+        self.threads.submit(move || done(connections.send(order)));
     }
 
     /// Sends on the caller's thread.
     pub fn send(&self, order: Order) -> Sent {
-        let sent = self.shared.send(order);
-        let mut state = self.shared.state.lock();
-        if state.threads == 0 && !state.kept.is_empty() {
-            // Somebody has to close the connection in time.
-            Shared::start(&self.shared, &mut state);
-        }
-        sent
+        self.connections.send(order)
     }
 
     /// How many connections are kept.
     pub fn kept(&self) -> usize {
-        self.shared.state.lock().kept.len()
+        self.connections.0.lock().kept.len()
     }
 }
 
-impl Shared {
-    fn start(shared: &Arc<Shared>, state: &mut State) {
-        let own = shared.clone();
-        let spawned =
-            std::thread::Builder::new().name("migrate".to_owned()).stack_size(STACK).spawn(move || own.work_off());
-        state.threads += usize::from(spawned.is_ok());
-    }
-
-    fn work_off(&self) {
-        let mut state = self.state.lock();
-        loop {
-            if let Some(job) = state.jobs.pop_front() {
-                drop(state);
-                job(self);
-                state = self.state.lock();
-                continue;
-            }
-            let now = Instant::now();
-            state.kept.retain(|_, kept| now.duration_since(kept.used) < KEPT_FOR);
-            let next = state.kept.values().map(|kept| kept.used + KEPT_FOR).min().unwrap_or(now + KEPT_FOR);
-            state.idle += 1;
-            let timed_out = self.work.wait_until(&mut state, next).timed_out();
-            state.idle -= 1;
-            if timed_out && state.jobs.is_empty() {
-                let now = Instant::now();
-                state.kept.retain(|_, kept| now.duration_since(kept.used) < KEPT_FOR);
-                if state.kept.is_empty() || state.idle > 0 {
-                    state.threads -= 1;
-                    return;
-                }
-            }
-        }
-    }
-
+impl Connections {
     fn send(&self, order: Order) -> Sent {
         let mut delivery = Delivery::new(order);
         loop {
@@ -155,7 +105,7 @@ impl Shared {
     }
 
     fn connection(&self, order: &Order) -> Result<Kept, resp::error::Error> {
-        if let Some(kept) = self.state.lock().kept.remove(&target(order))
+        if let Some(kept) = self.0.lock().kept.remove(&target(order))
             && kept.client.stream().set_timeouts(Some(order.timeout), Some(order.timeout)).is_ok()
         {
             return Ok(kept);
@@ -173,13 +123,26 @@ impl Shared {
 
     fn keep(&self, order: &Order, mut kept: Kept) {
         kept.used = Instant::now();
-        let mut state = self.state.lock();
+        let mut state = self.0.lock();
         if state.kept.len() >= MOST_KEPT
             && let Some(oldest) = state.kept.iter().min_by_key(|(_, kept)| kept.used).map(|(target, _)| target.clone())
         {
             state.kept.remove(&oldest);
         }
         state.kept.insert(target(order), kept);
+        if !state.has_reaper {
+            let (own, thread) = (self.clone(), thread::Builder::new().name("migrate-idle".to_owned()));
+            state.has_reaper = thread.spawn(move || own.reap()).is_ok();
+        }
+    }
+
+    fn reap(&self) {
+        let mut state = self.0.lock();
+        while let Some(oldest) = state.kept.values().map(|kept| kept.used).min() {
+            MutexGuard::unlocked(&mut state, || thread::sleep(KEPT_FOR.saturating_sub(oldest.elapsed())));
+            state.kept.retain(|_, kept| kept.used.elapsed() < KEPT_FOR);
+        }
+        state.has_reaper = false;
     }
 }
 
@@ -255,7 +218,7 @@ mod tests {
     #[test]
     fn a_connection_is_kept_and_its_database_remembered() {
         let (port, thread) = target(vec![("+OK\r\n+OK\r\n", false), ("+OK\r\n", false)]);
-        let migrator = Migrator::default();
+        let migrator = Migrator::new();
         for _ in 0..2 {
             let sent = migrator.send(order(port, 1));
             assert_eq!((sent.acknowledged, sent.result), (vec![true], Ok(())));
@@ -269,7 +232,7 @@ mod tests {
     #[test]
     fn a_kept_connection_that_was_closed_is_replaced() {
         let (port, thread) = target(vec![("+OK\r\n+OK\r\n", true), ("+OK\r\n+OK\r\n", false)]);
-        let migrator = Migrator::default();
+        let migrator = Migrator::new();
         for _ in 0..2 {
             assert_eq!(migrator.send(order(port, 1)).result, Ok(()));
         }
@@ -279,7 +242,7 @@ mod tests {
     #[test]
     fn what_was_acknowledged_before_the_end_is_told() {
         let (port, thread) = target(vec![("+OK\r\n+OK\r\n-BUSYKEY there\r\n+OK\r\n", true)]);
-        let sent = Migrator::default().send(order(port, 4));
+        let sent = Migrator::new().send(order(port, 4));
         assert_eq!(sent.acknowledged, [true, false, true]);
         assert_eq!(sent.result, Err(error::keys::migrate_target(b"BUSYKEY there")));
         thread.join().unwrap();
@@ -288,7 +251,7 @@ mod tests {
     #[test]
     fn the_wrong_database_acknowledges_nothing() {
         let (port, thread) = target(vec![("-ERR DB index is out of range\r\n+OK\r\n", true)]);
-        let sent = Migrator::default().send(order(port, 1));
+        let sent = Migrator::new().send(order(port, 1));
         assert_eq!(sent.acknowledged, [false]);
         assert_eq!(sent.result, Err(error::keys::migrate_target(b"ERR DB index is out of range")));
         thread.join().unwrap();
@@ -299,7 +262,7 @@ mod tests {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let mut order = order(listener.local_addr().unwrap().port(), 1);
         order.timeout = Duration::from_millis(20);
-        let migrator = Migrator::default();
+        let migrator = Migrator::new();
         let sent = migrator.send(order.clone());
         assert_eq!((sent.acknowledged.len(), sent.result), (0, Err(error::keys::MIGRATE_READING)));
         assert_eq!(migrator.kept(), 0);
