@@ -9,6 +9,13 @@ pub const MANAGED_SENTINEL: Error =
     Error::fixed("ERR This Sentinel belongs to a member of a group. Send the change to that server's own port");
 pub const NO_ROSTER: Error = Error::fixed("ERR The group has not been founded yet");
 
+/// A member's `READONLY` error. It begins with Redis' text, `refusal`, because clients match on that.
+pub fn read_only(refusal: &Error, group_port: u16) -> Error {
+    let text = String::from_utf8_lossy(refusal.text());
+    let text = text.trim_end_matches('.');
+    formatted(format_args!("{text}. Connect to the group port, {group_port}, which always leads to the primary."))
+}
+
 /// A `CONFIG SET` that has changed nothing.
 pub fn refused(why: &str) -> Error {
     formatted(format_args!("{REFUSED}{why}"))

@@ -182,7 +182,7 @@ pub fn judge(
         Ok(()) | Err(Refusal::Held(_)) => {}
         // A write that arrives while a coordinated failover is paused waits like the earlier ones: it will be redirected, or run
         // if the failover is aborted.
-        Err(Refusal::ReadOnlyReplica) if is_held(control, client) => {}
+        Err(Refusal::ReadOnlyReplica { .. }) if is_held(control, client) => {}
         Err(refusal) => return Refuse(refusal.for_command()),
     }
     if row.is(Traits::TELLS_HEALTH)

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use authority::hello::HELLO_CHANNEL;
 use authority::{Reason, Verdict};
+use config::Config;
 use resp::error::{self, Error};
 use session::Client;
 
@@ -21,8 +22,8 @@ use crate::watched;
 /// Why a write is not accepted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Refusal {
-    /// `replica-read-only`.
-    ReadOnlyReplica,
+    /// `replica-read-only`. A member of a group has a port that accepts the write.
+    ReadOnlyReplica { group_port: Option<u16> },
     /// The last snapshot failed, under `stop-writes-on-bgsave-error`.
     SnapshotFailed,
     /// The AOF cannot be written or synced, with the system's reason.
@@ -40,7 +41,7 @@ pub(crate) enum Refusal {
 pub(crate) fn check_write(server: &Server, control: &Control) -> Result<(), Refusal> {
     if control.is_replica() {
         let read_only = control.config.replication.replica_read_only;
-        return if read_only { Err(Refusal::ReadOnlyReplica) } else { check_disk(control) };
+        return if read_only { Err(Refusal::read_only_replica(&control.config)) } else { check_disk(control) };
     }
     check_disk(control)?;
     if server.too_few_replicas(control) {
@@ -120,11 +121,19 @@ pub(crate) fn check_message(control: &Control, channel: &[u8]) -> Result<(), Ref
 }
 
 impl Refusal {
+    #[cold]
+    fn read_only_replica(config: &Config) -> Refusal {
+        Refusal::ReadOnlyReplica { group_port: config.membership.as_ref().and(config.group_port()) }
+    }
+
     /// The error for a command, sent by a client or called by a script.
     #[cold]
     pub(crate) fn for_command(&self) -> Error {
         match self {
-            Refusal::ReadOnlyReplica => error::common::READONLY,
+            Refusal::ReadOnlyReplica { group_port: None } => error::common::READONLY,
+            Refusal::ReadOnlyReplica { group_port: Some(port) } => {
+                error::group::read_only(&error::common::READONLY, *port)
+            }
             Refusal::SnapshotFailed => error::common::misconf_rdb(PRODUCT),
             Refusal::AofFailed(reason) => error::common::misconf_aof(reason),
             Refusal::TooFewReplicas => error::common::NOREPLICAS,
@@ -136,7 +145,10 @@ impl Refusal {
     #[cold]
     pub(crate) fn for_script(&self) -> Error {
         match self {
-            Refusal::ReadOnlyReplica => error::script::READONLY,
+            Refusal::ReadOnlyReplica { group_port: None } => error::script::READONLY,
+            Refusal::ReadOnlyReplica { group_port: Some(port) } => {
+                error::group::read_only(&error::script::READONLY, *port)
+            }
             Refusal::SnapshotFailed => error::script::misconf_rdb(PRODUCT),
             Refusal::AofFailed(reason) => error::script::misconf_aof(PRODUCT, reason),
             _ => self.for_command(),
