@@ -150,6 +150,10 @@ pub trait Disk: Send + Sync {
     fn space(&self, _directory: &Path) -> Option<Space> {
         None
     }
+    /// Fails if no file could be created in a directory, with `NotFound` if it has been deleted. It writes nothing otherwise.
+    fn check_directory(&self, _directory: &Path) -> Result<()> {
+        Ok(())
+    }
     /// Creates or refills the reserve: space that appends and small files use when the disk is full. `false` removes it.
     fn keep_reserve(&self, _is_wanted: bool) {}
     /// Whether the disk is full, so that the reserve is in use. It does not wait for the disk.

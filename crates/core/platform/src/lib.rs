@@ -55,6 +55,11 @@ impl Platform {
         self.host.log(LogLevel::Notice, text.as_ref());
     }
 
+    /// A notice by [`Process::log_step`].
+    pub fn log_step(&self, text: impl AsRef<str>) {
+        self.host.log_step(LogLevel::Notice, text.as_ref());
+    }
+
     /// Writes a log line.
     pub fn warning(&self, text: impl AsRef<str>) {
         self.host.log(LogLevel::Warning, text.as_ref());

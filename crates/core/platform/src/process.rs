@@ -12,6 +12,17 @@ use super::LogLevel;
 pub trait Process: Send + Sync {
     /// Writes a log line.
     fn log(&self, level: LogLevel, text: &str);
+    /// Writes a routine step of loading, replication or a failover, at the level that Redis gives it. A member of a group logs
+    /// its changes of state instead, so there the level is `verbose`.
+    fn log_step(&self, level: LogLevel, text: &str) {
+        self.log(if self.logs_as_member() { LogLevel::Verbose } else { level }, text);
+    }
+    /// Whether the log is that of a group's member.
+    fn logs_as_member(&self) -> bool {
+        false
+    }
+    /// This server is a member of a group from now on, or is not any more.
+    fn membership_changed(&self, _is_member: bool) {}
     /// This server follows a primary from now on, or does not any more; its log lines say so.
     fn role_changed(&self, _is_replica: bool) {}
     /// Lets a new configuration take effect where that is outside of the node: sockets, log, working directory, limits of

@@ -292,7 +292,7 @@ impl Feed {
             return transfer.is_streamed();
         }
         let (name, ms) = (self.replica.name(), (source.clock.unix_millis() - self.replica.since()).max(0));
-        source.host.log(LogLevel::Notice, &log_text::primary::succeeded(&name));
+        source.host.log_step(LogLevel::Notice, &log_text::primary::succeeded(&name));
         let summary = log_text::primary::full_sync_sent(&name, transfer.keys(), bytes, ms as f64 / 1e3);
         source.host.log(LogLevel::Notice, &summary);
         source.host.wake_control();

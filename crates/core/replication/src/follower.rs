@@ -259,8 +259,15 @@ impl<'s, L: Local> Follower<'s, L> {
         let is_refusal = matches!(error, Some(LinkError::Refused(_)));
         self.local.rest();
         if let Some(why) = error.map(LinkError::to_string) {
-            if self.backoff.failed(&why, session.is_none_or(|session| !session.is_accepted), now) {
-                self.host.log(LogLevel::Warning, &why);
+            if self.backoff.failed(&why, session.as_ref().is_none_or(|session| !session.is_accepted), now) {
+                match error {
+                    Some(LinkError::Lost) if self.host.logs_as_member() => {
+                        self.host.log(LogLevel::Warning, "Group: the connection to the primary is lost");
+                    }
+                    // The state of a member says whom it cannot reach, and why.
+                    Some(LinkError::Io(_)) if session.is_none() => self.host.log_step(LogLevel::Warning, &why),
+                    _ => self.host.log(LogLevel::Warning, &why),
+                }
             }
             self.replication.with(|state| state.link_failed(self.generation, why, is_refusal));
         }
@@ -277,7 +284,7 @@ impl<'s, L: Local> Follower<'s, L> {
     /// Logs the progress of an attempt, unless many have failed in the same way.
     pub fn note(&self, text: impl AsRef<str>) {
         if !self.backoff.is_quiet() {
-            self.host.log(LogLevel::Notice, text.as_ref());
+            self.host.log_step(LogLevel::Notice, text.as_ref());
         }
     }
 

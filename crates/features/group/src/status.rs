@@ -105,7 +105,7 @@ impl Reason {
             Reason::Unreachable => ("unreachable", "That server cannot be reached"),
             Reason::Loading => ("loading", "That server is loading its data"),
             Reason::NoSentinel => ("no-sentinel", "The Sentinel of that server is not running, or cannot be reached"),
-            Reason::NoPrimary => ("no-primary", "No member leads the roster; see INFO durability"),
+            Reason::NoPrimary => ("no-primary", "No member is the primary; see INFO durability"),
             Reason::Impaired => ("impaired", "That server has a bad disk, link or clock; see INFO durability"),
             Reason::NoGroupPort => {
                 ("no-group-port", "The group port of that server cannot be reached, so this member has closed its own")

@@ -169,7 +169,7 @@ impl Sentinel {
             if !self.instance(primary).s_down {
                 let what = " counts as down before down-after-milliseconds: it has refused connections for ";
                 let why = " ms (dead-grace-ms), and a majority of Sentinels agree";
-                self.log(LogLevel::Warning, text!(self.described(primary), what, self.grace(primary), why), out);
+                self.log_step(LogLevel::Warning, text!(self.described(primary), what, self.grace(primary), why), out);
                 self.set_s_down(primary);
                 self.notify(LogLevel::Warning, "+sdown", primary, "", out);
             }

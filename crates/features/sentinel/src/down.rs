@@ -159,6 +159,11 @@ impl Sentinel {
             instance.o_down = true;
             instance.o_down_since = Some(now);
             self.notify(LogLevel::Warning, "+odown", primary, text!(" #quorum ", seen_by, "/", quorum), out);
+            if self.member.is_some() {
+                let address = &self.instance(primary).addr;
+                let (host, what) = (self.names.shown(address), " is down, as most members agree. A failover begins");
+                self.log(LogLevel::Warning, text!("Group: the primary ", host, ":", address.port, what), out);
+            }
         } else if !down && was_down {
             self.instance_mut(primary).o_down = false;
             self.notify(LogLevel::Warning, "-odown", primary, "", out);
@@ -231,7 +236,7 @@ impl Sentinel {
             instance.vote_epoch = epoch;
             if news {
                 let name = instance.name.clone();
-                self.log(LogLevel::Notice, text!(name, " voted for ", leader, " ", epoch), out);
+                self.log_step(LogLevel::Notice, text!(name, " voted for ", leader, " ", epoch), out);
             }
         }
         self.hurry();

@@ -192,7 +192,7 @@ impl Sentinel {
                 self.group_mut(id).failover.delay_logged = Some(started);
                 let at = self.unix_ms + (started + wait - self.now);
                 let what = "Next failover delay: I will not start a failover before ";
-                self.log(LogLevel::Notice, text!(what, calendar(at).as_str()), out);
+                self.log_step(LogLevel::Notice, text!(what, calendar(at).as_str()), out);
             }
             return false;
         }

@@ -269,7 +269,7 @@ impl Sentinel {
     fn start(&mut self, out: &mut Outbox) {
         self.started = true;
         self.tilt.previous = None;
-        self.log(LogLevel::Notice, text!("Sentinel ID is ", self.myid), out);
+        self.log_step(LogLevel::Notice, text!("Sentinel ID is ", self.myid), out);
         for id in self.group_ids() {
             self.group_mut(id).first_epoch = self.current_epoch;
             let group = self.group(id);
@@ -379,7 +379,7 @@ impl Sentinel {
         match result {
             Ok(()) => {
                 self.saving.durable = self.saving.durable.max(generation.min(self.saving.asked));
-                self.log(LogLevel::Notice, b"Sentinel new configuration saved on disk".to_vec(), out);
+                self.log_step(LogLevel::Notice, b"Sentinel new configuration saved on disk".to_vec(), out);
             }
             Err(why) => {
                 self.saving.retry_at = Some(self.now + SAVE_RETRY);

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The names and texts are the original's; scripts and people match on them. Debugging ones are logged only; warnings
-//! run the script.
+//! run the script. The Sentinel of a group's member shares the log of its server, and logs only faults above `verbose`.
 
 use newtypes::LogLevel;
 
@@ -15,6 +15,26 @@ use crate::event::{Action, Outbox};
 use crate::instance::InstanceId;
 use crate::machine::Sentinel;
 use crate::text::text;
+
+/// The warnings of every start and failover.
+const ROUTINE: [&str; 16] = [
+    "+config-update-from",
+    "+elected-leader",
+    "+failover-end",
+    "+failover-state-reconf-slaves",
+    "+failover-state-select-slave",
+    "+monitor",
+    "+new-epoch",
+    "+odown",
+    "+promoted-slave",
+    "+sdown",
+    "+selected-slave",
+    "+switch-master",
+    "+try-failover",
+    "+vote-for-leader",
+    "-odown",
+    "-sdown",
+];
 
 impl Sentinel {
     /// An event about an instance: its description and `more`.
@@ -41,14 +61,23 @@ impl Sentinel {
 
     /// An event of the Sentinel as a whole.
     pub(crate) fn announce(&mut self, level: LogLevel, name: &str, text: Vec<u8>, out: &mut Outbox) {
-        self.log(level, text!(name, " ", text), out);
+        match level < LogLevel::Warning || ROUTINE.contains(&name) {
+            true => self.log_step(level, text!(name, " ", text), out),
+            false => self.log(level, text!(name, " ", text), out),
+        }
         if level != LogLevel::Debug {
             out.push(Action::Publish { channel: name.as_bytes().to_vec(), text });
         }
     }
 
+    /// A routine step of a start or a failover.
+    pub(crate) fn log_step(&self, level: LogLevel, text: Vec<u8>, out: &mut Outbox) {
+        self.log(if self.member.is_some() { level.min(LogLevel::Verbose) } else { level }, text, out);
+    }
+
     pub(crate) fn log(&self, level: LogLevel, text: Vec<u8>, out: &mut Outbox) {
-        if level >= self.log_level {
+        // A member's `loglevel` is a setting of its server, which filters the lines itself.
+        if level >= self.log_level || self.member.is_some() && level >= LogLevel::Verbose {
             out.push(Action::Log { level, text });
         }
     }

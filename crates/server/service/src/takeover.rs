@@ -32,7 +32,7 @@ pub(crate) fn request(server: &Server, is_planned: bool) -> Result<bool, Error> 
     match server.durability.with(|state, at| state.member.take_over(at, is_planned)) {
         None | Some(Promotion::Now) => Ok(true),
         Some(Promotion::Pending) => {
-            server.host.log(LogLevel::Notice, "Durability: asking the witnesses to make this server the primary");
+            server.host.log_step(LogLevel::Notice, "Durability: asking the witnesses to make this server the primary");
             Ok(false)
         }
         Some(Promotion::Refused(reason)) => Err(error::replication::cannot_take_over(reason.text())),
@@ -184,7 +184,7 @@ fn promote(executor: &mut Executor<'_>) {
         return;
     }
     change_role(executor, Role::Primary);
-    server.host.log(LogLevel::Notice, &log_text::replica::promoted("the durability roster"));
+    server.host.log_step(LogLevel::Notice, &log_text::replica::promoted("the durability roster"));
     if server.durability.with(|state, _| std::mem::take(&mut state.rewrites_config)) == Some(true) {
         // The failure is logged.
         server.files.submit(|server| _ = config_file::rewrite(server, &server.control.load(), false));

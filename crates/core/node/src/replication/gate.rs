@@ -40,7 +40,11 @@ pub fn update(executor: &mut Executor<'_>) {
         // Every read now reveals an offset, even of a key that was loaded or inherited.
         let end = server.journal.end().0.max(1);
         executor.lease.all_shards().for_each(|shard| shard.last_offset = end);
-        server.host.log(LogLevel::Notice, "Durability: this server leads its group");
+        let text = match server.host.logs_as_member() {
+            true => "Group: this server is now the primary",
+            false => "Durability: this server leads its group",
+        };
+        server.host.log(LogLevel::Notice, text);
     }
     // A member that waits for its group logs for whom.
     if let Verdict::Refuse(reason) = after.on_data()

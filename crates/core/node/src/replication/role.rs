@@ -45,7 +45,7 @@ pub fn change_role(executor: &mut Executor<'_>, role: Role) {
         server.replication.set_keepalive_bytes(0);
         server.watched.with(|monitored| monitored.accept_leftover());
         let at = server.journal.end().next_byte();
-        server.host.log(LogLevel::Warning, &log_text::replica::second_id(&old.to_string(), at, &id.to_string()));
+        server.host.log_step(LogLevel::Warning, &log_text::replica::second_id(&old.to_string(), at, &id.to_string()));
         take_log_over(server, &executor.control().config);
     }
     let lease = RefCell::new(&mut executor.lease);
@@ -57,6 +57,9 @@ pub fn change_role(executor: &mut Executor<'_>, role: Role) {
         Role::Primary => None,
         Role::Replica { host, port, .. } => Some(config::Endpoint { host: host.clone().into_bytes(), port: *port }),
     };
+    if let Some(primary) = endpoint.as_ref().filter(|_| server.host.logs_as_member()) {
+        server.host.log(LogLevel::Notice, &format!("Group: this server is now a replica of {primary}"));
+    }
     let becomes_replica = !was_replica && role != Role::Primary;
     executor.publish_control(|control| {
         let mut config = config::Config::clone(&control.config);

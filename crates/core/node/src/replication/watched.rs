@@ -41,6 +41,14 @@ pub fn note_order(server: &Server, info: &session::ClientInfo) {
     }
 }
 
+/// Logs a change of role that this client has ordered. A Sentinel's order is a step of a failover.
+pub fn log_order(server: &Server, client: &session::ClientInfo, text: &str) {
+    match crate::watched::is_sentinel(client) {
+        true => server.host.log_step(LogLevel::Notice, text),
+        false => server.host.log(LogLevel::Notice, text),
+    }
+}
+
 /// Holds writes if the process has not been running. Called before a client's input is executed, because after a stall the I/O
 /// threads may run before the control thread does.
 #[inline]
@@ -93,7 +101,7 @@ pub fn tick(executor: &mut Executor<'_>, wall_time: UnixMillis) {
         Verdict::Stale => Evidence::Sentinels(Sentinels::Stale),
     });
     if let Verdict::Released(line) = verdict {
-        return server.host.log(LogLevel::Notice, line);
+        return server.host.log_step(LogLevel::Notice, line);
     }
     if let Some((name, text)) = unwritten.filter(|_| is_saved) {
         let pass = server.files.submit(move |server| save(server, now, name, text));

@@ -2,7 +2,8 @@
 //!
 //! They are separate so that a long fsync of the AOF delays no vote.
 
-use std::path::Path;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -12,11 +13,11 @@ use config::directives::aof::AppendFsync;
 use parking_lot::Mutex;
 use persistence::aof::outlasts_failures;
 use platform::DiskThread;
-use platform::disk::{self, Space};
+use platform::disk::{self, DiskError, Space};
 use platform::disk_monitor::DiskMonitor;
 use session::Message;
 
-use super::Server;
+use super::{LogLevel, Server};
 use crate::feature::Event;
 
 type Job = Box<dyn FnOnce(&Server) + Send>;
@@ -34,6 +35,8 @@ pub struct Files {
     pub stored: Mutex<Stored>,
     /// [`Server::measure_space`], as of the last second.
     pub space: Mutex<Option<Space>>,
+    /// Why no file could be created in `dir` or in the directory of the AOF, as of the last second.
+    pub dir_error: Mutex<Option<DiskError>>,
     /// Whether [`Files::LOST_WRITES`] exists, as of the last second.
     pub has_lost_writes: AtomicBool,
     jobs: Mutex<Vec<Job>>,
@@ -117,6 +120,27 @@ impl Server {
         self.disk.space(if config.aof.appendonly { disk::path(&config.aof.appenddirname) } else { Path::new(".") })
     }
 
+    /// Updates [`Files::dir_error`], and logs a change if the server keeps its data there.
+    pub fn check_dir(&self, config: &Config) {
+        // A missing directory of the AOF is created again.
+        let of_aof = || {
+            let checked =
+                config.aof.appendonly.then(|| self.disk.check_directory(disk::path(&config.aof.appenddirname)));
+            checked?.err().filter(|error| error.kind != ErrorKind::NotFound)
+        };
+        let error = self.disk.check_directory(Path::new(".")).err().or_else(of_aof);
+        let has_changed = std::mem::replace(&mut *self.files.dir_error.lock(), error.clone()) != error;
+        if has_changed && (config.aof.appendonly || !config.snapshot.save.is_empty()) {
+            let dir = disk::path(&config.general.dir);
+            let Some(DiskError { path, text, .. }) = error else {
+                return self.host.log(LogLevel::Notice, &format!("The directory {} is writable again", dir.display()));
+            };
+            let path = PathBuf::from_iter(dir.join(path).components());
+            let text = format!("Cannot create files in {}: {text}. Saves and AOF rewrites will fail", path.display());
+            self.host.log(LogLevel::Warning, &text);
+        }
+    }
+
     /// Fsyncs the AOF, and checks its files and the free space, if that was requested.
     pub fn sync_aof(&self) {
         self.aof_sync.thread.run_pass(|| {
@@ -129,6 +153,7 @@ impl Server {
             if let Some(space) = self.measure_space(&config) {
                 *self.files.space.lock() = Some(space);
             }
+            self.check_dir(&config);
             if self.durability.is_on() {
                 let exists = self.disk.len(Path::new(Files::LOST_WRITES)).is_some();
                 self.files.has_lost_writes.store(exists, Ordering::Relaxed);

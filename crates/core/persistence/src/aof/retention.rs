@@ -53,7 +53,7 @@ impl Aof {
         }
         self.index.lock().0.retain(|entry| !history.iter().any(|file| is_named(file, &entry.name)));
         for file in history {
-            self.platform.notice(log_text::aof::removing_history(&String::from_utf8_lossy(&file.name)));
+            self.platform.log_step(log_text::aof::removing_history(&String::from_utf8_lossy(&file.name)));
             self.platform.disk.remove(&dir.join(disk::path(&file.name)));
         }
         Ok(write_manifest(&*self.platform.disk, dir, names, manifest)?)

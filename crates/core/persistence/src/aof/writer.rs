@@ -171,7 +171,7 @@ impl Writer {
         let file = match manifest.increments().last() {
             Some(last) if !first_base => {
                 let name = String::from_utf8_lossy(&last.name).into_owned();
-                platform.notice(log_text::aof::opening_increment(&name));
+                platform.log_step(log_text::aof::opening_increment(&name));
                 disk.append(&dir.join(disk::path(&last.name))).map_err(|e| AofError::OpenIncrement(name.into(), e))?
             }
             _ => increment(disk, &dir, &names, &mut manifest)?,

@@ -125,7 +125,7 @@ impl<'a> Reader<'a> {
             self.log_file(&dir.join(disk::path(&file.name)), config, increment, is_last)?;
             let name = String::from_utf8_lossy(&file.name);
             let seconds = (self.platform.micros() - began) as f64 / 1e6;
-            self.platform.notice(match is_base {
+            self.platform.log_step(match is_base {
                 true => log_text::aof::base_loaded(&name, seconds),
                 false => log_text::aof::increment_loaded(&name, seconds),
             });
@@ -156,7 +156,7 @@ impl<'a> Reader<'a> {
         let mut scanner = Scanner::new(0);
         let mut rest: Option<Vec<u8>> = None;
         if begins_with_snapshot(&buffer[..n]) {
-            self.platform.notice(log_text::aof::BASE);
+            self.platform.log_step(log_text::aof::BASE);
             let mut loader = Loader::new(self.server, Options { keep_expired: true, ..Options::default() });
             loader.expect(self.platform.disk.len(path).unwrap_or(0));
             let (mut read, mut keys) = (0u64, 0);

@@ -151,7 +151,7 @@ fn continue_log(
     match recovered.filter(|_| is_as_written) {
         Some(recovered) => {
             let (id, offset) = recovered.position();
-            platform.notice(log_text::aof::position_recovered(&id.to_string(), offset.0, recovered.surplus()));
+            platform.log_step(log_text::aof::position_recovered(&id.to_string(), offset.0, recovered.surplus()));
             let is_replica = reader.server.is_replica();
             if is_replica && recovered.surplus() > 0 {
                 recovery = Recovery::Unverified;
@@ -207,7 +207,7 @@ fn first_base(reader: &mut Reader<'_>, dir: &Path, names: &Names, config: &Confi
             platform.disk.replace(&target, &bytes)?;
             reader.persistence.aof.note_began_empty();
             let name = target.file_name().unwrap_or_default().to_string_lossy();
-            platform.notice(log_text::aof::creating_base(&name, "on server start"));
+            platform.log_step(log_text::aof::creating_base(&name, "on server start"));
         }
     }
     platform.disk.sync_folder(dir)?;

@@ -296,7 +296,7 @@ impl Summary {
     /// The file has been read.
     fn log_totals(&self, Persistence { platform, loading, .. }: &Persistence) {
         loading.update(|figures| (figures.last_keys, figures.last_expired) = (self.keys, self.expired));
-        platform.notice(log_text::snapshot::loaded(self.keys, self.expired, self.empty));
+        platform.log_step(log_text::snapshot::loaded(self.keys, self.expired, self.empty));
         if self.left_out > 0 {
             platform.warning(log_text::snapshot::left_out(self.left_out));
         }
@@ -335,7 +335,7 @@ impl Loader {
 /// Records and logs an auxiliary field.
 fn note(Persistence { platform, loading, .. }: &Persistence, summary: &mut Summary, name: &[u8], value: &[u8]) {
     let number = std::str::from_utf8(value).ok().and_then(|text| text.parse::<u64>().ok());
-    let log = |line: &str| platform.notice(line);
+    let log = |line: &str| platform.log_step(line);
     summary.writer.note_field(name, value);
     match name {
         b"redis-ver" => log(&log_text::snapshot::produced_by("Redis", &String::from_utf8_lossy(value))),

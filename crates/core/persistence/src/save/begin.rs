@@ -51,10 +51,10 @@ impl Persistence {
         extra: Metadata,
     ) -> Result<Arc<Transfer>, BeginError> {
         let transfer = Transfer::new(&self.journal, replication_id(&*self.platform.host), format, streamed);
-        self.platform.notice(log_text::primary::snapshot_for(if streamed { "replicas sockets" } else { "disk" }));
+        self.platform.log_step(log_text::primary::snapshot_for(if streamed { "replicas sockets" } else { "disk" }));
         if streamed {
             self.begin(data, Target::SyncStream(transfer.clone()), extra)?;
-            self.platform.notice(log_text::primary::transfer_started(self.platform.host.process().pid));
+            self.platform.log_step(log_text::primary::transfer_started(self.platform.host.process().pid));
             self.transfers.set_streaming(&transfer);
         } else {
             let config = &data.config;
@@ -133,7 +133,7 @@ impl Persistence {
         drop(state);
         if !is_quiet {
             let text = if is_rewrite { log_text::aof::REWRITE_STARTED } else { log_text::snapshot::BACKGROUND_STARTED };
-            self.platform.notice(text);
+            if target.transfer().is_some() { self.platform.log_step(text) } else { self.platform.notice(text) }
         }
         let job = SaveJob { export, target, cancelled, times_put_back: data.times_put_back, may_lack_keys };
         self.jobs.submit(Job::Save(Box::new(job)));

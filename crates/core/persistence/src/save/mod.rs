@@ -367,7 +367,7 @@ impl Persistence {
         match (transfer.is_streamed(), has_ended) {
             (true, true) => {
                 let connected = served.into_iter().filter(|client| is_connected(*client)).count();
-                self.platform.notice(log_text::primary::streamed(connected));
+                self.platform.log_step(log_text::primary::streamed(connected));
             }
             (true, false) => {
                 self.platform.notice(log_text::primary::LAST_LEFT);

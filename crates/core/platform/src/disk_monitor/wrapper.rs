@@ -81,10 +81,15 @@ impl Disk for MonitoredDisk {
         Ok(self.watch.file(file, Path::new(UNNAMED)))
     }
 
-    // These two are not timed: they run every second, also on a server whose clients never wait for the disk.
+    // These three are not timed: they run every second, also on a server whose clients never wait for the disk.
     fn space(&self, directory: &Path) -> Option<Space> {
         event_loop::assert_may_block("statfs");
         self.disk.space(directory)
+    }
+
+    fn check_directory(&self, directory: &Path) -> Result<()> {
+        event_loop::assert_may_block("access");
+        self.disk.check_directory(directory)
     }
 
     fn keep_reserve(&self, is_wanted: bool) {

@@ -93,6 +93,12 @@ impl Member {
             false => "the mode is switched off, and replication is asynchronous".to_owned(),
         };
         let level = if has_shrunk || !roster.is_active { LogLevel::Warning } else { LogLevel::Notice };
-        self.log.push((level, format!("Durability: roster version {version}: {text}")));
+        let is_detail = roster.is_active && !self.servers.listed.is_empty();
+        let text = format!("Durability: roster version {version}: {text}");
+        self.log.push((if is_detail { LogLevel::Verbose } else { level }, text));
+        if is_detail && before.is_none_or(|before| before.members.len() != copies) {
+            let (listed, own) = (self.servers.listed.len(), if self.is_member() { "including" } else { "without" });
+            self.log.push((level, format!("Group: {copies} of {listed} members are in sync, {own} this one")));
+        }
     }
 }

@@ -39,7 +39,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const RECONNECT: Duration = Duration::from_secs(10);
 /// How often a standby announces itself.
 const ANNOUNCE_MS: u64 = 3_000;
-/// A reason is logged once it has lasted so long. Most are over sooner.
+/// A reason, or the state `joining`, is logged once it has lasted so long. Most are over sooner.
 const LOG_AFTER_MS: u64 = 1_000;
 /// The commands that members and their Sentinels send to each other.
 const NEEDED: [&str; 13] = [
@@ -211,7 +211,8 @@ impl Group {
         if inner.decision.status != decision.status {
             inner.status_since = now;
         }
-        let has_lasted = decision.status.reason.is_none() || now >= inner.status_since + LOG_AFTER_MS;
+        let is_passing = decision.status.reason.is_some() || decision.status.state == State::Joining;
+        let has_lasted = !is_passing || now >= inner.status_since + LOG_AFTER_MS;
         if has_lasted && inner.logged != decision.status {
             inner.logged = decision.status.clone();
             log(server.host, &decision.status, obstacle.or_else(|| failure(&inner.failures, &decision.status)));

@@ -78,6 +78,12 @@ impl Disk for SystemDisk {
         Some(Space { free, total })
     }
 
+    fn check_directory(&self, directory: &Path) -> Result<()> {
+        // A deleted working directory passes `access`. And `access` ignores capabilities, so a refusal is put to the test.
+        let check = || files::check_writable(directory).or_else(|_| files::unnamed(directory).map(drop));
+        std::env::current_dir().and_then(|_| check()).map_err(failed(Operation::Open, directory))
+    }
+
     fn keep_reserve(&self, is_wanted: bool) {
         if !is_wanted {
             RESERVE.remove();

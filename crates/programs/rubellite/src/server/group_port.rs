@@ -224,7 +224,7 @@ impl GroupPortThread<'_> {
                 self.is_probing = false;
                 match result.and_then(|found| self.create_relay().map(|()| found)) {
                     Ok((target, heartbeats)) => {
-                        self.server.relieve(&self.cannot_connect, "Group: the leader's group port is reachable again");
+                        self.server.relieve(&self.cannot_connect, "Group: the primary's group port is reachable again");
                         (self.target, self.heartbeats, self.failed_probes) = (Some(target), Some(heartbeats), 0);
                         group_port::set_reached(self.server, Some(leader));
                     }
@@ -394,7 +394,7 @@ impl GroupPortThread<'_> {
         // A new leader may open its port a moment after its replicas have synced.
         if self.failed_probes > 4 {
             let (leader, why) = (HostPort { host, port: *port }, errno::text(error));
-            let text = format!("Group: cannot connect to the leader's group-port at {leader}: {why}");
+            let text = format!("Group: cannot connect to the primary's group-port at {leader}: {why}");
             self.server.complain(&self.cannot_connect, &text);
         }
     }

@@ -3,6 +3,7 @@
 use std::io::{self, IoSlice};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use config::{Config, Directive, Reason};
@@ -46,11 +47,6 @@ impl Clock for SystemClock {
     }
 }
 
-/// Writes a line of the node's into the log.
-fn log_line(level: LogLevel, text: &str) {
-    log::line(level, text);
-}
-
 /// The process as the node's host.
 pub struct ProcessHost {
     lazy_free: LazyFree,
@@ -65,6 +61,7 @@ pub struct ProcessHost {
     crew: Crew,
     peers: Peers,
     heap: Option<alloc::DefragHeap>,
+    is_member: AtomicBool,
 }
 
 impl ProcessHost {
@@ -89,8 +86,7 @@ impl ProcessHost {
             system_memory: usage::system_memory(),
             boot_id: usage::boot_id(),
         };
-        let (lazy_free, elsewhere, migrator) =
-            (LazyFree::new(alloc::used), Lane::new("elsewhere"), Migrator::new());
+        let (lazy_free, elsewhere, migrator) = (LazyFree::new(alloc::used), Lane::new("elsewhere"), Migrator::new());
         let (heap, backlog) = (alloc::DefragHeap::new(), Lane::new("backlog"));
         // More threads than cores, so that a few long queries do not keep shorter ones in the queue.
         alloc::release_large_c_blocks();
@@ -107,6 +103,7 @@ impl ProcessHost {
             facts,
             migrator,
             heap,
+            is_member: AtomicBool::new(false),
         }
     }
 
@@ -136,7 +133,15 @@ impl StandIn for Shown {
 
 impl Process for ProcessHost {
     fn log(&self, level: LogLevel, text: &str) {
-        log_line(level, text);
+        log::line(level, text);
+    }
+
+    fn logs_as_member(&self) -> bool {
+        self.is_member.load(Ordering::Relaxed)
+    }
+
+    fn membership_changed(&self, is_member: bool) {
+        self.is_member.store(is_member, Ordering::Relaxed);
     }
 
     fn role_changed(&self, is_replica: bool) {

@@ -111,7 +111,8 @@ fn run(member: &Server, duty: Duty) -> Result<(), String> {
     let platform = Platform { disk: Arc::new(SystemDisk), clock: Arc::new(SystemClock), host: Arc::new(host) };
     let driver = sentinel::process(&config, &watcher);
     let server = member_sentinel::assemble(member, Registry::new(Mode::Sentinel), platform, driver)?;
-    log::notice(format!("Group: the Sentinel listens on port {port}"));
+    let front = config.group_port().unwrap_or_default();
+    log::notice(format!("Group: applications connect to the group port, {front}; the Sentinel listens on port {port}"));
     serve(&server, listeners, &mut control, watcher, duty).map_err(failed)?;
     server.write_files();
     Ok(())

@@ -368,6 +368,7 @@ fn introduce(server: &Server, config: &Config) {
     let mode = match server {
         server if server.is_sentinel() => "sentinel",
         server if server.cluster.is_some() => "cluster",
+        _ if config.membership.is_some() => "group",
         _ => "standalone",
     };
     if config.general.always_show_logo {
@@ -457,7 +458,7 @@ fn serve(
             disk::stop(server);
             return ended;
         }
-        log::notice(log_text::start::INITIALIZED);
+        server.host.log_step(newtypes::LogLevel::Notice, log_text::start::INITIALIZED);
         runtime::text::map_now();
         std::thread::Builder::new().name("link".to_owned()).stack_size(STACK).spawn_scoped(scope, move || {
             arm();

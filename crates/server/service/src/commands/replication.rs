@@ -403,14 +403,17 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     let replica = server.replication.with(|it| it.add_replica(client.info.clone(), resumes_at, server.engine.now().0));
     let name = replica.name();
     let notice = |text: &str| server.host.log(LogLevel::Notice, text);
-    notice(&log_text::primary::asks(&name));
+    server.host.log_step(LogLevel::Notice, &log_text::primary::asks(&name));
     if !announced.rdb_only {
         node::replication::gate::replica_attached(server, client.id(), &name);
     }
     if !server.journal.is_awake() {
         let id = replication_id(&*server.host);
         server.journal.wake(id);
-        notice(&log_text::primary::backlog_created(&id.to_string(), &ReplId::NONE.to_string()));
+        server.host.log_step(
+            LogLevel::Notice,
+            &log_text::primary::backlog_created(&id.to_string(), &ReplId::NONE.to_string()),
+        );
     }
     if !announced.is_backup() {
         server.persistence.aof.record_position();
@@ -483,7 +486,7 @@ pub(super) fn follow(call: &mut Call<'_, '_>, at: usize) -> Done {
         let is_decided = takeover::request(server, false)?;
         if control.is_replica() && is_decided {
             change_role(call.executor, Role::Primary);
-            server.host.log(LogLevel::Notice, &log_text::replica::promoted(&who));
+            watched::log_order(server, &call.client.info, &log_text::replica::promoted(&who));
         } else if !control.is_replica() {
             server.watched.with(|monitored| monitored.role_confirmed(server.sentinel_time()));
             server.watched.stop_heartbeat();
@@ -515,7 +518,7 @@ pub(super) fn follow(call: &mut Call<'_, '_>, at: usize) -> Done {
     let text = log_text::replica::following(&format!("{host}:{port}"), &who);
     change_role(call.executor, Role::Replica { host, port, online: false });
     watched::note_order(server, &call.client.info);
-    server.host.log(LogLevel::Notice, &text);
+    watched::log_order(server, &call.client.info, &text);
     call.client.out.ok();
     Ok(())
 }

@@ -94,6 +94,9 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     *server.files.stored.get_mut() = stored;
     let space = server.measure_space(&server.control.load().config);
     *server.files.space.get_mut() = space.filter(|_| has_data);
+    if has_data {
+        server.check_dir(&server.control.load().config);
+    }
     Ok(server)
 }
 
@@ -130,6 +133,7 @@ pub(super) fn build(
     server.cluster = member;
     server.clock = clock;
     server.files.monitor = monitor;
+    platform.host.membership_changed(config.membership.is_some());
     group_port::set_listed(&server, config.membership.is_some());
     Ok(server)
 }

@@ -74,7 +74,7 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         } else {
             &log_text::start::guarded(guard_ms)
         };
-        server.host.log(LogLevel::Notice, line);
+        server.host.log_step(LogLevel::Notice, line);
     }
     executor.lease.release();
     Ok(offset)

@@ -83,7 +83,7 @@ fn follow(executor: &mut Executor<'_>, leader: &Endpoint, has_served_group: bool
     let (server, was_primary) = (executor.server, !executor.control().is_replica());
     let host = String::from_utf8_lossy(&leader.host).into_owned();
     change_role(executor, Role::Replica { host, port: leader.port, online: false });
-    server.host.log(LogLevel::Notice, &log_text::replica::following(&leader.to_string(), "the group"));
+    server.host.log_step(LogLevel::Notice, &log_text::replica::following(&leader.to_string(), "the group"));
     if was_primary && has_served_group {
         // As after a Sentinel's order: many clients ask for the primary only when their connection closes.
         let connected = server.clients.connected.all();
@@ -145,6 +145,7 @@ pub(super) fn configure(executor: &mut Executor<'_>, change: impl FnOnce(&mut Co
     let old = executor.control().config.clone();
     let mut config = Config::clone(&old);
     change(&mut config);
+    executor.server.host.membership_changed(config.membership.is_some());
     let changed = config::directives::all().filter(|directive| !directive.same(&old, &config)).collect();
     // It fails only for a new `dir`. A directory that cannot be written shows in the status of the AOF.
     let _ = moves::follow(executor.server, &old, &config, Ok(()));

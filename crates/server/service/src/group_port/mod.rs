@@ -169,7 +169,7 @@ pub fn route(server: &Server) -> Route {
     }
     if before.action != Action::Closed && !is_open && !is_outside {
         let why = state.failure.as_ref().map(|why| format!(". Cannot ask the primary: {why}")).unwrap_or_default();
-        let text = format!("Group: closing the group port, after {} seconds without a leader{why}", WAIT_MS / 1000);
+        let text = format!("Group: closing the group port, after {} seconds without a primary{why}", WAIT_MS / 1000);
         server.complain(&port.closed, &text);
     }
     drop(state);

@@ -148,6 +148,8 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("disk_slow_calls", "Disk calls, on any data or state file, that have taken two seconds or more."),
         ("disk_stall_seconds", "The age of the oldest such call that is still running; otherwise 0."),
         ("disk_free_bytes disk_total_bytes", "Free space and size of the file system of the AOF, or of `dir` without one, measured every second."),
+        ("dir_status", "Whether files can be created in `dir`, checked every second: `ok`, `deleted`, `unwritable`, or `aof-unwritable` for `appenddirname` alone."),
+        ("dir_error", "While a directory is unwritable: the system's reason."),
         ("loading_start_time loading_eta_seconds", "While loading: start time and estimated seconds left."),
         ("loading_total_bytes loading_loaded_bytes loading_loaded_perc", "While loading: file size and progress."),
         ("loading_rdb_used_mem", "While loading: memory usage of the server that wrote the file."),

@@ -1,5 +1,7 @@
 //! `# Persistence`: snapshots and the append-only file.
 
+use std::io::ErrorKind;
+use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use persistence::load::Figures;
@@ -58,6 +60,14 @@ pub(super) fn write(page: &mut Page<'_>) {
     if let Some(space) = *server.files.space.lock() {
         page.field("disk_free_bytes", space.free);
         page.field("disk_total_bytes", space.total);
+    }
+    match server.files.dir_error.lock().clone() {
+        None => page.field("dir_status", "ok"),
+        Some(error) if error.kind == ErrorKind::NotFound => page.field("dir_status", "deleted"),
+        Some(error) => {
+            page.field("dir_status", if error.path == Path::new(".") { "unwritable" } else { "aof-unwritable" });
+            page.field("dir_error", error.text);
+        }
     }
     if let Some((base, size)) = server.persistence.aof.sizes() {
         page.field("aof_current_size", size);

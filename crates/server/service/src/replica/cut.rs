@@ -35,7 +35,7 @@ pub(crate) fn obstacle(member: &Member, fork: u64, surplus: Surplus) -> Option<F
 
 /// Keeps the writes that a cut is about to remove, and logs it.
 pub(crate) fn announce(server: &Server, cut: Option<&Cut>, fork: u64, end: u64) -> Result<(), DiskError> {
-    let what = format!("Durability: cutting the log from offset {end} to {fork}, where the leader's continues");
+    let what = format!("Durability: cutting the log from offset {end} to {fork}, where the primary's continues");
     let config = server.control.load().config.clone();
     match cut.filter(|cut| cut.surplus.has_writes).map(|cut| cut.keep(&*server.disk, &config, "")).transpose()? {
         Some(kept) => server.host.log(LogLevel::Warning, &format!("{what}. That removes uncommitted writes. {kept}")),
@@ -204,7 +204,7 @@ fn keep_files(server: &Server, config: &Config, reason: FullSyncReason, fork: u6
         _ => ("any uncommitted writes", has_aof && reason == FullSyncReason::BelowBase),
     };
     let mut text =
-        format!("Durability: the leader lacks this copy's log after offset {fork}, so a full sync discards {writes}");
+        format!("Durability: the primary lacks this copy's log after offset {fork}, so a full sync discards {writes}");
     let files = keeps_all.then(|| aside::keep(&*server.disk, config, aside::DIVERGED));
     // Beside those files, the next ordinary cut does not replace it.
     let directory = if matches!(files, Some(Ok(_))) { aside::DIVERGED } else { "" };

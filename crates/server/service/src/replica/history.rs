@@ -17,11 +17,14 @@ impl Applier<'_> {
     pub(super) fn continue_history(&self, asked: ReplId, id: ReplId) {
         let server = self.server;
         let (own, at) = (server.journal.history(), server.journal.end());
+        if server.host.logs_as_member() {
+            server.host.log(LogLevel::Notice, "Successful partial resynchronization with the primary");
+        }
         if id == own.id {
             return server.journal.set_history(self.history_of(id).unwrap_or(own));
         }
         let text = log_text::replica::second_id(&asked.to_string(), at.next_byte(), &id.to_string());
-        server.host.log(LogLevel::Warning, &text);
+        server.host.log_step(LogLevel::Warning, &text);
         let own = if asked == own.id { own } else { History::new(asked) };
         server.journal.set_history(roster::continued_history(own, at, id, self.history_of(id)));
         if self.has_greeted {
@@ -42,7 +45,8 @@ impl Applier<'_> {
         };
         let reason = self.uncut.unwrap_or(reason);
         server.replication.with(|state| state.count_full_sync(reason));
-        server.host.log(LogLevel::Notice, &reason.log_line());
+        let opening = if server.host.logs_as_member() { "Full resync from the primary. " } else { "" };
+        server.host.log(LogLevel::Notice, &format!("{opening}{}", reason.log_line()));
     }
 }
 

@@ -80,13 +80,13 @@ impl Applier<'_> {
         self.executor.publish_control(|control| (control.loading, control.async_loading) = (!serves, serves));
         if load.old == OldData::Flush {
             self.retire_old_data();
-            server.host.log(LogLevel::Notice, log_text::replica::FLUSHING);
+            server.host.log_step(LogLevel::Notice, log_text::replica::FLUSHING);
             flush(&mut self.executor);
             // No primary may be asked to continue the previous history.
             server.journal.set_history(History::new(replication_id(&*server.host)));
             server.replication.with(|state| state.set_hollow(true));
         }
-        server.host.log(LogLevel::Notice, log_text::replica::LOADING);
+        server.host.log_step(LogLevel::Notice, log_text::replica::LOADING);
         if !load.is_short {
             self.executor.lease.release();
         }
@@ -157,11 +157,13 @@ impl Applier<'_> {
         }
         Staged::wake_blocked_clients(&mut self.executor, db);
         self.executor.lease.release();
-        server.host.log(LogLevel::Notice, log_text::replica::FINISHED);
+        server.host.log_step(LogLevel::Notice, log_text::replica::FINISHED);
         let seconds = server.engine.clock().nanos().saturating_sub(self.sync_began) as f64 / 1e9;
         server.host.log(LogLevel::Notice, &log_text::replica::full_sync_loaded(told.keys, bytes, seconds));
         if let Some(base) = base {
-            server.host.log(LogLevel::Notice, &log_text::aof::received_base(&base.to_string_lossy(), load.is_stored));
+            server
+                .host
+                .log_step(LogLevel::Notice, &log_text::aof::received_base(&base.to_string_lossy(), load.is_stored));
         }
         Ok(())
     }
@@ -199,7 +201,7 @@ impl Applier<'_> {
     }
 
     fn abandon_load(&mut self) {
-        self.server.host.log(LogLevel::Notice, log_text::replica::DISCARDING);
+        self.server.host.log_step(LogLevel::Notice, log_text::replica::DISCARDING);
         self.wait_for_global_lock();
         self.executor.publish_control(|control| (control.loading, control.async_loading) = (false, false));
         self.executor.lease.release();

@@ -146,7 +146,7 @@ fn is_standby(server: &Server) -> bool {
 }
 
 fn awaits_leader() -> LinkError {
-    untrusted("Group: a damaged member syncs only from the leader".to_owned())
+    untrusted("Group: a damaged member syncs only from the primary".to_owned())
 }
 
 fn refused(refusal: Refusal) -> LinkError {
