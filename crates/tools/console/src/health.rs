@@ -9,7 +9,7 @@ use crate::timeline::Weight;
 /// One entry for each check that has found something.
 pub fn findings(verdict: &Verdict) -> impl Iterator<Item = Json> {
     verdict.findings.iter().map(|finding| {
-        let weight = match finding.check.gravity {
+        let weight = match finding.gravity {
             Gravity::Danger => Weight::Bad,
             Gravity::Warning => Weight::Warning,
             Gravity::Advice => Weight::Note,

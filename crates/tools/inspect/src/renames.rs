@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 
 use client::Value;
 
+/// The names in one `COMMAND INFO`. All at once would take long enough to show in the slow log.
+const BATCH: usize = 24;
+
 /// Commands that do not answer to their original names, in lower case.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Hidden {
@@ -20,11 +23,12 @@ impl Hidden {
             return Ok(None);
         }
         all.extend(names(&ask(&["ACL", "CAT", "slow"])?));
-        let words: Vec<&str> = ["COMMAND", "INFO"].into_iter().chain(all.iter().map(String::as_str)).collect();
-        let reply = ask(&words)?;
-        let Some(infos) = reply.as_array() else { return Ok(None) };
-        let missing: Vec<&String> =
-            all.iter().zip(infos).filter(|it| it.1.as_array().is_none()).map(|it| it.0).collect();
+        let (all, mut missing) = (Vec::from_iter(all), Vec::new());
+        for batch in all.chunks(BATCH) {
+            let reply = ask(&Vec::from_iter(["COMMAND", "INFO"].into_iter().chain(batch.iter().map(String::as_str))))?;
+            let Some(infos) = reply.as_array() else { return Ok(None) };
+            missing.extend(batch.iter().zip(infos).filter(|it| it.1.as_array().is_none()).map(|it| it.0));
+        }
         if missing.is_empty() {
             return Ok(Some(Hidden::default()));
         }
@@ -52,4 +56,23 @@ fn names(reply: &Value) -> BTreeSet<String> {
         Some(name.split('|').next()?.to_lowercase())
     };
     reply.as_array().unwrap_or_default().iter().filter_map(name).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_renamed_command_is_found_with_short_requests() {
+        let all = || Value::Array((0..450).map(|n| Value::Bulk(format!("c{n}").into_bytes())).collect());
+        let hidden = Hidden::read(|words| match words {
+            ["COMMAND", "INFO", names @ ..] if names.len() > 50 => Err(names.len()),
+            ["COMMAND", "INFO", names @ ..] => {
+                let info = |name: &&str| if *name == "c99" { Value::Null } else { Value::Array(Vec::new()) };
+                Ok(Value::Array(names.iter().map(info).collect()))
+            }
+            _ => Ok(all()),
+        });
+        assert_eq!(hidden, Ok(Some(Hidden { renamed: ["c99".to_owned()].into(), ..Hidden::default() })));
+    }
 }

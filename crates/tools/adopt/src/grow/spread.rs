@@ -21,7 +21,7 @@ use crate::work::{PATIENCE, Seen, Work};
 
 /// The checks of `doctor` that mean that the cluster is not built correctly yet. The others judge settings, hosts and past events, which
 /// `finish` cannot change.
-const FAULTS: [&str; 17] = [
+const FAULTS: [&str; 19] = [
     "login-fails",
     "slots-uncovered",
     "cluster-down",
@@ -33,12 +33,14 @@ const FAULTS: [&str; 17] = [
     "out-of-reach",
     "proxy-not-ready",
     "link-down",
+    "first-sync",
     "replica-late",
     "replica-differs",
     "no-successor",
     "no-way-back",
     "empty-restart",
     "aof-failed",
+    "dir-unwritable",
 ];
 
 /// How often the shards are measured and leveled at most. Data that keep changing are never exactly even; `doctor` judges the result.
@@ -205,7 +207,7 @@ impl Step for Check {
                 true => "as on the old server",
                 false => "from the hosts, the number of nodes or the load",
             };
-            work.screen.tell(&format!("{}  {} ({origin})", check.gravity.label(), check.title));
+            work.screen.tell(&format!("{}  {} ({origin})", finding.gravity.label(), check.title));
         }
         if !verdict.findings.is_empty() {
             work.screen.tell(&format!("for the remedies, run: {doctor}"));

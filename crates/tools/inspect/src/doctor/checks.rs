@@ -2,6 +2,7 @@
 
 mod access;
 mod balance;
+mod causes;
 mod clients;
 mod cluster;
 mod drift;
@@ -23,11 +24,13 @@ mod speed;
 mod standbys;
 mod survival;
 
+use client::Address;
 use discovery::Fields;
 
 use super::survival::group::Group;
 use super::survival::{Risk, risks};
 use crate::picture::{Picture, Server};
+use crate::text::shown;
 
 /// One thing that can be wrong.
 pub struct Check {
@@ -102,6 +105,8 @@ pub enum Remedy {
 /// A check that found something.
 pub struct Finding {
     pub check: &'static Check,
+    /// That of its check, or of a worse finding that it explains and replaces.
+    pub gravity: Gravity,
     pub cases: Vec<Case>,
 }
 
@@ -156,12 +161,13 @@ pub fn examine(picture: &Picture) -> Vec<Finding> {
     let risks = risks(&groups);
     let all = CHECKS.iter().flat_map(|subject| subject.iter());
     let mut findings: Vec<Finding> = all
-        .map(|check| Finding { check, cases: cases(check, picture, &risks) })
+        .map(|check| Finding { check, gravity: check.gravity, cases: cases(check, picture, &risks) })
         .filter(|f| !f.cases.is_empty())
         .collect();
     logins::fold_symptoms(picture, &mut findings);
     group::fold_symptoms(picture, &mut findings);
-    findings.sort_by_key(|finding| finding.check.gravity);
+    causes::fold_symptoms(picture, &groups, &mut findings);
+    findings.sort_by_key(|finding| finding.gravity);
     findings
 }
 
@@ -187,6 +193,15 @@ fn cases<'g>(check: &Check, picture: &Picture, risks: &[(&'g Group<'g>, Risk<'g>
         Look::All(look) => look(picture).into_iter().collect(),
         Look::Cases(look) => look(picture),
         Look::Risk(look) => risks.iter().filter_map(|(group, risk)| look(group, *risk)).collect(),
+    }
+}
+
+/// An address, and why the server there could not be read, if so.
+fn with_failure(picture: &Picture, address: &Address) -> String {
+    let place = shown(&address.to_string());
+    match picture.find(address).filter(|server| server.info.is_empty()) {
+        Some(server) => format!("{place} ({})", server.silence()),
+        None => place,
     }
 }
 

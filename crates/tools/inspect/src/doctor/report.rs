@@ -69,8 +69,8 @@ fn line(server: &Server) -> String {
 }
 
 fn write(out: &mut String, finding: &Finding, is_bold: bool) {
-    let label = finding.check.gravity.label();
-    let (on, off) = match finding.check.gravity {
+    let label = finding.gravity.label();
+    let (on, off) = match finding.gravity {
         _ if !is_bold => ("", ""),
         Gravity::Danger => ("\x1b[1;31m", "\x1b[0m"),
         _ => ("\x1b[1m", "\x1b[0m"),
@@ -165,8 +165,8 @@ pub fn json(verdict: &Verdict) -> String {
             "unseen": Value::from_iter(unseen),
         })
     });
-    let findings = verdict.findings.iter().map(|Finding { check, cases }| {
-        let gravity = match check.gravity {
+    let findings = verdict.findings.iter().map(|Finding { check, gravity, cases }| {
+        let gravity = match gravity {
             Gravity::Danger => "danger",
             Gravity::Warning => "warning",
             Gravity::Advice => "advice",
@@ -226,7 +226,8 @@ mod tests {
             |place: &str| Case { place: place.to_owned(), ..Case::new("as \"sky\"").tell(&server, "CONFIG SET a b") };
         let mut verdict =
             Verdict::of(vec![Site { picture: Picture { servers, ..Picture::default() }, ..Site::default() }]);
-        verdict.findings = vec![Finding { check: &CHECK, cases: vec![case("a:1"), case("b:2")] }];
+        verdict.findings =
+            vec![Finding { check: &CHECK, gravity: CHECK.gravity, cases: vec![case("a:1"), case("b:2")] }];
         verdict
     }
 

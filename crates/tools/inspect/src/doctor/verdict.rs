@@ -35,12 +35,15 @@ impl Verdict {
                     case.fact = format!("site {}: {}", shown(&site.name), case.fact);
                 }
                 match findings.iter_mut().find(|known| known.check.name == finding.check.name) {
-                    Some(known) => known.cases.extend(finding.cases),
+                    Some(known) => {
+                        known.gravity = known.gravity.min(finding.gravity);
+                        known.cases.extend(finding.cases);
+                    }
                     None => findings.push(finding),
                 }
             }
         }
-        findings.sort_by_key(|finding| finding.check.gravity);
+        findings.sort_by_key(|finding| finding.gravity);
         single_points_of_failure.sort();
         single_points_of_failure.dedup();
         Verdict { sites, findings, single_points_of_failure, unknowns }
@@ -64,7 +67,7 @@ impl Verdict {
     pub fn summary(&self) -> String {
         let kinds = [(Gravity::Danger, "critical problem"), (Gravity::Warning, "warning"), (Gravity::Advice, "notice")];
         let counts = kinds.into_iter().filter_map(|(gravity, name)| {
-            let count = self.findings.iter().filter(|finding| finding.check.gravity == gravity).count();
+            let count = self.findings.iter().filter(|finding| finding.gravity == gravity).count();
             (count > 0).then(|| several(count as i64, name))
         });
         let counts: Vec<String> = counts.collect();

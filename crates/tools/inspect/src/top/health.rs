@@ -1,7 +1,7 @@
 //! The lines above the tables that show `doctor`'s verdict, and the active-active sites.
 
 use super::table::{Line, Style};
-use crate::doctor::{Gravity, Verdict};
+use crate::doctor::{Finding, Gravity, Verdict};
 use crate::sites::Site;
 use crate::text::{several, shown};
 
@@ -11,9 +11,9 @@ pub fn findings(verdict: Option<&Verdict>, most: usize) -> Vec<Line> {
     let hint =
         if verdict.unchecked().is_empty() && verdict.findings.is_empty() { "" } else { " See rubellite doctor." };
     let mut lines = vec![Line::new(Style::Plain, format!(" {}{hint}", verdict.summary()))];
-    for check in verdict.findings.iter().map(|finding| finding.check) {
-        let style = if check.gravity == Gravity::Advice { Style::Plain } else { Style::Alarm };
-        lines.push(Line::new(style, format!(" {:9}{}", check.gravity.label(), check.title)));
+    for Finding { check, gravity, .. } in &verdict.findings {
+        let style = if *gravity == Gravity::Advice { Style::Plain } else { Style::Alarm };
+        lines.push(Line::new(style, format!(" {:9}{}", gravity.label(), check.title)));
     }
     Line::block(lines, most)
 }

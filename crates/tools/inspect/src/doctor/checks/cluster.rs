@@ -1,10 +1,11 @@
 //! Whether the cluster serves every key.
 
+use client::Address;
 use cluster_admin::{Node, Slot};
 
 use super::Gravity::{Danger, Warning};
 use super::group::{covers, weaker_settings};
-use super::{Case, Check, Look};
+use super::{Case, Check, Look, with_failure};
 use crate::picture::{Picture, Server};
 use crate::text::{several, shell_word, shown};
 
@@ -50,9 +51,7 @@ pub const CHECKS: &[Check] = &[
         title: "Cluster nodes are marked FAIL or PFAIL",
         why: "A failed primary's slots are unavailable until a replica is promoted, and another failure may lose data.",
         look: Look::All(|picture| {
-            let nodes = &picture.data().find(|server| !server.nodes.is_empty())?.nodes;
-            let failed: Vec<String> =
-                nodes.iter().filter(|node| node.has_flag("fail") || node.has_flag("fail?")).map(address).collect();
+            let failed = Vec::from_iter(failed_nodes(picture).map(|address| with_failure(picture, &address)));
             (!failed.is_empty()).then(|| {
                 Case::new(failed.join(", "))
                     .say("Restart them, or remove decommissioned nodes with `--cluster del-node`.")
@@ -104,6 +103,12 @@ pub const CHECKS: &[Check] = &[
         }),
     },
 ];
+
+/// The nodes that are marked FAIL or PFAIL.
+pub fn failed_nodes(picture: &Picture) -> impl Iterator<Item = Address> {
+    let nodes = picture.data().find(|server| !server.nodes.is_empty()).into_iter().flat_map(|server| &server.nodes);
+    nodes.filter(|node| node.has_flag("fail") || node.has_flag("fail?")).map(|node| Address::tcp(&node.host, node.port))
+}
 
 fn lost_majority(picture: &Picture) -> Option<Case> {
     let cluster = picture.cluster()?;

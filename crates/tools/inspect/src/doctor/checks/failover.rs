@@ -3,6 +3,8 @@
 use client::Address;
 use discovery::Fields;
 
+use super::Remedy;
+use super::causes::is_silent;
 use super::durability::group;
 use crate::picture::{Picture, Server};
 use crate::{durability, hello};
@@ -24,6 +26,11 @@ const NO_WITNESSES: &str = "Primary down, and the group has no witnesses. Restar
                             and run DURABILITY FORCE on the replica that recovery-needed names.";
 const NO_LEADER: &str = "Its primary does not lead the group, so it refuses to sync and keeps its data. If that lasts, \
                          promote a replica of the in-sync set, or see recovery-needed.";
+
+/// Whether a remedy of `link-down` is the outlook for a primary that is down.
+pub fn is_outlook(remedy: &Remedy) -> bool {
+    matches!(remedy, Remedy::Say(text) if text.starts_with("Primary down") || text == IN_PROGRESS)
+}
 
 /// The outlook for a replica whose link is down; `None` if its primary appears to be up.
 pub fn of_replica(picture: &Picture, replica: &Server) -> Option<&'static str> {
@@ -123,7 +130,5 @@ fn has_never_synced(replica: &Server) -> bool {
 
 /// A server that rejects the password is up, and does not count.
 fn is_unreachable(picture: &Picture, address: &Address) -> bool {
-    picture
-        .find(address)
-        .is_some_and(|server| server.info.is_empty() && server.failure().is_some_and(|it| it.is_down()))
+    picture.find(address).is_some_and(is_silent)
 }

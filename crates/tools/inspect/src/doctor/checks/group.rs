@@ -112,7 +112,7 @@ const SYMPTOMS: [&str; 10] = [
 
 pub fn fold_symptoms(picture: &Picture, findings: &mut Vec<Finding>) {
     if findings.iter().any(|finding| CAUSES.contains(&finding.check.name)) {
-        for Finding { check, cases } in findings.iter_mut() {
+        for Finding { check, cases, .. } in findings.iter_mut() {
             let is_symptom = |member: &Server| match check.name {
                 "shared-config-failed" => !member.info.is_linked() && !leads(member),
                 name => SYMPTOMS.contains(&name),
@@ -166,7 +166,7 @@ fn down(picture: &Picture) -> Vec<Case> {
     let case = |server: &&Server| {
         let case = at(server, server.silence()).say(
             "Start it. If its disk is lost, start it with an empty directory, never with a backup. If its host is \
-             gone, replace its address with CONFIG SET group.",
+             gone, start a server on another one, and run rubellite group replace.",
         );
         if is_passing { case.say("The others are a majority, so run doctor again in a few seconds.") } else { case }
     };
@@ -211,7 +211,7 @@ fn waiting(picture: &Picture) -> Vec<Case> {
 fn removed(picture: &Picture) -> Vec<Case> {
     let case = |server: &Server| {
         at(server, format!("the members are {}", names(group::list(&server.info))))
-            .say("Stop it. To let it return, list it again with CONFIG SET group.")
+            .say("Stop it. To let it return in place of another member, run rubellite group replace.")
     };
     picture.servers.iter().filter(|server| group::is_removed(&server.info)).map(case).collect()
 }
@@ -225,7 +225,7 @@ fn remedy(reason: &str) -> &'static str {
         }
         "login-refused" => "Give every member the same member-password. Without one, protected-mode refuses them.",
         "lists-differ" => "Give every member the same group line, and restart those that you change.",
-        "not-listed" => "Correct its group line, or add its address with CONFIG SET group on the primary.",
+        "not-listed" => "Correct its group line. If it is to take the place of a member, run rubellite group replace.",
         "listed-twice" => "Two of the addresses lead to one server. Correct the group line on every member.",
         "several-with-data" => {
             "A new group takes its data from one server. Stop the others, move their directories away, and start them."

@@ -1,9 +1,8 @@
 //! Logins that would fail at the next failover, and the findings that are only their symptoms.
 
-use std::collections::BTreeSet;
-
 use super::Gravity::Danger;
-use super::{Case, Check, Finding, Look, Remedy};
+use super::causes::Symptoms;
+use super::{Case, Check, Finding, Look};
 use crate::compare::PASSWORD;
 use crate::doctor::survival::logins::{MEMBER, Problem, Refusal, refusals, refused_after_restart};
 use crate::login::Link;
@@ -157,7 +156,7 @@ pub fn fold_symptoms(picture: &Picture, findings: &mut Vec<Finding>) {
     if findings.iter().all(|finding| finding.check.name != NAME) {
         return;
     }
-    let mut explained = BTreeSet::new();
+    let mut explained = Symptoms::default();
     for refusal in refusals(picture).iter().filter(|it| !is_no_way_back(it)) {
         let monitored = picture.data().filter(|primary| {
             refusal.login.link == Link::Sentinels
@@ -165,21 +164,10 @@ pub fn fold_symptoms(picture: &Picture, findings: &mut Vec<Finding>) {
         });
         let ends = [refusal.source, refusal.target].into_iter().chain(picture.primary_of(refusal.target));
         for place in ends.chain(monitored) {
-            explained.extend(symptoms(picture, refusal).iter().map(|name| (*name, place.address.to_string())));
+            explained.add(symptoms(picture, refusal), &place.address);
         }
     }
-    let mut folded = Vec::new();
-    for Finding { check, cases } in findings.iter_mut() {
-        let before = cases.len();
-        cases.retain(|case| !explained.contains(&(check.name, case.place.clone())));
-        folded.extend((cases.len() < before).then(|| format!("{} ({})", check.title, check.name)));
-    }
-    findings.retain(|finding| !finding.cases.is_empty());
-    let cause = findings.iter_mut().find(|it| it.check.name == NAME).and_then(|it| it.cases.last_mut());
-    if let Some(case) = cause.filter(|_| !folded.is_empty()) {
-        case.remedies
-            .push(Remedy::Say(format!("Then run doctor again. This probably also explains: {}.", folded.join("; "))));
-    }
+    explained.fold_into(NAME, findings);
 }
 
 #[cfg(test)]

@@ -7,6 +7,13 @@ use crate::text::{several, shown, span};
 
 pub const CHECKS: &[Check] = &[
     Check {
+        name: "dir-unwritable",
+        gravity: Danger,
+        title: "A server cannot create files in its directory",
+        why: "Every save and AOF rewrite fails, even while the server still accepts writes.",
+        look: Look::Data(unwritable_dir),
+    },
+    Check {
         name: "save-failed",
         gravity: Danger,
         title: "The last snapshot failed",
@@ -154,6 +161,24 @@ pub const CHECKS: &[Check] = &[
     },
 ];
 
+fn unwritable_dir(server: &Server) -> Option<Case> {
+    let needs_files = keeps_nothing(server) != Some(true) || server.is_in_cluster();
+    let status = server.info.get("dir_status").filter(|status| *status != "ok" && needs_files)?;
+    let mut dir = shown(server.config.get("dir").filter(|dir| !dir.is_empty()).unwrap_or("dir"));
+    if status == "deleted" {
+        let case = Case::new(format!("{dir} has been deleted, so a restart would find no data"));
+        return Some(case.say("Copy its data before it stops:").tell(server, "--rdb dump.rdb").say(
+            "Then create the directory again, and restart it. A replica or a member of a group refills from its primary. \
+             If no server has its files any more, restore that snapshot.",
+        ));
+    }
+    if status == "aof-unwritable" {
+        dir = format!("{dir}/{}", shown(server.config.get("appenddirname").unwrap_or("appenddirname")));
+    }
+    let case = Case::new(format!("{dir}: {}", shown(server.info.text("dir_error"))));
+    Some(case.say("Make it writable for the server's user, or remount its file system. No restart is needed."))
+}
+
 fn shared_files(picture: &Picture, server: &Server) -> Option<Case> {
     // Containers on one host have the same paths, but usually also the same process ID or inner port.
     let neighbours = picture.data().filter(|other| {
@@ -189,6 +214,8 @@ fn with_log(server: &Server, case: Case) -> Case {
 
 #[cfg(test)]
 pub const EXAMPLES: &[(&str, &str)] = &[
+    ("dir-unwritable", "dir_status:deleted"),
+    ("dir-unwritable", "dir_status:unwritable; appendonly=no"),
     ("save-failed", "rdb_last_bgsave_status:err"),
     ("aof-failed", "aof_last_write_status:err"),
     ("archive-behind", "archive_lag_seconds:300"),

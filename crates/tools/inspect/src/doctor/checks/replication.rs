@@ -1,13 +1,15 @@
 //! Whether copies are whole, near and able to take over.
 
+use discovery::Fields;
+
 use super::Gravity::{Advice, Danger, Warning};
-use super::{Case, Check, Look, failover, group};
+use super::{Case, Check, Look, causes, failover};
 use crate::access::Failure;
-use crate::picture::Server;
+use crate::picture::{Picture, Server};
 use crate::text::{bytes, shown, span};
 
 /// A replica that has not acknowledged anything for so many seconds is late.
-const LATE: i64 = 10;
+pub const LATE: i64 = 10;
 /// How long the backlog should bridge.
 const BRIDGE: f64 = 60.0;
 
@@ -19,18 +21,27 @@ pub const CHECKS: &[Check] = &[
         why: "It may serve stale data until the link is restored or a failover completes.",
         look: Look::Member(|picture, server| {
             let is_down = server.is_replica() && server.info.get("master_link_status")? != "up";
-            let loads = server.info.is("master_sync_in_progress", "1");
             is_down.then(|| {
                 let (host, port) = (shown(server.info.text("master_host")), server.info.text("master_port"));
                 let since = server.info.int("master_link_down_since_seconds").filter(|since| *since >= 0);
                 let since = since.map(|since| format!(" for {}", span(since))).unwrap_or_default();
                 let case = Case::new(format!("no link to {host}:{port}{since}"));
-                if loads {
-                    return case.say("A full sync is in progress.");
+                if let Some(progress) = sync_progress(picture, server) {
+                    return case.say(format!("It is in a full sync, and {progress}. If that repeats, see its log."));
                 }
                 let outlook = failover::of_replica(picture, server);
                 case.say(outlook.unwrap_or("See the replica's log. Check the address, masterauth and the network."))
             })
+        }),
+    },
+    Check {
+        name: "first-sync",
+        gravity: Advice,
+        title: "A replica is in its first sync",
+        why: "Until that has finished, it lacks the data and cannot take over.",
+        look: Look::Member(|picture, server| {
+            let progress = sync_progress(picture, server).filter(|_| is_in_first_sync(picture, server))?;
+            Some(Case::new(format!("it {progress}")).say("Run doctor again to follow its progress."))
         }),
     },
     Check {
@@ -162,7 +173,9 @@ pub const CHECKS: &[Check] = &[
         title: "A server is unreachable",
         why: "No checks were run on it.",
         look: Look::All(|picture| {
-            let is_silent = |it: &&Server| it.info.is_empty() && !it.lacks_login() && !group::is_down(picture, it);
+            let is_silent = |it: &&Server| {
+                it.info.is_empty() && !it.lacks_login() && causes::reporter(picture, it) == "out-of-reach"
+            };
             let silent = || picture.servers.iter().filter(is_silent);
             let away: Vec<String> = silent().map(reason).collect();
             let remedy = if silent().all(|server| server.away == Some(Failure::NotListening)) {
@@ -208,6 +221,39 @@ pub const CHECKS: &[Check] = &[
     },
 ];
 
+/// How far a replica's full sync has come; `None` if it is in none.
+fn sync_progress(picture: &Picture, replica: &Server) -> Option<String> {
+    let info = Some(&replica.info).filter(|info| replica.is_replica() && !info.is_linked())?;
+    // A replica notices only after `repl-timeout` that its primary hangs.
+    let primary = picture.primary_of(replica);
+    if primary.is_some_and(causes::is_silent) && !info.is("loading", "1") {
+        return None;
+    }
+    let mut links = primary.into_iter().flat_map(|primary| primary.info.replicas());
+    let is_listed = links.any(|link| !link.is_online && replica.addresses().any(|own| *own == link.address));
+    if !is_listed && !info.is("master_sync_in_progress", "1") {
+        return None;
+    }
+    Some(match (info.int("master_sync_read_bytes").unwrap_or(0), info.int("master_sync_total_bytes").unwrap_or(0)) {
+        (..=0, _) if info.is("loading", "1") => "loads the snapshot".to_owned(),
+        (..=0, _) => "waits for its primary to send a snapshot".to_owned(),
+        (read, ..=0) => format!("has received {}", bytes(read)),
+        (read, total) => format!("has received {} of {}", bytes(read), bytes(total)),
+    })
+}
+
+/// Whether a replica is in a full sync with a primary that it has not been linked to, and has not had to start over.
+pub fn is_in_first_sync(picture: &Picture, replica: &Server) -> bool {
+    let info = &replica.info;
+    // Rubellite counts the seconds from a REPLICAOF too, but reports why a link has ended.
+    let has_failed = info.get("master_link_down_reason").is_some();
+    let is_new = info.is("master_link_down_since_seconds", "-1") || replica.program().0 == "Rubellite" && !has_failed;
+    let reasons = Fields::of_words(info.text("full_sync_reasons"), ',');
+    let is_repeated =
+        has_failed && reasons.iter().map(|(name, _)| reasons.number(name)).fold(0, u64::saturating_add) > 1;
+    is_new && !is_repeated && sync_progress(picture, replica).is_some()
+}
+
 /// How much of the stream is kept for a disconnected replica, and the directive that raises it.
 fn backlog(server: &Server) -> Option<(i64, &'static str)> {
     let memory = server.info.int("repl_backlog_size")?;
@@ -226,6 +272,7 @@ fn reason(server: &Server) -> String {
 #[cfg(test)]
 pub const EXAMPLES: &[(&str, &str)] = &[
     ("link-down", "role:slave; master_link_status:down; master_host:h; master_port:1"),
+    ("first-sync", "role:slave; master_sync_in_progress:1; master_link_status:down; master_link_down_since_seconds:-1"),
     ("replica-late", "connected_slaves:1; slave0:ip=h,port=1,state=online,offset=5,lag=60"),
     ("replica-late", "connected_slaves:1; slave0:ip=h,port=1,state=wait_bgsave,offset=0,lag=0"),
     ("small-backlog", "connected_slaves:1; master_repl_offset:900000000000"),

@@ -1,7 +1,9 @@
 //! Whether Sentinels monitor a primary, and could fail it over now.
 
+use discovery::Fields;
+
 use super::Gravity::{Advice, Danger};
-use super::{Case, Check, Look, failover};
+use super::{Case, Check, Look, failover, with_failure};
 use crate::hello;
 use crate::text::shown;
 
@@ -30,11 +32,10 @@ pub const CHECKS: &[Check] = &[
         title: "A monitored primary is down",
         why: "Clients cannot write until it recovers or a replica is promoted.",
         look: Look::Watched(|picture, sentinel, primary| {
-            let flags = primary.get("flags")?;
-            let is_down = flags.split(',').any(|flag| matches!(flag, "s_down" | "o_down" | "disconnected"));
-            let name = primary.text("name");
-            is_down.then(|| {
-                let case = Case::new(format!("{}: {}", shown(name), shown(flags)));
+            let (name, flags) = (primary.text("name"), primary.text("flags"));
+            is_down(primary).then(|| {
+                let at = primary.address("ip", "port").map(|it| format!(" at {}", with_failure(picture, &it)));
+                let case = Case::new(format!("{}{}: {}", shown(name), at.unwrap_or_default(), shown(flags)));
                 failover::of_monitored(picture, primary)
                     .into_iter()
                     .fold(case, Case::say)
@@ -58,6 +59,11 @@ pub const CHECKS: &[Check] = &[
         }),
     },
 ];
+
+/// Whether an entry of `SENTINEL MASTERS` shows a primary that does not answer.
+pub fn is_down(primary: &Fields) -> bool {
+    primary.text("flags").split(',').any(|flag| matches!(flag, "s_down" | "o_down" | "disconnected"))
+}
 
 #[cfg(test)]
 pub const EXAMPLES: &[(&str, &str)] = &[

@@ -3,6 +3,7 @@
 use super::Gravity::{Advice, Warning};
 use super::{Case, Check, Look, percent};
 use crate::facts::Slow;
+use crate::picture::Server;
 use crate::text::{count, micros};
 
 /// Commands that go through a whole value or keyspace, and what does the same in steps.
@@ -33,19 +34,21 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "big-keys",
         gravity: Warning,
-        title: "Slow commands operate on large values",
+        title: "Commands whose time grows with the data were slow",
         why: "They block clients that need the same data, and all clients of a single-threaded server.",
         look: Look::Data(|server| {
             let (worst, remedy) = server
                 .slow
                 .iter()
-                .filter_map(|slow| Some((slow, whole(slow)?)))
+                .filter_map(|slow| Some((slow, whole(server, slow)?)))
                 .max_by_key(|(slow, _)| slow.micros)
                 .filter(|(slow, _)| slow.micros >= 10_000)?;
-            let alike = server.slow.iter().filter(|slow| whole(slow).is_some()).count();
+            let alike = server.slow.iter().filter(|slow| whole(server, slow).is_some()).count();
             let fact =
                 format!("{} took {}, one of {alike} in the slow log", worst.shown(2), micros(worst.micros as f64));
-            Some(Case::new(fact).say(remedy).run(format!("{} --bigkeys", server.command_line())))
+            let case =
+                Case::new(fact).say(remedy).say("If no value is large, the host was probably busy. To find out:");
+            Some(case.run(format!("{} --bigkeys", server.command_line())))
         }),
     },
     Check {
@@ -116,14 +119,17 @@ pub const CHECKS: &[Check] = &[
 ];
 
 /// What helps against a command that goes through everything; `None` when it does not.
-fn whole(slow: &Slow) -> Option<&'static str> {
+fn whole(server: &Server, slow: &Slow) -> Option<&'static str> {
     let name = slow.words.first()?;
-    WHOLE.iter().find(|(whole, _)| name.eq_ignore_ascii_case(whole.as_bytes())).map(|(_, remedy)| *remedy)
+    let (name, remedy) = WHOLE.iter().find(|(whole, _)| name.eq_ignore_ascii_case(whole.as_bytes()))?;
+    // Such a DEL is an UNLINK, whose time does not depend on the value.
+    (*name != "DEL" || !server.config.is("lazyfree-lazy-user-del", "yes")).then_some(*remedy)
 }
 
 #[cfg(test)]
 pub const EXAMPLES: &[(&str, &str)] = &[
     ("big-keys", "slow 15000 GET a; slow 250000 hgetall users"),
+    ("big-keys", "slow 15000 DEL a; lazyfree-lazy-user-del=no"),
     ("keys-used", "cmdstat_keys:calls=50,usec=500000,usec_per_call=10000.00"),
     ("long-pauses", "event fork 900"),
     ("slow-fork", "latest_fork_usec:700000"),

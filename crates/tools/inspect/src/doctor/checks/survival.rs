@@ -143,7 +143,7 @@ fn add_replica(case: Case, group: &Group<'_>, shard: &Shard<'_>) -> Case {
             let flags = format!(" --cluster-replica --cluster-primary-id {}", shell_word(shard.primary.id));
             with_manager(case, group, "add-node <new-host:port>", &flags)
         }
-        _ if group.has_members() => case.say("Add members on other hosts with CONFIG SET group."),
+        _ if group.has_members() => case.say("Move members to other hosts with rubellite group replace."),
         (_, client::Address::Tcp { port, .. }) => {
             case.say(format!("On a server on another host: REPLICAOF {} {port}", shown(&shard.primary.host)))
         }
@@ -180,7 +180,7 @@ fn no_majority(group: &Group<'_>, domain: Domain<'_>, shortage: Shortage) -> Cas
         return spread_primaries(Case::new(format!("{fact}. It has {}", listed(&lost))), group, domain);
     };
     if group.has_members() {
-        let remedy = format!("Run the members {}. CONFIG SET group replaces one.", spread_over(domain));
+        let remedy = format!("Run the members {}. rubellite group replace moves one.", spread_over(domain));
         return at(&group.shards[0].primary, too_few(group, domain, "its members", sentinels.len(), shortage))
             .say(remedy);
     }

@@ -67,7 +67,7 @@ fn healthy() -> Server {
     server
 }
 
-fn picture(example: &str) -> Picture {
+pub fn picture(example: &str) -> Picture {
     let machine = "overcommit=1 somaxconn=4096 clocksource=tsc total=16000000000 available=9000000000";
     let machine = Some(Fields::of_words(machine, ' '));
     let mut picture = Picture { servers: vec![healthy()], machine, ..Picture::default() };
@@ -226,16 +226,17 @@ fn a_server_that_tells_nothing_has_no_findings() {
 #[test]
 fn the_worst_comes_first() {
     let findings = examine(&picture("appendfsync=no; role:slave; master_link_status:down; aof_delayed_fsync:7"));
-    let gravities: Vec<_> = findings.iter().map(|finding| finding.check.gravity).collect();
+    let gravities: Vec<_> = findings.iter().map(|finding| finding.gravity).collect();
     assert!(gravities.is_sorted() && gravities[0] == Gravity::Danger, "{gravities:?}");
 }
 
-/// The remedies of a check, with the primary at 10.0.0.1:7000 in the state `primary` and one replica of it.
+/// The cases of a check, or of the cause that replaces it, with the primary at 10.0.0.1:7000 in the state `primary` and one replica of it.
 fn remedies(check: &str, primary: &str, rest: &str) -> String {
     let replica = "role:slave; master_link_status:down; master_host:10.0.0.1; master_port:7000";
     let findings = examine(&picture(&format!("{primary}; another; {replica}; {rest}")));
-    let finding = findings.iter().find(|finding| finding.check.name == check).expect("the check fires");
-    format!("{:?}", finding.cases[0].remedies)
+    let names_it = |finding: &&Finding| format!("{:?}", finding.cases).contains(&format!("({check})"));
+    let finding = findings.iter().find(|it| it.check.name == check || names_it(it)).expect("the check fires");
+    format!("{:?}", finding.cases)
 }
 
 #[test]
