@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 """All fuzz targets by turns, on the stable toolchain, and what came of it.
 
-  fuzz/campaign.py build [TARGET ...]
+  fuzz/campaign.py build
   fuzz/campaign.py run [TARGET ...] [--minutes 120] [--jobs 2]
   fuzz/campaign.py table
 
 `run` goes on until the targets have had so many minutes of a processor in sum, those of earlier runs included. A target that
-has found something rests until it is built again; the input and the fuzzer's words are in `fuzz/artifacts/<target>/`. `build`
+has found something rests until the next build; the input and the fuzzer's words are in `fuzz/artifacts/<target>/`. `build`
 may be called meanwhile. To begin anew, remove `fuzz/corpus`.
 """
 
@@ -28,8 +28,8 @@ import time
 
 FUZZ = pathlib.Path(__file__).resolve().parent
 BUILT = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", FUZZ / "target")).resolve()
-# Copies, so that a build disturbs no fuzzer.
-PROGRAMS = BUILT / "fuzzers"
+# A copy, so that a build disturbs no running fuzzer.
+PROGRAM = BUILT / "fuzzer"
 CORPUS, SEEDS, ARTIFACTS = FUZZ / "corpus", FUZZ / "seeds", FUZZ / "artifacts"
 LEDGER = CORPUS / "slices.jsonl"
 
@@ -71,24 +71,23 @@ class Slice:
     found: bool
 
 
-def build(targets: list[str]) -> None:
-    """Builds the fuzzers with AddressSanitizer, assertions and checks for overflow."""
+def build() -> None:
+    """Builds the fuzzer with AddressSanitizer, assertions and checks for overflow."""
     host = subprocess.check_output(["rustc", "--print", "host-tuple"], text=True).strip()
     profile = ["opt-level=1", "codegen-units=1", "debug-assertions=true", "overflow-checks=true"]
     profile += [f"rustflags={json.dumps(INSTRUMENTS)}", 'build-override.rustflags=["--cfg=fuzzing"]']
     for crate in BYSTANDERS:
         profile += [f"package.{crate}.opt-level=0", f'package.{crate}.rustflags=["--cfg=fuzzing"]']
     # The sanitizer's allocator serves, so an empty archive will do for the server's.
-    PROGRAMS.mkdir(parents=True, exist_ok=True)
+    BUILT.mkdir(parents=True, exist_ok=True)
     if not (nothing := BUILT / "libnothing.a").exists():
         nothing.write_bytes(b"!<arch>\n")
     words = ["cargo", "build", "--release", "--target", host, "-Zprofile-rustflags"]
-    words += [f"--config=profile.release.{line}" for line in profile] + [f"--bin={target}" for target in targets]
+    words += [f"--config=profile.release.{line}" for line in profile]
     told = {"RUSTC_BOOTSTRAP": "1", "CARGO_TARGET_DIR": str(BUILT), "JEMALLOC_OVERRIDE": str(nothing)}
     if subprocess.run(words, cwd=FUZZ, env=os.environ | told, check=False).returncode != 0:
         sys.exit(1)
-    for target in targets:
-        pathlib.Path(shutil.copy(BUILT / host / "release" / target, BUILT / "fuzzer")).replace(PROGRAMS / target)
+    pathlib.Path(shutil.copy(BUILT / host / "release" / "fuzz", BUILT / "fuzzer.new")).replace(PROGRAM)
 
 
 def seconds_of(pid: int) -> float:
@@ -102,10 +101,10 @@ def fuzz(target: str) -> Slice:
     corpus, artifacts = CORPUS / target, ARTIFACTS / target
     for folder in (corpus, artifacts):
         folder.mkdir(parents=True, exist_ok=True)
-    words = [str(PROGRAMS / target), str(corpus), str(SEEDS / target), f"-artifact_prefix={artifacts}/", *LIMITS]
+    words = [str(PROGRAM), str(corpus), str(SEEDS / target), f"-artifact_prefix={artifacts}/", *LIMITS]
     words += [f"-dict={FUZZ / 'words.dict'}", "-print_final_stats=1"]
     with tempfile.TemporaryFile() as log:
-        fuzzer = subprocess.Popen(words, stdout=log, stderr=log)
+        fuzzer = subprocess.Popen(words, env=os.environ | {"FUZZ_TARGET": target}, stdout=log, stderr=log)
         while not (end := os.wait4(fuzzer.pid, os.WNOHANG))[0]:
             if seconds_of(fuzzer.pid) >= SLICE_SECONDS * SHARES.get(target, 1):
                 os.kill(fuzzer.pid, signal.SIGINT)
@@ -140,9 +139,9 @@ def slices() -> list[Slice]:
 
 
 def is_ready(target: str) -> bool:
-    """It is built, and has found nothing since."""
-    program, log = PROGRAMS / target, ARTIFACTS / target / "log"
-    return program.exists() and not (log.exists() and log.stat().st_mtime > program.stat().st_mtime)
+    """The fuzzer is built, and has found nothing in this target since."""
+    log = ARTIFACTS / target / "log"
+    return PROGRAM.exists() and not (log.exists() and log.stat().st_mtime > PROGRAM.stat().st_mtime)
 
 
 def run(targets: list[str], minutes: float, jobs: int) -> None:
@@ -190,7 +189,7 @@ def table(targets: list[str]) -> None:
 
 def main() -> None:
     """Does what the command line says."""
-    known = sorted(file.stem for file in (FUZZ / "fuzz_targets").glob("*.rs"))
+    known = sorted(directory.name for directory in SEEDS.iterdir())
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("what", choices=["build", "run", "table"])
     parser.add_argument("targets", nargs="*", metavar="TARGET", help="all, if none is named")
@@ -201,11 +200,11 @@ def main() -> None:
     if unknown := set(targets) - set(known):
         parser.error(f"no target is called {min(unknown)}")
     if options.what == "build":
-        build(targets)
+        build()
         return
     if options.what == "run":
         if not any(map(is_ready, targets)):
-            parser.error("no fuzzer is ready: build them first")
+            parser.error("no target is ready: run `build` first")
         sow_pages()
         run(targets, options.minutes, options.jobs)
     table(targets)

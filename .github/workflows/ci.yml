@@ -117,9 +117,9 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup toolchain install nightly --profile minimal && cargo install cargo-fuzz --locked
       - run: |
-          for target in $(cargo +nightly fuzz list); do
+          for target in $(ls fuzz/seeds); do
             mkdir -p "fuzz/corpus/$target"
-            cargo +nightly fuzz run "$target" "fuzz/corpus/$target" "fuzz/seeds/$target" -- -max_total_time=60 -max_len=4096
+            FUZZ_TARGET=$target cargo +nightly fuzz run fuzz "fuzz/corpus/$target" "fuzz/seeds/$target" -- -max_total_time=60 -max_len=4096
           done
 
   # Licences, sources, doubled crates, and known holes in what we use.

@@ -9,7 +9,7 @@ use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 use super::{Finding, entries};
 
 /// Directories of the workspace that are searched, besides its top-level files.
-const DIRECTORIES: &[&str] = &[".ci", ".github", "benches", "crates", "docs", "fuzz/fuzz_targets", "utils", "xtask"];
+const DIRECTORIES: &[&str] = &[".ci", ".github", "benches", "crates", "docs", "fuzz/src", "utils", "xtask"];
 
 /// Directories whose Markdown files other files mention by their path from the workspace root.
 const MANUAL: &[&str] = &["docs/"];

@@ -1,12 +1,12 @@
 //! Fuzz targets: each parser of untrusted input as a function that takes any bytes and panics if an invariant breaks.
 //!
 //! ```text
-//!   fuzz/fuzz_targets/<name>.rs ─► one of TARGETS ◄─ tests/main.rs: the seeds, and some thousand changed copies of them
+//!   fuzz/src/main.rs ───────────► one of TARGETS ◄─ tests/main.rs: the seeds, and some thousand changed copies of them
 //!   fuzz/seeds/<name>/ ──────────────────────────────┘
 //! ```
 //!
 //! The fuzzer and the tests call the same functions, and an input that found a bug becomes a seed. A new parser needs a
-//! line in [`TARGETS`], a file in `fuzz/fuzz_targets` and at least one seed.
+//! line in [`TARGETS`] and at least one seed.
 #![forbid(unsafe_code)]
 
 mod archives;
@@ -23,7 +23,7 @@ mod wire;
 
 /// A reader under trial.
 pub struct Target {
-    /// As its fuzz target and its folder of seeds are called.
+    /// Its directory in `fuzz/seeds`, and the value of `FUZZ_TARGET`.
     pub name: &'static str,
     /// Takes any bytes.
     pub run: fn(&[u8]),

@@ -1,5 +1,6 @@
 //! A moment of what the fuzzers do for hours: each target takes its seeds, and copies of them that were changed at random.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -10,8 +11,10 @@ use rand::{RngExt, SeedableRng};
 /// Changed copies that each target takes. `HOSTILE_COPIES` asks for more, `RUBELLITE_SEED` for others.
 const COPIES: usize = if cfg!(long_tests) { 600 } else { 20 };
 
+const SEEDS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../fuzz/seeds");
+
 fn seeds(name: &str) -> Vec<(PathBuf, Vec<u8>)> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../fuzz/seeds").join(name);
+    let folder = Path::new(SEEDS).join(name);
     let entries = fs::read_dir(&folder).unwrap_or_else(|why| panic!("{}: {why}", folder.display()));
     let mut paths: Vec<_> = entries.map(|entry| entry.expect("an entry").path()).collect();
     paths.sort();
@@ -68,16 +71,10 @@ fn every_reader_survives_seeds_and_what_is_near_them() {
     });
 }
 
-/// Who adds a target adds what `cargo fuzz` needs, too.
+/// The campaign and the nightly job take the names of the targets from that directory.
 #[test]
 fn every_target_can_be_fuzzed() {
-    let fuzz = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../fuzz");
-    let folder = fuzz.join("fuzz_targets");
-    let programs = fs::read_to_string(fuzz.join("Cargo.toml")).expect("the fuzzers' manifest");
-    for target in TARGETS {
-        assert!(programs.contains(&format!("name = \"{}\"", target.name)), "{} is no program", target.name);
-        let file = folder.join(target.name).with_extension("rs");
-        let text = fs::read_to_string(&file).unwrap_or_else(|why| panic!("{}: {why}", file.display()));
-        assert!(text.contains(&format!("hostile::run(\"{}\"", target.name)), "{}", file.display());
-    }
+    let entries = fs::read_dir(SEEDS).expect("the directory of seeds");
+    let fuzzed = BTreeSet::from_iter(entries.map(|entry| entry.expect("an entry").file_name()));
+    assert_eq!(fuzzed, TARGETS.iter().map(|target| target.name.into()).collect());
 }
