@@ -51,9 +51,7 @@ macro_rules! laws {
             #[test]
             #[cfg_attr(not(long_tests), ignore = "long")]
             fn compressed() {
-                if !e2e::Program::ours().is_rubellite() {
-                    return e2e::absent("value-compression");
-                }
+                e2e::rubellite_only!("value-compression");
                 super::$law(super::Values::Compressed);
             }
         }
@@ -358,9 +356,7 @@ fn encodings_cannot_be_told_from_replies(values: Values) {
 
 /// A load can give a value another encoding. So a write whose result depends on that, or on chance, journals the result.
 fn a_replica_with_other_encodings_has_the_same_data(values: Values) {
-    if !Program::ours().is_rubellite() {
-        return e2e::absent("effects that are independent of encodings");
-    }
+    e2e::rubellite_only!("effects that are independent of encodings");
     for (ours, theirs) in [(&[][..], LARGE_ENCODINGS), (LARGE_ENCODINGS, &[][..])] {
         let mut court = Court::convene(values, 20, &[ours, &["--repl-diskless-sync-delay", "0"]].concat());
         let writes = |form: &Form| court.has_flag(form, "write") || court.has_flag(form, "RW");

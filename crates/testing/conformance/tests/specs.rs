@@ -29,9 +29,7 @@ fn the_specs_hold_on_our_server() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn the_specs_hold_with_compressed_values() {
-    if !Program::ours().is_rubellite() {
-        return e2e::absent("value-compression");
-    }
+    e2e::rubellite_only!("value-compression");
     let mut runner = Runner::start_compressing(&Program::ours());
     // The other pages read no values, and some count or pause the commands of all clients.
     let scripts = all_pages().into_iter().filter(|spec| spec.path.iter().any(|part| part == "scripting"));

@@ -188,6 +188,17 @@ pub fn absent(why: &str) {
     let _ = writeln!(std::io::stderr(), "{test}: skipped: {why}");
 }
 
+/// Ends a test of `$feature` as [`absent`] unless Rubellite is under test. A function that starts a deployment returns `None`.
+#[macro_export]
+macro_rules! rubellite_only {
+    ($feature:expr) => {
+        if !$crate::Program::ours().is_rubellite() {
+            $crate::absent($feature);
+            return Default::default();
+        }
+    };
+}
+
 /// The source of 0.6.0 with its programs in `target/debug`: `RUBELLITE_RELEASED`, or an unoptimised build from git history.
 pub fn released() -> &'static Path {
     static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();

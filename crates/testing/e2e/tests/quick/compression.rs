@@ -4,14 +4,12 @@ use e2e::{Builder, dataset, ports, wait};
 
 use crate::support::compression::{assert_whole, compressing, key, number, store};
 use crate::support::console::Console;
-use crate::support::{doctor, http, is_rubellite};
+use crate::support::{doctor, http};
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn compressing_a_value_is_neither_a_write_nor_a_read() {
-    if !is_rubellite("value-compression") {
-        return;
-    }
+    e2e::rubellite_only!("value-compression");
     let server = Builder::ours().config("appendonly yes; notify-keyspace-events KEA").server();
     store(&server, 200);
     let (mut client, mut watcher, key) = (server.connect(), server.connect(), key(0));
@@ -41,9 +39,7 @@ fn compressing_a_value_is_neither_a_write_nor_a_read() {
 
 #[test]
 fn files_and_replicas_get_plain_values() {
-    if !is_rubellite("value-compression") {
-        return;
-    }
+    e2e::rubellite_only!("value-compression");
     let mut server = compressing().config("appendonly yes; aof-use-rdb-preamble no").server();
     store(&server, 200);
     let mut client = server.connect();
@@ -68,9 +64,7 @@ fn files_and_replicas_get_plain_values() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn the_tools_know_the_saving_of_data_that_exceed_maxmemory() {
-    if !is_rubellite("value-compression") {
-        return;
-    }
+    e2e::rubellite_only!("value-compression");
     let (port, limit) = (ports::claim(), "maxmemory 10mb; maxmemory-policy allkeys-lru; repl-backlog-size 64kb");
     let server = compressing().config(limit).config(&format!("metrics-port {port}")).server();
     store(&server, 6000);

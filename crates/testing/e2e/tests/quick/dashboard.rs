@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use e2e::{Builder, Program, Server, absent, ports};
+use e2e::{Builder, Server, ports};
 
 use crate::support::http::get;
 
@@ -17,9 +17,7 @@ fn names(text: &str) -> BTreeSet<&str> {
 
 #[test]
 fn every_metric_that_is_drawn_or_judged_is_served() {
-    if !Program::ours().is_rubellite() {
-        return absent("metrics are ours");
-    }
+    e2e::rubellite_only!("metrics are ours");
     let pages = [(); 8].map(|()| ports::claim());
     let [first, second, third, fourth, fifth, sixth, seventh, eighth] = pages.map(|port| port.to_string());
     let (primary, _) = crate::support::tls::server(&["--metrics-port", &first, "--appendonly", "yes"]);

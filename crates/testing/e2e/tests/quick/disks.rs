@@ -160,9 +160,7 @@ fn whether_writes_are_refused_after_a_failed_save_changes_with_the_next_command(
 
 #[test]
 fn free_space_is_that_of_the_file_system_of_the_aof() {
-    if !crate::support::is_rubellite("disk_total_bytes") {
-        return;
-    }
+    e2e::rubellite_only!("disk_total_bytes");
     let total = |server: &Server| server.info("disk_total_bytes");
     let mut server = Server::start(&[]);
     // The tests' own directories may be in memory.

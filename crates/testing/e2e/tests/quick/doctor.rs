@@ -136,3 +136,28 @@ fn the_suggested_memory_limit_ends_the_finding() {
     server.connect().expect("SET key value", "OK");
     assert!(!report().unwrap().contains("[memory-full]"), "{text}");
 }
+
+#[test]
+fn a_directory_that_is_deleted_later_is_reported() {
+    e2e::rubellite_only!("doctor");
+    let parent = tempfile::tempdir().expect("a directory");
+    let dir = parent.path().join("data");
+    std::fs::create_dir(&dir).unwrap();
+    let server = Server::start(&["--save", "3600 1", "--dir", dir.to_str().unwrap()]);
+    let report = || run(&["doctor", &server.port().to_string()]).expect("our program").1;
+    assert!(!report().contains("[dir-unwritable]"), "{}", report());
+    std::fs::remove_dir_all(&dir).unwrap();
+    server.wait_for_log(&format!("Cannot create files in {}", dir.display()));
+    assert!(report().contains("[dir-unwritable]") && server.info("dir_status") == "deleted", "{}", report());
+}
+
+#[test]
+fn a_replica_that_waits_for_its_first_sync_is_a_notice() {
+    let primary = Server::start(&["--save", "3600 1", "--repl-diskless-sync-delay", "600"]);
+    let replica = Server::start(&[]);
+    replica.run(&format!("REPLICAOF 127.0.0.1 {}", primary.port()));
+    primary.wait_for_info("connected_slaves", "1");
+    let Some((_, text)) = run(&["doctor", &primary.port().to_string()]) else { return };
+    assert!(text.contains("NOTICE   A replica is in its first sync"), "{text}");
+    assert!(["[link-down]", "[replica-late]", "[no-successor]"].iter().all(|name| !text.contains(name)), "{text}");
+}

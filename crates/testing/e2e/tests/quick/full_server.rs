@@ -2,7 +2,7 @@
 
 use std::net::Shutdown;
 
-use e2e::{Builder, Connection, Program, Server, wait};
+use e2e::{Builder, Connection, Server, wait};
 
 use crate::support::doctor::run;
 
@@ -18,9 +18,7 @@ fn admitted(server: &Server) -> Connection {
 
 #[test]
 fn replicas_sentinels_and_the_doctor_get_in() {
-    if !Program::ours().is_rubellite() {
-        return e2e::absent("a reserve beyond maxclients");
-    }
+    e2e::rubellite_only!("a reserve beyond maxclients");
     let primary = Server::start(&["--maxclients", "1", "--repl-diskless-sync-delay", "0"]);
     let mut regular = admitted(&primary);
     regular.expect("SET key value", "OK");
@@ -44,9 +42,7 @@ fn replicas_sentinels_and_the_doctor_get_in() {
 
 #[test]
 fn clients_that_have_closed_do_not_count_while_the_aof_hangs() {
-    if !Program::ours().is_rubellite() {
-        return e2e::absent("an AOF write that hangs without stopping the server");
-    }
+    e2e::rubellite_only!("an AOF write that hangs without stopping the server");
     let mut server = Server::start(&["--maxclients", "2", "--appendonly", "yes", "--appendfsync", "no"]);
     let mut watcher = admitted(&server);
     watcher.expect("DEBUG AOF-FLUSH-SLEEP 600000000", "OK");
@@ -61,9 +57,7 @@ fn clients_that_have_closed_do_not_count_while_the_aof_hangs() {
 
 #[test]
 fn a_client_that_has_closed_its_sending_side_frees_its_place_and_gets_its_replies() {
-    if !Program::ours().is_rubellite() {
-        return e2e::absent("other clients are not served during a script");
-    }
+    e2e::rubellite_only!("other clients are not served during a script");
     let server = Server::start(&["--maxclients", "3", "--threads", "1", "--busy-reply-threshold", "0"]);
     let [mut watcher, mut script, mut writer] = [(); 3].map(|()| admitted(&server));
     script.send(&["EVAL", crate::waiting::HOLD, "1", "log"]).unwrap();

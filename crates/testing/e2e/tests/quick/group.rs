@@ -8,8 +8,6 @@ use e2e::members::{self, front};
 use e2e::sentinels::NAME;
 use e2e::{Builder, Connection, Members, Server, ports, wait};
 
-use crate::support::is_rubellite;
-
 const LOGINS: &str = "requirepass first";
 
 fn write(member: &Server, key: &str) {
@@ -37,9 +35,7 @@ fn set_list(member: &Server, list: &str) {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_group_needs_all_to_begin_and_survives_crashes_and_stops() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut group = Builder::ours().shared("between").config(LOGINS).plan_members(3);
     group.servers[1..].iter_mut().for_each(Server::boot);
     let absent = group.servers[0].address().to_string();
@@ -65,9 +61,7 @@ fn a_group_needs_all_to_begin_and_survives_crashes_and_stops() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_failover_works_at_the_first_attempt_once_all_are_members() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let group = Builder::ours().members(3);
     for through in 0..3 {
         assert_ne!(group.primary(), group.fail_over(through));
@@ -77,9 +71,7 @@ fn a_failover_works_at_the_first_attempt_once_all_are_members() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn members_with_host_names_speak_only_tls() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut group = Builder::ours().tls().plan_members(3);
     let list = group.list().replace("127.0.0.1", "localhost");
     for member in &mut group.servers {
@@ -97,9 +89,7 @@ fn members_with_host_names_speak_only_tls() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_server_grows_into_a_group_which_is_dissolved_again() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let builder = Builder::ours().shared("between").config(LOGINS);
     let mut old = Builder::ours().password("first").config_file().plan_member(0);
     old.boot();
@@ -140,9 +130,7 @@ fn a_server_grows_into_a_group_which_is_dissolved_again() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn one_command_replaces_a_member() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let (mut group, mut new) = (Builder::ours().members(3), Builder::ours().plan_member(3));
     let primary = group.primary();
     let [leader, kept, old] = [0, 1, 2].map(|offset| &group.servers[(primary + offset) % 3]);
@@ -168,9 +156,7 @@ fn one_command_replaces_a_member() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_leaving_member_returns_to_the_in_sync_set_until_its_successor_has_joined() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let (mut group, new) = (Builder::ours().members(3), Builder::ours().plan_member(3));
     let primary = group.primary();
     let [kept, old] = [1, 2].map(|offset| (primary + offset) % 3);
@@ -186,9 +172,7 @@ fn a_leaving_member_returns_to_the_in_sync_set_until_its_successor_has_joined() 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn one_command_gives_a_restored_member_its_new_list() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let former = Builder::ours().members(3);
     let source = &former.servers[former.primary()];
     set_list(source, &former.list());
@@ -213,9 +197,7 @@ fn one_command_gives_a_restored_member_its_new_list() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_backup_founds_a_group_unless_another_member_has_data_too() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let source = Builder::ours().server();
     write(&source, "saved");
     source.connect().expect("SAVE", "OK");
@@ -235,9 +217,7 @@ fn a_backup_founds_a_group_unless_another_member_has_data_too() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_sentinel_deployment_becomes_a_group_host_by_host() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     for builder in [Builder::ours(), Builder::ours().durable()] {
         let mut group = Members { servers: (0..3).map(|index| builder.plan_member(index)).collect() };
         group.servers.iter_mut().for_each(Server::boot);
@@ -264,9 +244,7 @@ fn a_sentinel_deployment_becomes_a_group_host_by_host() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn the_sentinel_port_is_for_discovery_and_follows_the_logins() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let group = Builder::ours().shared("between").config(LOGINS).members(3);
     let (primary, discover) = (&group.servers[group.primary()], format!("SENTINEL GET-MASTER-ADDR-BY-NAME {NAME}"));
     let connect = || Connection::open_at(members::sentinel(primary)).unwrap();
@@ -290,9 +268,7 @@ fn the_sentinel_port_is_for_discovery_and_follows_the_logins() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn empty_running_servers_become_a_group_and_forget_it_with_a_rewrite() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let builder = Builder::ours().config_file();
     let mut group = Members { servers: (0..3).map(|index| builder.plan_member(index)).collect() };
     group.servers.iter_mut().for_each(Server::boot);
@@ -313,9 +289,7 @@ fn empty_running_servers_become_a_group_and_forget_it_with_a_rewrite() {
 
 #[test]
 fn a_server_that_cannot_write_an_aof_refuses_a_list_and_keeps_serving() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut group = Members { servers: (0..3).map(|index| Builder::ours().plan_member(index)).collect() };
     let list = group.list();
     let server = &mut group.servers[0];
@@ -330,9 +304,7 @@ fn a_server_that_cannot_write_an_aof_refuses_a_list_and_keeps_serving() {
 
 #[test]
 fn setting_a_list_fails_if_the_membership_cannot_be_saved() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut group = Members { servers: (0..3).map(|index| Builder::ours().plan_member(index)).collect() };
     group.servers[0].boot();
     fs::create_dir_all(group.servers[0].file("group.state").join("obstacle")).unwrap();
@@ -343,9 +315,7 @@ fn setting_a_list_fails_if_the_membership_cannot_be_saved() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn setting_a_list_fails_on_a_sharing_server_that_it_omits() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let [mut server, a, b, c] = [0, 1, 2, 3].map(|index| Builder::ours().plan_member(index));
     server.add_arguments(&["--shared-config", "yes"]);
     server.boot();
@@ -357,9 +327,7 @@ fn setting_a_list_fails_on_a_sharing_server_that_it_omits() {
 
 #[test]
 fn a_new_member_does_not_prefer_an_old_aof_to_its_snapshot() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let source = Builder::ours().server();
     write(&source, "saved");
     source.connect().expect("SAVE", "OK");
@@ -377,9 +345,7 @@ fn a_new_member_does_not_prefer_an_old_aof_to_its_snapshot() {
 
 #[test]
 fn a_server_that_crashes_as_it_grows_does_not_prefer_an_old_aof_to_its_snapshot() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut group = Members { servers: (0..3).map(|index| Builder::ours().plan_member(index)).collect() };
     let list = group.list();
     let server = &mut group.servers[0];
@@ -398,9 +364,7 @@ fn a_server_that_crashes_as_it_grows_does_not_prefer_an_old_aof_to_its_snapshot(
 
 #[test]
 fn a_server_with_only_an_index_has_data() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut group = Members { servers: (0..3).map(|index| Builder::ours().plan_member(index)).collect() };
     group.servers[0].boot();
     group.servers[0].connect().expect("FT.CREATE index SCHEMA name TAG", "OK");
@@ -410,9 +374,7 @@ fn a_server_with_only_an_index_has_data() {
 
 #[test]
 fn a_directory_that_was_used_alone_forgets_its_former_group() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut server = Builder::ours().plan_member(0);
     fs::write(server.file("group.state.former"), "some text\n").unwrap();
     server.boot();
@@ -421,9 +383,7 @@ fn a_directory_that_was_used_alone_forgets_its_former_group() {
 
 #[test]
 fn a_member_that_cannot_work_does_not_start() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let refusal = |mut member: Server, arguments: &[&str]| {
         member.add_arguments(arguments);
         member.spawn();
@@ -449,9 +409,7 @@ fn a_member_that_cannot_work_does_not_start() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_setting_with_which_the_group_could_not_commit_is_refused() {
-    if !crate::support::is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let group = e2e::Builder::ours().members(3);
     let primary = group.settle();
     let mut client = group.servers[(primary + 1) % 3].connect();
@@ -467,4 +425,36 @@ fn a_setting_with_which_the_group_could_not_commit_is_refused() {
         assert!(said.contains(reply), "{setting}: {said}");
     }
     group.servers[primary].connect().expect("SET key value", "OK");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_member_names_its_group_port_and_logs_a_failover_in_plain_words() {
+    e2e::rubellite_only!("groups");
+    let mut group = Builder::ours().members(3);
+    let former = group.settle();
+    let replica = &group.servers[(former + 1) % 3];
+    let hint = format!(". Connect to the group port, {},", front(replica).port());
+    assert_refused(
+        &mut replica.connect(),
+        "SET k v",
+        &format!("READONLY You can't write against a read only replica{hint}"),
+    );
+    assert_refused(&mut replica.connect(), "EVAL \"return redis.call('SET', 'k', 'v')\" 0", &hint);
+
+    group.servers[former].kill();
+    let successor = group.wait_for_successor(former);
+    let (primary, replica) = (&group.servers[successor], &group.servers[3 - former - successor]);
+    primary.wait_for_log("Group: this server is now the primary");
+    replica.wait_for_log(&format!("Group: this server is now a replica of {}", primary.address()));
+    replica.wait_for_log("Group: 2 of 3 members are in sync, including this one");
+    for log in [primary, replica].map(|member| member.log().to_lowercase()) {
+        // A split vote, or a stall of the host, is no routine step, and keeps Sentinel's words.
+        let routine = log.lines().filter(|line| !line.contains("-failover-abort-") && !line.contains("tilt"));
+        let mut words = routine.flat_map(|line| line.split(|c: char| !c.is_ascii_alphabetic()));
+        assert!(!words.any(|word| ["master", "slave", "leader", "roster", "standalone"].contains(&word)), "{log}");
+    }
+    primary.connect().expect("CONFIG SET loglevel verbose", "OK");
+    group.servers[former].boot();
+    group.servers[successor].wait_for_log("asks for synchronization");
 }

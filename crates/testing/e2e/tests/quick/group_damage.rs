@@ -5,8 +5,6 @@ use std::path::PathBuf;
 
 use e2e::{Builder, Connection, Members, Server, wait};
 
-use crate::support::is_rubellite;
-
 const WRITES: usize = 50;
 const COMMAND: &[u8] = b"*3\r\n$5\r\nRPUSH\r\n$4\r\nlist\r\n$4\r\ntorn\r\n";
 
@@ -63,9 +61,7 @@ fn halve(bytes: &mut Vec<u8>) {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn three_torn_tails_lose_no_acknowledged_write() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let tails: [Change; 5] = [
         |aof| aof.extend(&COMMAND[..20]),
         |aof| aof.extend([0; 5000]),
@@ -89,9 +85,7 @@ fn three_torn_tails_lose_no_acknowledged_write() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_tail_that_may_be_damage_stays_in_doubt_until_the_copy_is_compared() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let tails: [(Change, bool); 2] = [
         (|aof| aof.extend([b"#LEN:28\r\n", &COMMAND[..20]].concat()), false),
         (|aof| aof.extend([b"#LEN:24\r\n", COMMAND, b"#SUM:1 0 2 3\r\n"].concat()), true),
@@ -118,9 +112,7 @@ fn a_tail_that_may_be_damage_stays_in_doubt_until_the_copy_is_compared() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_damaged_primary_sets_its_files_aside_and_refills() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut group = filled(&Builder::ours());
     group.servers[group.primary()].connect().expect("ACL SETUSER app on >secret", "OK");
     let faults: [(&str, Change); 5] = [
@@ -156,9 +148,7 @@ fn a_damaged_primary_sets_its_files_aside_and_refills() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn damaged_members_keep_their_files_until_one_is_repaired() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut group = filled(&Builder::ours().config("durability-recovery automatic"));
     crash(&mut group);
     let (good, faults) = ("$6\r\nitem20", ["?6\r\nitem20", "$999999\r\nitem20", "$5\r\nitem20"]);
@@ -188,9 +178,7 @@ fn damaged_members_keep_their_files_until_one_is_repaired() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn no_group_is_founded_beside_a_damaged_snapshot() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut group = Builder::ours().plan_members(3);
     let (dump, address) = (group.servers[1].file("dump.rdb"), group.servers[1].address().to_string());
     fs::write(&dump, "REDIS0011\0\x03ke").unwrap();
@@ -205,9 +193,7 @@ fn no_group_is_founded_beside_a_damaged_snapshot() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_damaged_shared_state_revives_no_user() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     for builder in [Builder::ours(), Builder::ours().shared("between")] {
         let mut group = filled(&builder.config("user former on >secret +@all"));
         group.servers[group.primary()].connect().expect("ACL DELUSER former", "(integer) 1");
@@ -226,9 +212,7 @@ fn a_damaged_shared_state_revives_no_user() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn files_of_a_later_release_stop_the_start_and_altered_data_are_not_served() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut group = filled(&Builder::ours());
     let replica = (group.primary() + 1) % 3;
     crash(&mut group);
@@ -260,9 +244,7 @@ fn files_of_a_later_release_stop_the_start_and_altered_data_are_not_served() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_stale_copy_does_not_replace_damaged_members() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut group = filled(&Builder::ours().config("durability-recovery automatic"));
     let primary = group.primary();
     group.servers.swap(0, primary);
@@ -279,9 +261,7 @@ fn a_stale_copy_does_not_replace_damaged_members() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn damaged_data_from_elsewhere_are_not_replaced() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut group = filled(&Builder::ours());
     let replica = (group.primary() + 1) % 3;
     let member = &mut group.servers[replica];

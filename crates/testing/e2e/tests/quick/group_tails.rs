@@ -4,8 +4,6 @@ use std::fs;
 
 use e2e::{Builder, Members, Server, wait};
 
-use crate::support::is_rubellite;
-
 const LOADED: &str = "DB loaded from append only file";
 
 /// A group with one committed write, and the indexes of its primary and its replicas. No member can be dropped.
@@ -41,9 +39,7 @@ fn assert_all_have(group: &Members, list: &str) {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_former_primary_cuts_its_uncommitted_write_and_keeps_its_copy_id() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     for restarts in [false, true] {
         let (mut group, [primary, heir, third]) = group();
         let (before, former) = (copy_ids(&group), &group.servers[primary]);
@@ -81,9 +77,7 @@ fn a_former_primary_cuts_its_uncommitted_write_and_keeps_its_copy_id() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_copy_keeps_its_files_when_force_has_given_up_its_writes() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let (mut group, [primary, other, forced]) = group();
     group.servers[primary].connect().expect("CONFIG SET durability-min-copies 2", "OK");
     group.servers[forced].kill();
@@ -110,9 +104,7 @@ fn a_copy_keeps_its_files_when_force_has_given_up_its_writes() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_winner_fetches_what_another_member_has_beyond_its_log() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let (group, roles) = group();
     let (before, [primary, heir, third]) = (copy_ids(&group), roles.map(|n| &group.servers[n]));
     let (mut writer, mut admin) = (primary.connect(), heir.connect());
@@ -135,9 +127,7 @@ fn a_winner_fetches_what_another_member_has_beyond_its_log() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_restarted_member_postpones_its_rewrite_until_it_is_verified() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut group = Builder::ours().config("auto-aof-rewrite-min-size 100kb").members(3);
     let mut client = group.servers[group.settle()].connect();
     group.servers[0].connect().expect("CONFIG SET rdb-key-save-delay 600000000", "OK");

@@ -5,7 +5,6 @@ use std::fs;
 use e2e::{Builder, Members, Server, wait};
 
 use crate::bad_input::limit_files;
-use crate::support::is_rubellite;
 
 const DEFAULT_SAVE: &str = "3600 1 300 100 60 10000";
 
@@ -35,9 +34,7 @@ fn wipe(member: &mut Server) {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_new_group_has_no_save_points_and_a_replaced_member_follows() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut group = plan_with_defaults();
     group.servers.iter_mut().for_each(Server::boot);
     let primary = group.settle();
@@ -63,9 +60,7 @@ fn a_new_group_has_no_save_points_and_a_replaced_member_follows() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_group_that_is_founded_with_data_keeps_its_save_points() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let (source, mut group) = (Server::start(&[]), plan_with_defaults());
     source.run("SET key value");
     source.run("SAVE");
@@ -78,9 +73,7 @@ fn a_group_that_is_founded_with_data_keeps_its_save_points() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_missing_copy_syncs_before_a_running_rewrite_ends() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut group = plan_with_defaults();
     group.servers.iter_mut().for_each(Server::boot);
     let at = group.settle();
@@ -99,9 +92,7 @@ fn a_missing_copy_syncs_before_a_running_rewrite_ends() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn members_whose_aofs_cannot_grow_acknowledge_nothing_and_resume() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     for appendfsync in ["always", "everysec"] {
         let mut group = Builder::ours().config(&format!("appendfsync {appendfsync}")).plan_members(3);
         for member in &mut group.servers {

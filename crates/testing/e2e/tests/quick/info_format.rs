@@ -31,9 +31,7 @@ fn a_line_has_one_colon_in_the_topologies_of_redis() {
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn no_further_field_of_a_group_has_a_second_colon() {
     const RELEASED: &[&str] = &["group_address", "group_members", "group_primary", "group_report", "group_waiting_for"];
-    if !Program::ours().is_rubellite() {
-        return e2e::absent("groups are ours");
-    }
+    e2e::rubellite_only!("groups are ours");
     let group = Builder::ours().members(3);
     group.settle();
     for server in &group.servers {

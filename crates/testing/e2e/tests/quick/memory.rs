@@ -212,9 +212,7 @@ fn hashes_with_the_same_fields_take_less_memory_and_look_the_same() {
 
 #[test]
 fn a_small_cache_works_with_any_number_of_threads() {
-    if !e2e::Program::ours().is_rubellite() {
-        return e2e::absent("the directive `threads` is ours");
-    }
+    e2e::rubellite_only!("the directive `threads` is ours");
     for threads in ["1", "2", "8", "16"] {
         let server = Server::start(&["--threads", threads, "--maxmemory", "2mb", "--maxmemory-policy", "allkeys-lru"]);
         assert!(number(&server, "used_memory") < 2 << 20, "{threads} threads");

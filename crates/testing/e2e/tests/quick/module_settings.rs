@@ -13,10 +13,7 @@ cf-bucket-size 4
 ";
 
 fn start() -> Option<Server> {
-    if !Program::ours().is_rubellite() {
-        e2e::absent("built-in modules");
-        return None;
-    }
+    e2e::rubellite_only!("built-in modules");
     Some(Server::configured(&Program::ours(), "redis.conf", STACK))
 }
 

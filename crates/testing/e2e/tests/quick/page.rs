@@ -4,17 +4,14 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 
 use e2e::ports::claim;
-use e2e::{Program, Server, absent, wait};
+use e2e::{Program, Server, wait};
 
 use crate::support::http::{ask, get};
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn who_watches_reads_metrics_health_and_readiness() {
-    if !Program::ours().is_rubellite() {
-        absent("the page is ours");
-        return;
-    }
+    e2e::rubellite_only!("the page is ours");
     let port = claim();
     let mut server = Server::start(&["--metrics-port", &port.to_string()]);
     server.connect().expect("SET a 1", "OK");
@@ -50,10 +47,7 @@ fn who_watches_reads_metrics_health_and_readiness() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_collector_is_told_of_slow_commands_and_holds_up_nobody() {
-    if !Program::ours().is_rubellite() {
-        absent("traces are ours");
-        return;
-    }
+    e2e::rubellite_only!("traces are ours");
     let collector = TcpListener::bind(("127.0.0.1", 0)).expect("a port");
     let address = format!("http://{}", collector.local_addr().expect("its address"));
     let server = Server::start(&["--otlp-endpoint", &address, "--slowlog-log-slower-than", "0"]);

@@ -146,9 +146,7 @@ fn a_promoted_replica_serves_a_partial_resync_from_its_aof_unless_a_bit_has_flip
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn members_keep_their_aof_for_an_absent_one_through_a_rewrite_and_a_restart() {
-    if !crate::support::is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let keeps = |it: &Server| {
         std::fs::read_to_string(it.file("appendonlydir/appendonly.aof.manifest")).unwrap().contains("type h")
     };

@@ -8,7 +8,6 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::replicas::Pretender;
 use crate::support::archive::{Archive, flush};
-use crate::support::is_rubellite;
 use crate::support::slot_migration::{MOVING, id, job_field, join, node, outcome};
 
 /// The bytes that servers write, and a damaged form. They are spelled out because stored ones must stay readable.
@@ -95,9 +94,7 @@ fn with_aof(stream: &[u8]) -> (Server, Output) {
 
 #[test]
 fn through_the_aof_and_its_checker() {
-    if !is_rubellite("journal records") {
-        return;
-    }
+    e2e::rubellite_only!("journal records");
     let (stream, keys) = intact_stream("renamed");
     let (mut server, check) = with_aof(&stream);
     assert!(check.status.success(), "{check:?}");
@@ -118,9 +115,7 @@ fn through_the_aof_and_its_checker() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn through_a_replica() {
-    if !is_rubellite("journal records") {
-        return;
-    }
+    e2e::rubellite_only!("journal records");
     let follow = |stream: Vec<u8>, arguments: &[&str]| {
         let port = Pretender::start(b"", stream.leak()).port.to_string();
         Server::start(&[arguments, &["--replicaof", "127.0.0.1", &port]].concat())
@@ -145,9 +140,7 @@ fn through_a_replica() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn through_a_slot_migration() {
-    if !is_rubellite("journal records") {
-        return;
-    }
+    e2e::rubellite_only!("journal records");
     let (source, target) = (node(&Program::ours(), &[]), node(&Program::ours(), &[]));
     join(&source, &target);
     let import = |job: usize, stream: &[u8]| {
@@ -175,9 +168,7 @@ fn through_a_slot_migration() {
 
 #[test]
 fn through_a_restore() {
-    if !is_rubellite("journal records") {
-        return;
-    }
+    e2e::rubellite_only!("journal records");
     let archive = Archive::in_directory();
     let mut server = archive.start(&[]);
     flush(&server);
@@ -210,9 +201,7 @@ fn through_a_restore() {
 
 #[test]
 fn a_snapshot_with_an_unknown_site_record_is_refused() {
-    if !is_rubellite("journal records") {
-        return;
-    }
+    e2e::rubellite_only!("journal records");
     let mut server = Server::prepare(&Program::ours(), &[]);
     fs::write(server.file("dump.rdb"), b"REDIS0010\xfa\x04site\x06site x\xff\0\0\0\0\0\0\0\0").unwrap();
     let mut check = Program::ours().tool("check-rdb");

@@ -165,9 +165,7 @@ fn renamed_commands_are_known_by_their_new_names_and_logged_by_their_own() {
 
 #[test]
 fn a_save_returns_to_the_old_version_when_the_keys_that_needed_a_newer_one_are_gone() {
-    if !crate::support::is_rubellite("arrays beside Valkey's format") {
-        return;
-    }
+    e2e::rubellite_only!("arrays beside Valkey's format");
     let server = Server::start(&[]);
     let header = || {
         server.connect().expect("SAVE", "OK");

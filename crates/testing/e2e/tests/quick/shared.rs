@@ -7,7 +7,7 @@ use e2e::cluster::{Cluster, manage};
 use e2e::load::{Endpoint, Job, Load, keys};
 use e2e::{Access, Builder, Connection, Server, wait};
 
-use crate::support::{admits, is_rubellite};
+use crate::support::admits;
 
 /// Appends through the primary as the user `app`.
 fn start_load(primary: &Server, password: &str) -> Load {
@@ -31,9 +31,7 @@ fn set_member_password(server: &mut Server, passwords: &str) {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn passwords_are_rotated_under_load_while_a_node_is_away() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let builder = Builder::ours().config_file().config("appendonly yes; requirepass unused").shared("old-member");
     let mut group = builder.durable().config("durability-timeout 5000").group(2, 3);
     group.servers[0].connect().expect("ACL SETUSER app on >first ~* +@all", "OK");
@@ -77,9 +75,7 @@ fn passwords_are_rotated_under_load_while_a_node_is_away() {
 
 #[test]
 fn a_replica_with_other_users_cannot_make_the_first_table() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let primary = Builder::ours().config("requirepass first").shared("member").server();
     let replica = Builder::ours().shared("member").online_replica_of(&primary);
     let reply = replica.run("ACL SETUSER app on >app").to_string();
@@ -93,9 +89,7 @@ fn a_replica_with_other_users_cannot_make_the_first_table() {
 
 #[test]
 fn hashes_are_in_the_private_state_file_and_nowhere_else() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let builder = Builder::ours().config("appendonly yes; loglevel debug; slowlog-log-slower-than 0").shared("member");
     let primary = builder.server();
     let (replica, mut monitor) = (builder.online_replica_of(&primary), primary.connect());
@@ -123,9 +117,7 @@ fn hashes_are_in_the_private_state_file_and_nowhere_else() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_chain_of_replicas_passes_changes_on_and_refills_a_wiped_primary() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let builder = Builder::ours().tls().shared("member");
     let mut primary = builder.server();
     let middle = builder.online_replica_of(&primary);
@@ -143,9 +135,7 @@ fn a_chain_of_replicas_passes_changes_on_and_refills_a_wiped_primary() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_cluster_takes_changes_through_the_proxy_while_a_replica_is_down() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let mut cluster = Builder::ours().config("requirepass unused").shared("member").cluster(3, 1);
     let proxy = cluster.proxy(&["--upstream-user", "_member", "--upstream-password", "member"]);
     let mut client = Connection::open(proxy.port()).unwrap();
@@ -171,9 +161,7 @@ fn a_cluster_takes_changes_through_the_proxy_while_a_replica_is_down() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_new_replica_and_its_own_replica_take_an_empty_value() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let builder = Builder::ours().shared("member");
     let (primary, new) = (builder.server(), builder.server());
     let last = builder.online_replica_of(&new);
@@ -195,9 +183,7 @@ fn a_new_replica_and_its_own_replica_take_an_empty_value() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn an_older_or_missing_file_stops_the_start_and_no_replica_goes_back() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let builder = Builder::ours().shared("member");
     let mut primary = builder.server();
     let (replica, state) = (builder.online_replica_of(&primary), primary.file("shared.state"));
@@ -223,9 +209,7 @@ fn an_older_or_missing_file_stops_the_start_and_no_replica_goes_back() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_replica_keeps_its_users_if_its_wiped_primary_has_begun_another_value() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let builder = Builder::ours().shared("member");
     let mut primary = builder.server();
     let replica = builder.online_replica_of(&primary);
@@ -248,9 +232,7 @@ fn a_replica_keeps_its_users_if_its_wiped_primary_has_begun_another_value() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn the_tools_refuse_different_values_and_a_node_that_meets_a_cluster_drops_its_own() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let builder = Builder::ours().config("shared-config yes");
     let (nodes, new) = (builder.nodes(3), builder.node());
     let assert_refused = |line: String| {
@@ -271,9 +253,7 @@ fn the_tools_refuse_different_values_and_a_node_that_meets_a_cluster_drops_its_o
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn an_owner_keeps_its_users_against_a_higher_unrelated_value() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let nodes = Builder::ours().config("shared-config yes").nodes(2);
     nodes[0].connect().expect("CLUSTER ADDSLOTSRANGE 0 16383", "OK");
     wait::until("the change", || !nodes[0].run("ACL SETUSER app on >secret").is_error());
@@ -298,9 +278,7 @@ fn an_owner_keeps_its_users_against_a_higher_unrelated_value() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn the_first_change_is_refused_while_an_in_sync_copy_does_not_share() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let builder = || Builder::ours().config("appendonly yes; durability replicated; durability-timeout 20000");
     let primary = builder().config("shared-config yes").server();
     primary.connect().expect("DURABILITY FORCE", "OK");
@@ -320,9 +298,7 @@ fn the_first_change_is_refused_while_an_in_sync_copy_does_not_share() {
 
 #[test]
 fn a_change_on_another_node_ends_the_override_of_its_directive_only() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let builder = Builder::ours().shared("member");
     let primary = builder.server();
     let replica = builder.online_replica_of(&primary);
@@ -336,9 +312,7 @@ fn a_change_on_another_node_ends_the_override_of_its_directive_only() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_start_without_the_directive_needs_the_shared_users_in_the_files() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let mut server = Builder::ours().config_file().shared("member").server();
     server.connect().expect("ACL SETUSER app on >app", "OK");
     server.connect().expect("CONFIG SET requirepass root", "OK");
@@ -359,9 +333,7 @@ fn a_start_without_the_directive_needs_the_shared_users_in_the_files() {
 
 #[test]
 fn a_directive_of_a_later_release_is_kept_and_not_applied() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let mut server = Builder::ours().shared("member").server();
     let later = "set \"later\" \"yes\"\n";
     let value = format!("version 0 1 1 1\nafter\nretired\nset \"hz\" \"20\"\n{later}set \"timeout\" \"600\"\n");
@@ -378,9 +350,7 @@ fn a_directive_of_a_later_release_is_kept_and_not_applied() {
 
 #[test]
 fn value_compression_is_stored_without_a_line_and_outlasts_retired_passwords() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let mut server = Builder::ours().shared("member").server();
     let passwords = String::from_iter((0..70).map(|n| format!(" >{n}")));
     server.connect().expect(&format!("ACL SETUSER app{passwords}"), "OK");
@@ -403,9 +373,7 @@ fn value_compression_is_stored_without_a_line_and_outlasts_retired_passwords() {
 
 #[test]
 fn a_stray_word_is_no_member_password_and_two_valid_ones_are_reported() {
-    if !is_rubellite("member-password") {
-        return;
-    }
+    e2e::rubellite_only!("member-password");
     let server = Builder::ours().config_file().config("member-password = s3cret").server();
     let admits = |password: &str| !server.run(&format!("AUTH _member {password}")).is_error();
     let doctor = || {

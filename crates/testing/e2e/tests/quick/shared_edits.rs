@@ -7,8 +7,8 @@ use std::slice::from_ref;
 use e2e::members::front;
 use e2e::{Builder, Connection, Members, Output, Program, Server};
 
+use crate::support::admits;
 use crate::support::edits::{assert_password, include, restart, start, stop, write};
-use crate::support::{admits, is_rubellite};
 
 fn sharing() -> Builder {
     Builder::ours().shared("between")
@@ -42,9 +42,7 @@ fn setting(server: &Server, name: &str) -> String {
 
 #[test]
 fn edits_apply_unless_a_command_has_changed_the_same_item() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let mut it = server(sharing(), "requirepass first; user gone on >a; user app on >a; hz 20; timeout 500");
     it.connect().expect("CONFIG SET hz 20 timeout 600", "OK");
     it.connect().expect("ACL SETUSER app +get", "OK");
@@ -73,9 +71,7 @@ fn edits_apply_unless_a_command_has_changed_the_same_item() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn an_old_or_empty_file_undoes_nothing() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let mut it = server(sharing(), "requirepass first");
     assert_eq!(restart(&mut it, "requirepass second; user app on >a"), "");
     // More than the shared value remembers.
@@ -98,9 +94,7 @@ fn an_old_or_empty_file_undoes_nothing() {
 
 #[test]
 fn an_acl_file_is_edited_after_a_save_and_after_a_load() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let mut it = sharing().config("aclfile secret.conf").plan_member(0);
     write(&it, "user app on >first");
     start(&mut it);
@@ -116,9 +110,7 @@ fn an_acl_file_is_edited_after_a_save_and_after_a_load() {
 
 #[test]
 fn the_original_or_an_emptied_file_deletes_no_user() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let mut it = sharing().config("aclfile secret.conf").plan_member(0);
     write(&it, "user app on >a");
     start(&mut it);
@@ -134,9 +126,7 @@ fn the_original_or_an_emptied_file_deletes_no_user() {
 
 #[test]
 fn a_rewrite_is_no_edit_and_hides_no_new_password() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let mut it = server(sharing().config_file().arguments(&["--hz", "20"]), "requirepass first");
     for line in ["CONFIG SET hz 30 timeout 500", "ACL SETUSER default <first >second", "CONFIG REWRITE"] {
         it.connect().expect(line, "OK");
@@ -152,9 +142,7 @@ fn a_rewrite_is_no_edit_and_hides_no_new_password() {
 
 #[test]
 fn an_edit_does_not_lock_out_the_other_nodes() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let mut it = server(Builder::ours().config("shared-config yes"), "");
     assert_eq!(restart(&mut it, "requirepass new; user app on >a"), "user default=needs-member-password");
     assert!(admits(&it, "app", "a"));
@@ -163,9 +151,7 @@ fn an_edit_does_not_lock_out_the_other_nodes() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn an_edit_outlasts_a_restart_before_its_commit() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let primary = server(sharing(), "requirepass first");
     let mut replica = sharing().config("requirepass first").online_replica_of(&primary);
     primary.connect().expect("CLIENT PAUSE 600000 WRITE", "OK");
@@ -183,9 +169,7 @@ fn an_edit_outlasts_a_restart_before_its_commit() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_member_that_missed_two_rotations_brings_back_no_password() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let (mut group, mut absent) = group_with_absent_member("requirepass first");
     for lines in ["requirepass second", "requirepass third"] {
         assert_eq!(restart(&mut group.servers[1], lines), "");
@@ -202,9 +186,7 @@ fn a_member_that_missed_two_rotations_brings_back_no_password() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_member_that_missed_a_deletion_brings_back_no_user() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     for later_removals in [0, 70] {
         let (mut group, mut absent) = group_with_absent_member("user old on >a");
         let lines = "user old on >b; user new on >b";
@@ -226,9 +208,7 @@ fn a_member_that_missed_a_deletion_brings_back_no_user() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_changed_flag_reaches_every_shard_from_any_node() {
-    if !is_rubellite("shared-config") {
-        return;
-    }
+    e2e::rubellite_only!("shared-config");
     let mut cluster = sharing().failure_timeout_ms(60_000).cluster(3, 1);
     cluster.nodes[0].connect().expect("CONFIG SET hz 10 timeout 0 tcp-keepalive 300", "OK");
     cluster.nodes[0].connect().expect("ACL SETUSER exporter", "OK");
@@ -245,9 +225,7 @@ fn a_changed_flag_reaches_every_shard_from_any_node() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_grown_group_keeps_the_users_and_settings_of_its_founder_and_its_port() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let founder = Builder::ours().config_file().config("hz 20; appendfsync everysec").plan_member(0);
     let mut group = Members { servers: vec![founder, Builder::ours().plan_member(1), Builder::ours().plan_member(2)] };
     group.servers.iter_mut().for_each(Server::boot);

@@ -109,9 +109,7 @@ fn a_start_without_the_site_name_warns() {
 
 #[test]
 fn a_start_is_refused_with_its_reason() {
-    if !Program::ours().is_rubellite() {
-        return e2e::absent("active-active replication");
-    }
+    e2e::rubellite_only!("active-active replication");
     let mut server = Server::start(&[]);
     server.run("ARSET events 0 v");
     server.shut_down("SAVE");

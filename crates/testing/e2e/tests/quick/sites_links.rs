@@ -3,19 +3,12 @@
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 
-use e2e::{Program, Server, dataset, ports, wait};
+use e2e::{Server, dataset, ports, wait};
 
 use crate::support::sites::{Sites, words};
 use crate::support::{doctor, http, tls};
 
 const LINK_USER: &str = "ACL SETUSER sync on >secret ~* +site|hello +site|merge +site|beat +select";
-
-fn is_rubellite() -> bool {
-    Program::ours().is_rubellite() || {
-        e2e::absent("active-active replication");
-        false
-    }
-}
 
 fn set_peers(server: &Server, name: &str, ports: &[u16]) {
     let addresses: Vec<_> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
@@ -30,9 +23,7 @@ fn wait_for_reason(server: &Server, peer: &str, reason: &str) {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn links_use_tls_and_an_acl_user() {
-    if !is_rubellite() {
-        return;
-    }
+    e2e::rubellite_only!("active-active replication");
     let start = |name| tls::server(&["--tls-replication", "yes", "--site-name", name, "--site-user", "sync"]);
     let [(mut eu, eu_port), (mut us, us_port)] = ["eu", "us"].map(start);
     for server in [&mut eu, &mut us] {
@@ -60,9 +51,7 @@ fn links_use_tls_and_an_acl_user() {
 
 #[test]
 fn a_server_with_data_becomes_a_site_and_its_link_follows_a_promotion() {
-    if !is_rubellite() {
-        return;
-    }
+    e2e::rubellite_only!("active-active replication");
     let mut eu = Server::start(&["--databases", "4"]);
     ["INCRBY n 5", "RPUSH l a", "HSET h f v", "EXPIRE h 900"].iter().for_each(|line| drop(eu.run(line)));
     eu.shut_down("SAVE");
@@ -134,9 +123,7 @@ fn a_peer_of_protocol_2_counts_as_old_until_it_answers_with_a_later_one() {
 
 #[test]
 fn a_peer_may_have_more_databases() {
-    if !is_rubellite() {
-        return;
-    }
+    e2e::rubellite_only!("active-active replication");
     let (eu, us) = (Server::start(&["--site-name", "eu", "--databases", "1"]), Server::start(&["--site-name", "us"]));
     set_peers(&eu, "us", &[us.port()]);
     set_peers(&us, "eu", &[eu.port()]);

@@ -1,14 +1,12 @@
 //! The console's views of the probabilistic types. `types.rs` has what all data types must pass.
 
-use e2e::{Program, Server, wait};
+use e2e::{Server, wait};
 
 use crate::support::console::Console;
 
 #[test]
 fn the_console_shows_items_percentiles_or_parameters() {
-    if !Program::ours().is_rubellite() {
-        return e2e::absent("probabilistic types");
-    }
+    e2e::rubellite_only!("probabilistic types");
     let server = Server::start(&[]);
     let items = Vec::from_iter((1..=101).map(|n| format!("item{n} {n}"))).join(" ");
     let fill = format!("TOPK.INCRBY a {items}");

@@ -248,9 +248,7 @@ fn a_crash_leaves_a_report_and_the_signal() {
 
 #[test]
 fn each_program_reports_the_version_of_the_product_whose_name_it_has() {
-    if !Program::ours().is_rubellite() {
-        return e2e::absent("the names of both products are ours");
-    }
+    e2e::rubellite_only!("the names of both products are ours");
     let server = Server::start(&[]);
     let valkey = server.run("EVAL \"return redis.VALKEY_VERSION\" 0").text().to_owned();
     let own = server.info("rubellite_version");
@@ -321,9 +319,7 @@ fn a_requirepass_that_an_acl_file_voids_is_logged() {
 
 #[test]
 fn all_ports_are_free_when_shutdown_returns() {
-    if !crate::support::is_rubellite("metrics-port") {
-        return;
-    }
+    e2e::rubellite_only!("metrics-port");
     let (metrics, console) = (ports::claim(), ports::claim());
     let builder = Builder::ours().config(&format!("metrics-port {metrics}; console-port {console}"));
     let check = |server: &mut Server, further: &[u16]| {
@@ -368,9 +364,7 @@ fn a_long_load_answers_loading() {
 
 #[test]
 fn a_snapshot_of_the_next_redis_or_valkey_loads_if_its_types_are_known() {
-    if !Program::ours().is_rubellite() {
-        return e2e::absent("the peers refuse later versions");
-    }
+    e2e::rubellite_only!("the peers refuse later versions");
     for header in ["REDIS0015", "VALKEY081"] {
         let mut server = Server::prepare(&Program::ours(), &[]);
         let path = server.file("dump.rdb");

@@ -8,7 +8,6 @@ use e2e::{Builder, Output, Program, Server, wait};
 use statefile::{Format, Identity, OnDamage, StateFile};
 
 use crate::support::archive::{Archive, flush};
-use crate::support::is_rubellite;
 
 type Files = BTreeMap<PathBuf, Vec<u8>>;
 
@@ -112,9 +111,7 @@ enum Fault {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn every_state_file_is_deleted_truncated_and_corrupted() {
-    if !is_rubellite("state files") {
-        return;
-    }
+    e2e::rubellite_only!("state files");
     let Deployment { server, node, sentinel, member, _archive } = Deployment::start();
     let mut all = [sentinel, server, node, member].map(|mut it| {
         let before = (node_id(&it), keys(&it));
@@ -179,9 +176,7 @@ fn assert_in_use(directory: &Path) {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_reset_keeps_the_data_and_gives_up_every_identity() {
-    if !is_rubellite("state files") {
-        return;
-    }
+    e2e::rubellite_only!("state files");
     let Deployment { server, node, sentinel, _archive, .. } = Deployment::start();
     for mut it in [sentinel, server, node] {
         let (id, data, was_member) = (node_id(&it), keys(&it), it.run("INFO").text().contains("durability_member:1"));
@@ -219,9 +214,7 @@ fn a_reset_keeps_the_data_and_gives_up_every_identity() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_reset_finds_a_server_whose_dir_is_elsewhere_or_has_changed() {
-    if !is_rubellite("state files") {
-        return;
-    }
+    e2e::rubellite_only!("state files");
     let other = tempfile::tempdir().unwrap();
     let elsewhere = other.path().to_str().unwrap();
     let sentinel = Server::sentinel(&Program::ours(), &format!("bind 127.0.0.1\nport PORT\ndir {elsewhere}\n"));

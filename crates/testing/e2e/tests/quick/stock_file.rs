@@ -4,7 +4,6 @@ use std::fs;
 
 use e2e::{Builder, Members, Output, Program, Server, wait};
 
-use crate::support::is_rubellite;
 use crate::support::topology::Topology;
 
 const STOCK: &str = "repl-diskless-sync-delay 5\nappendonly no\nappendfsync everysec\n\
@@ -49,9 +48,7 @@ fn restart_with(server: &mut Server, lines: &str) -> String {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_server_with_a_stock_file_grows_into_a_group_that_survives_a_crash() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut group = Members { servers: vec![plan(), plan(), plan()] };
     let list = group.list();
     group.servers[0].boot();
@@ -82,9 +79,7 @@ fn a_server_with_a_stock_file_grows_into_a_group_that_survives_a_crash() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_stock_line_is_ignored_until_it_is_repeated_or_rewritten() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     lone_nodes(|mut server| {
         server.boot();
         assert_eq!([weakened(&server), server.info("config_ignored")], ["", ALL]);
@@ -108,9 +103,7 @@ fn a_stock_line_is_ignored_until_it_is_repeated_or_rewritten() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_node_that_has_joined_without_all_four_lines_obeys_them() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     lone_nodes(|mut server| {
         write_file(&server, &STOCK.replace("repl-diskless-sync-delay 5", ""));
         server.boot();
@@ -129,9 +122,7 @@ fn a_node_that_has_joined_without_all_four_lines_obeys_them() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_lost_baseline_does_not_turn_off_the_aof() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     lone_nodes(|mut server| {
         server.boot();
         wait::until("an AOF", || server.file("appendonlydir/appendonly.aof.manifest").exists());
@@ -144,9 +135,7 @@ fn a_lost_baseline_does_not_turn_off_the_aof() {
 
 #[test]
 fn a_durable_node_ignores_the_lines_once_its_cluster_gets_a_name() {
-    if !is_rubellite("named clusters") {
-        return;
-    }
+    e2e::rubellite_only!("named clusters");
     let mut node = Builder::ours().config_file().config(STOCK).config("durability replicated").node();
     assert_eq!(node.info("aof_enabled"), "0");
     node.add_arguments(&["--cluster", "shop"]);

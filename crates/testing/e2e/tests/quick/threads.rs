@@ -7,9 +7,7 @@ use crate::support::{http, moving_loops};
 
 #[test]
 fn a_long_command_gets_a_thread_of_its_own() {
-    if !e2e::Program::ours().is_rubellite() {
-        return e2e::absent("event loops that change threads");
-    }
+    e2e::rubellite_only!("event loops that change threads");
     let metrics = e2e::ports::claim();
     // After a command of 10 ms the threads stay apart for a second, so they have to merge on an idle server.
     let server =
@@ -38,9 +36,7 @@ fn a_long_command_gets_a_thread_of_its_own() {
 
 #[test]
 fn a_stalled_write_of_the_aof_delays_only_the_replies_that_need_it() {
-    if !e2e::Program::ours().is_rubellite() {
-        return e2e::absent("event loops that change threads");
-    }
+    e2e::rubellite_only!("event loops that change threads");
     for (threads, policy) in [("1", "no"), ("2", "no"), ("1", "always"), ("2", "always")] {
         let mut server = Server::start(&["--threads", threads, "--appendonly", "yes", "--appendfsync", policy]);
         let (mut writer, mut readers) = (server.connect(), [(); 3].map(|()| server.connect()));
@@ -63,9 +59,7 @@ fn clients_in_every_state_survive_moves_of_their_loop() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn wide_commands_finish_and_stay_atomic_under_a_load_that_does_not_end_before_them() {
-    if !e2e::Program::ours().is_rubellite() {
-        return e2e::absent("commands on several threads");
-    }
+    e2e::rubellite_only!("commands on several threads");
     let server = Server::start(&["--threads", "16", "--io-threads-always-active", "yes"]);
     let mset = |round: u32| format!("MSET{}", String::from_iter((0..1000).map(|n| format!(" key:{n} {round}"))));
     let mut writer = server.connect();

@@ -12,10 +12,7 @@ const AGGREGATORS: [&str; 15] = [
 ];
 
 fn start(arguments: &[&str]) -> Option<Server> {
-    if !Program::ours().is_rubellite() {
-        e2e::absent("time series");
-        return None;
-    }
+    e2e::rubellite_only!("time series");
     Some(Server::start(&[&["--threads", "2", "--repl-diskless-sync-delay", "0"], arguments].concat()))
 }
 

@@ -15,10 +15,7 @@ const OPTIONS: &[&str] = &["--repl-diskless-sync-delay", "0", "--threads", "2"];
 
 /// All types; none if the server under test is not Rubellite.
 fn types() -> Option<&'static [&'static ValueType]> {
-    if !Program::ours().is_rubellite() {
-        e2e::absent("type descriptors");
-        return None;
-    }
+    e2e::rubellite_only!("type descriptors");
     families::install();
     Some(value::extension::types())
 }

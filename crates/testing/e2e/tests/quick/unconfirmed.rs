@@ -2,14 +2,10 @@
 
 use e2e::{Builder, Server, wait};
 
-use crate::support::is_rubellite;
-
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn restarts_journal_no_expiry_until_the_primary_may_write() {
-    if !is_rubellite("holding writes after a restart") {
-        return;
-    }
+    e2e::rubellite_only!("holding writes after a restart");
     for (arguments, release) in [
         (&[][..], "REPLICAOF NO ONE"),
         (&["--sentinel-guard-ms", "600000"], "REPLICAOF NO ONE"),

@@ -5,7 +5,6 @@ use serde_json::Value;
 
 use crate::support::console::Console;
 use crate::support::doctor::run;
-use crate::support::is_rubellite;
 use crate::support::sites::Sites;
 
 fn output(words: &[&str]) -> String {
@@ -54,9 +53,7 @@ fn a_site_that_refuses_the_login_is_reported_as_not_checked() {
 
 #[test]
 fn the_password_is_not_sent_to_the_address_in_a_hello_message() {
-    if !is_rubellite("doctor") {
-        return;
-    }
+    e2e::rubellite_only!("doctor");
     let server = Server::start(&[]);
     server.connect().expect("ACL SETUSER admin on >secret +@all &* ~*", "OK");
     // The announced server names a second one.
@@ -91,9 +88,7 @@ fn the_password_is_not_sent_to_the_address_in_a_hello_message() {
 
 #[test]
 fn servers_that_share_a_snapshot_file_are_reported() {
-    if !is_rubellite("the warning about shared files") {
-        return;
-    }
+    e2e::rubellite_only!("the warning about shared files");
     let first = Server::start(&["--save", "3600 1"]);
     let port = first.port().to_string();
     let beside = |file: &str| {
@@ -109,9 +104,7 @@ fn servers_that_share_a_snapshot_file_are_reported() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_replica_that_its_sentinels_may_not_promote_is_no_successor() {
-    if !is_rubellite("doctor") {
-        return;
-    }
+    e2e::rubellite_only!("doctor");
     let primary = Server::start(&["--repl-diskless-sync-delay", "0"]);
     let replica = Builder::ours().replica_of(&primary);
     let mut sentinel = replica.connect();

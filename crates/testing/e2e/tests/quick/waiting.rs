@@ -3,16 +3,14 @@
 use std::io::Read;
 use std::net::Shutdown;
 
-use e2e::{Program, Server, wait};
+use e2e::{Server, wait};
 
 /// Holds its key until a client subscribes to `done`.
 pub const HOLD: &str = "while redis.call('PUBSUB', 'NUMSUB', 'done')[2] == 0 do for i = 1, 100000 do end end";
 
 #[test]
 fn received_commands_run_although_their_client_has_closed() {
-    if !Program::ours().is_rubellite() {
-        return e2e::absent("other clients are not served during a script");
-    }
+    e2e::rubellite_only!("other clients are not served during a script");
     let server = Server::start(&["--threads", "1", "--busy-reply-threshold", "0"]);
     let mut script = server.connect();
     script.send(&["EVAL", HOLD, "1", "log"]).unwrap();
@@ -38,9 +36,7 @@ fn received_commands_run_although_their_client_has_closed() {
 
 #[test]
 fn the_keys_of_a_script_count_at_its_end_and_those_of_other_clients_at_once() {
-    if !Program::ours().is_rubellite() {
-        return e2e::absent("other clients are not served during a script");
-    }
+    e2e::rubellite_only!("other clients are not served during a script");
     let server = Server::start(&["--threads", "1", "--busy-reply-threshold", "0", "--maxmemory", "8mb"]);
     let (mut script, mut other) = (server.connect(), server.connect());
     script.send(&["EVAL", &format!("redis.call('SETRANGE', KEYS[1], 9000000, 'x') {HOLD}"), "1", "own"]).unwrap();
@@ -69,9 +65,7 @@ fn a_paused_write_is_dropped_with_its_connection() {
 
 #[test]
 fn sigterm_rolls_an_endless_script_back_and_saves() {
-    if !Program::ours().is_rubellite() {
-        return e2e::absent("a script cannot be rolled back");
-    }
+    e2e::rubellite_only!("a script cannot be rolled back");
     // Without keys the script has the global lock.
     for keys in ["0", "1"] {
         let mut server = Server::start(&["--save", "3600 1", "--busy-reply-threshold", "50"]);
@@ -88,9 +82,7 @@ fn sigterm_rolls_an_endless_script_back_and_saves() {
 
 #[test]
 fn a_new_entry_costs_the_same_lookups_with_few_claiming_consumers_and_with_many() {
-    if !Program::ours().is_rubellite() {
-        return e2e::absent("every blocked consumer is visited");
-    }
+    e2e::rubellite_only!("every blocked consumer is visited");
     let lookups = |consumers: usize| {
         let server = Server::start(&[]);
         server.run("XGROUP CREATE s g $ MKSTREAM");

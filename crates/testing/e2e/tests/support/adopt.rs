@@ -4,14 +4,11 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use e2e::{Output, Program, absent, wait};
+use e2e::{Output, Program, wait};
 
 /// `None` when a peer stands in Rubellite's place.
 pub fn adopt(folder: &Path, words: &[impl AsRef<OsStr>]) -> Option<Output> {
-    if !Program::ours().is_rubellite() {
-        absent("only rubellite has `adopt`");
-        return None;
-    }
+    e2e::rubellite_only!("only rubellite has `adopt`");
     Some(Output::of(Folder::command(folder, words)))
 }
 

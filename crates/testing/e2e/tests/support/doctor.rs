@@ -2,14 +2,11 @@
 
 use std::process::{Command, Stdio};
 
-use e2e::{Output, Program, absent};
+use e2e::{Output, Program};
 
 /// Our binary under its own name, whatever server the tests are about; `None` when there is none.
 pub fn rubellite(words: &[&str]) -> Option<Command> {
-    if !Program::ours().is_rubellite() {
-        absent("only rubellite has `doctor` and `top`");
-        return None;
-    }
+    e2e::rubellite_only!("only rubellite has `doctor` and `top`");
     let mut command = Program::ours().by_own_name();
     command.args(words).env_remove("REDISCLI_AUTH").env_remove("VALKEYCLI_AUTH").stdin(Stdio::null());
     Some(command)

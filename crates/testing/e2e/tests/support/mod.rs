@@ -23,15 +23,6 @@ pub mod tls;
 pub mod topology;
 pub mod vectors;
 
-/// Whether the server under test is Rubellite. If not, the test of this feature is reported as skipped.
-pub fn is_rubellite(feature: &str) -> bool {
-    let is_ours = e2e::Program::ours().is_rubellite();
-    if !is_ours {
-        e2e::absent(feature);
-    }
-    is_ours
-}
-
 /// Whether a server accepts this login now.
 pub fn admits(server: &e2e::Server, user: &'static str, password: &str) -> bool {
     let access = e2e::Access { login: Some((user, password.to_owned())), ..e2e::Access::default() };

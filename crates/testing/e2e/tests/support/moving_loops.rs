@@ -10,9 +10,7 @@ use super::tls;
 
 /// Runs `rounds` of each kind of client at once.
 pub fn check(threads: &str, appendfsync: &str, rounds: usize) {
-    if !e2e::Program::ours().is_rubellite() {
-        return e2e::absent("event loops that change threads");
-    }
+    e2e::rubellite_only!("event loops that change threads");
     let (server, tls_port) = tls::server(&["--threads", threads, "--appendonly", "yes", "--appendfsync", appendfsync]);
     server.connect().expect("DEBUG SHUFFLE-LOOPS 1", "OK");
     wait::until("the loops to move", || server.info("threads_in_use") != "1");

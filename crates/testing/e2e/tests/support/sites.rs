@@ -13,10 +13,7 @@ pub struct Sites {
 impl Sites {
     /// Sites named `s0`, `s1` and so on, with their links up. `None` if the server under test is not Rubellite.
     pub fn start(count: usize, arguments: &[&str]) -> Option<Sites> {
-        if !Program::ours().is_rubellite() {
-            e2e::absent("active-active replication");
-            return None;
-        }
+        e2e::rubellite_only!("active-active replication");
         let servers = (0..count).map(|_| Server::prepare(&Program::ours(), arguments)).collect();
         let mut sites = Sites { servers, nowhere: TcpListener::bind("127.0.0.1:0").unwrap() };
         for at in 0..count {

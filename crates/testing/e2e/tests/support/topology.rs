@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use e2e::{Connection, Output, Program, absent, ports};
+use e2e::{Connection, Output, Program, ports};
 use tempfile::TempDir;
 
 /// A folder for a topology; what still runs in it when a test fails is stopped.
@@ -15,10 +15,7 @@ pub struct Topology {
 impl Topology {
     /// `None` when the program under test is a peer, which has no such command.
     pub fn new() -> Option<Topology> {
-        if !Program::ours().is_rubellite() {
-            absent("only rubellite has `up`");
-            return None;
-        }
+        e2e::rubellite_only!("only rubellite has `up`");
         // A name with a blank, which has to survive the configuration file.
         let folder = tempfile::Builder::new().prefix("rubellite up ").tempdir().expect("a folder for a test");
         Some(Topology { folder, base_port: ports::claim_row(3) })

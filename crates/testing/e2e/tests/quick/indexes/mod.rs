@@ -10,7 +10,7 @@ mod ttl;
 
 use std::thread;
 
-use e2e::{Connection, Program, Reply, Server};
+use e2e::{Connection, Reply, Server};
 
 const OPTIONS: &[&str] =
     &["--repl-diskless-sync-delay", "0", "--threads", "2", "--search-timeout", "0", "--search-build-wait", "60000"];
@@ -19,10 +19,7 @@ const CREATE: &str =
 
 /// `None` if the server under test is not Rubellite.
 fn start(arguments: &[&str]) -> Option<Server> {
-    if !Program::ours().is_rubellite() {
-        e2e::absent("search");
-        return None;
-    }
+    e2e::rubellite_only!("search");
     Some(Server::start(&[OPTIONS, arguments].concat()))
 }
 

@@ -3,7 +3,6 @@
 use std::io::Write;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use e2e::Program;
 use e2e::load::Outcome;
 use rand::RngExt;
 
@@ -25,9 +24,7 @@ struct Run {
 }
 
 pub fn run(index: usize) {
-    if !Program::ours().is_rubellite() {
-        return e2e::absent("the operations test combines features that only Rubellite has");
-    }
+    e2e::rubellite_only!("the operations test combines features that only Rubellite has");
     let seed = std::env::var("RUBELLITE_SEED").map_or(0, |text| text.parse().expect("RUBELLITE_SEED is a number"));
     let Plan { setup, mut steps, random } = plan::campaign(seed).swap_remove(index);
     if let Ok(names) = std::env::var("RUBELLITE_STEPS") {

@@ -36,10 +36,7 @@ fn run(server: &Server, lines: &str) {
 impl Deployment {
     /// `names` are the `site-name`s of the cluster's nodes. They do not know each other yet.
     fn start(names: [&str; 2], arguments: &[&str]) -> Option<Deployment> {
-        if !Program::ours().is_rubellite() {
-            e2e::absent("active-active replication");
-            return None;
-        }
+        e2e::rubellite_only!("active-active replication");
         let us = Server::start(&[&["--site-name", "us", "--databases", "1"], SITE].concat());
         let peers = format!("us=127.0.0.1:{}", us.port());
         let eu = names.map(|name| {

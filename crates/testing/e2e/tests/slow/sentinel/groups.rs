@@ -3,15 +3,12 @@
 
 use e2e::load::{Endpoint, Job, Load, keys};
 use e2e::sentinels::field;
-use e2e::{Builder, Connection, Group, Program, Server, absent, cluster, wait};
+use e2e::{Builder, Connection, Group, Program, Server, cluster, wait};
 
 /// A primary with an append-only file and a replica, and three Sentinels of this program. `None` when a peer is under test: it takes
 /// writes that it will lose.
 fn start(sentinels: &Program, down_after_ms: u32, sentinel_config: &str) -> Option<Group> {
-    if !Program::ours().is_rubellite() {
-        absent("a peer does not ask whether it still leads");
-        return None;
-    }
+    e2e::rubellite_only!("a peer does not ask whether it still leads");
     let builder = Builder::ours().config("appendonly yes").failure_timeout_ms(down_after_ms);
     let group = builder.sentinel_programs(std::slice::from_ref(sentinels)).sentinel_config(sentinel_config).group(1, 3);
     group.servers[0].wait_for_info("sentinel_guard", "ready");
@@ -107,9 +104,7 @@ fn a_primary_that_returns_without_its_files_follows_its_replica() {
 
 #[test]
 fn a_primary_that_fails_before_the_first_sync_keeps_its_snapshot() {
-    if !Program::ours().is_rubellite() {
-        return absent("Redis Sentinel promotes an empty replica");
-    }
+    e2e::rubellite_only!("Redis Sentinel promotes an empty replica");
     let builder = Builder::ours()
         .config("save 3600 1\nrepl-diskless-sync-delay 3600")
         .failure_timeout_ms(2_000)

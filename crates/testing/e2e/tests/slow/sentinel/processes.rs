@@ -396,9 +396,7 @@ fn the_same_answers_as_a_real_sentinel() {
 
 #[test]
 fn a_primary_that_is_shut_down_hands_over_to_its_replica() {
-    if !Program::ours().is_rubellite() {
-        return e2e::absent("only Rubellite fails over on shutdown under Sentinel");
-    }
+    e2e::rubellite_only!("only Rubellite fails over on shutdown under Sentinel");
     let mut group = builder(&Program::ours()).failure_timeout_ms(600_000).group(1, 3);
     group.servers[0].connect().expect("CONFIG SET shutdown-on-sigterm failover", "OK");
     group.servers[0].connect().expect("SET k v", "OK");

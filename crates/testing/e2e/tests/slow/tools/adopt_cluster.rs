@@ -9,7 +9,6 @@ use e2e::load::{Endpoint, Job, Load, keys};
 use e2e::{Builder, Program, Server, ports, wait};
 
 use crate::support::adopt::{Folder, adopt, succeeds};
-use crate::support::is_rubellite;
 
 /// The port of one of our nodes: the last one that its configuration file names.
 fn port_of_ours(directory: &Path) -> Option<u16> {
@@ -20,9 +19,7 @@ fn port_of_ours(directory: &Path) -> Option<u16> {
 
 #[test]
 fn a_cluster_is_adopted_goes_back_and_is_adopted_for_good() {
-    if !is_rubellite("adopt") {
-        return;
-    }
+    e2e::rubellite_only!("adopt");
     let is_large = std::env::var("RUBELLITE_SCALE").is_ok_and(|scale| scale != "1");
     let old = Builder::of(&Program::valkey()).failure_timeout_ms(2000).cluster(3, is_large.into()).nodes;
     let (folder, place, base_port) = (Folder::new(), old[0].address().to_string(), ports::claim_row(6).to_string());

@@ -7,7 +7,6 @@ use e2e::{Builder, Server};
 
 use crate::support::archive::{Archive, flush, instant, start_restored};
 use crate::support::doctor::run;
-use crate::support::is_rubellite;
 
 fn named(builder: Builder) -> Builder {
     builder.config("cluster shop").shared("secret")
@@ -57,9 +56,7 @@ fn wipe(node: &mut Server) {
 
 #[test]
 fn a_cluster_forms_grows_and_shrinks_under_writes() {
-    if !is_rubellite("rubellite cluster") {
-        return;
-    }
+    e2e::rubellite_only!("rubellite cluster");
     let nodes = named(Builder::ours()).nodes(12);
     assert!(with_text("db1:6379\ndb2\n", &[], 2).contains("line 2"));
     assert!(with_nodes(&nodes[..9], &["--apply", "-a", "wrong"], 1).contains("WRONGPASS"));
@@ -85,9 +82,7 @@ fn a_cluster_forms_grows_and_shrinks_under_writes() {
 
 #[test]
 fn two_lost_primaries_and_a_running_one_are_replaced() {
-    if !is_rubellite("rubellite cluster") {
-        return;
-    }
+    e2e::rubellite_only!("rubellite cluster");
     let builder = named(Builder::ours());
     let mut nodes = builder.nodes(9);
     apply(&nodes, &[]);
@@ -108,9 +103,7 @@ fn two_lost_primaries_and_a_running_one_are_replaced() {
 
 #[test]
 fn a_restore_gets_its_replicas_and_leaves_the_archive_alone() {
-    if !is_rubellite("rubellite cluster") {
-        return;
-    }
+    e2e::rubellite_only!("rubellite cluster");
     let archive = Archive::in_directory();
     let mut nodes = named(archive.builder()).nodes(9);
     apply(&nodes, &[]);

@@ -1,8 +1,9 @@
 //! The remedies of `rubellite doctor`, applied to Rubellite, Redis and Valkey.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 
-use e2e::{Builder, Output, Program, Server};
+use e2e::{Builder, Output, Program, Server, wait};
 use serde_json::Value;
 
 use crate::support::doctor::{rubellite, run};
@@ -62,4 +63,50 @@ fn the_remedies_give_a_replica_the_users_and_settings_of_its_primary() {
             assert!(!client.run("GET app:1").is_error(), "{}: {user}", program.name);
         }
     }
+}
+
+/// The checks that find something, except for those that depend on the load of this machine.
+fn checks(server: &Server) -> BTreeSet<String> {
+    let (_, text) = run(&["doctor", &server.address().to_string(), "--json"]).expect("our program");
+    let report: Value = serde_json::from_str(&text).expect(&text);
+    let names = report["findings"].as_array().unwrap().iter().map(|finding| finding["check"].as_str().unwrap());
+    names.filter(|name| !["slow-disk", "long-pauses", "swapped"].contains(name)).map(str::to_owned).collect()
+}
+
+/// Waits until `cause` is the only finding beside those of the healthy deployment.
+#[track_caller]
+fn wait_for_only(cause: &str, healthy: &BTreeSet<String>, seed: &Server) {
+    let added = || Vec::from_iter(checks(seed).difference(healthy).cloned());
+    wait::until(|| format!("only {cause}, not {:?}", added()), || added() == [cause]);
+}
+
+#[test]
+fn a_dead_server_under_sentinels_is_one_finding() {
+    e2e::rubellite_only!("doctor");
+    let mut group = Builder::ours().durable().failure_timeout_ms(2000).group(1, 3);
+    let healthy = checks(&group.sentinels[0]);
+    group.servers[0].kill();
+    let primary = group.wait_for_successor(0);
+    group.servers[primary].wait_for_info("durability_copies", "1");
+    wait_for_only("out-of-reach", &healthy, &group.sentinels[0]);
+
+    // No replica is left to promote.
+    group.servers[0].boot();
+    group.settle();
+    group.servers[0].run("CONFIG SET replica-priority 0");
+    let healthy = checks(&group.sentinels[0]);
+    group.servers[primary].kill();
+    wait_for_only("watched-down", &healthy, &group.sentinels[0]);
+}
+
+#[test]
+fn a_dead_cluster_node_is_one_finding() {
+    e2e::rubellite_only!("doctor");
+    let mut cluster = Builder::ours().durable().failure_timeout_ms(2000).cluster(3, 1);
+    let owner = cluster.owner("key");
+    let (successor, healthy) = (cluster.replica_of(&cluster.nodes[owner]), checks(&cluster.nodes[owner]));
+    cluster.nodes[owner].kill();
+    cluster.nodes[successor].wait_for_info("role", "master");
+    cluster.nodes[successor].wait_for_info("durability_copies", "1");
+    wait_for_only("nodes-failed", &healthy, &cluster.nodes[successor]);
 }

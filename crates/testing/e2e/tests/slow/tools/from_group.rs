@@ -5,7 +5,6 @@ use e2e::members::Members;
 use e2e::{Builder, Server, wait};
 
 use crate::support::doctor::run;
-use crate::support::is_rubellite;
 
 /// The fence of a group with `min-replicas-to-write 1`.
 const FENCE: &str = "CONFIG SET min-replicas-to-write 9000001";
@@ -61,9 +60,7 @@ impl Scene {
 
 #[test]
 fn a_group_becomes_a_cluster_although_its_primary_and_the_first_node_crash() {
-    if !is_rubellite("rubellite cluster") {
-        return;
-    }
+    e2e::rubellite_only!("rubellite cluster");
     let mut scene = Scene::new();
     let (load, former) = (scene.load(), scene.group.primary());
     let mut other_database = scene.group.servers[former].connect();
@@ -91,9 +88,7 @@ fn a_group_becomes_a_cluster_although_its_primary_and_the_first_node_crash() {
 
 #[test]
 fn a_cut_over_resumes_after_the_dissolution() {
-    if !is_rubellite("rubellite cluster") {
-        return;
-    }
+    e2e::rubellite_only!("rubellite cluster");
     let mut scene = Scene::new();
     let load = scene.load();
     scene.expect(0, &[], 0, "takes no writes");

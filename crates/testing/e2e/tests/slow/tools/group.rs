@@ -9,7 +9,6 @@ use serde_json::Value;
 use crate::support::archive::{Archive, flush, instant};
 use crate::support::console::Console;
 use crate::support::doctor::run;
-use crate::support::is_rubellite;
 use crate::support::topology::Topology;
 
 const COMPOSE: &str = include_str!("../../../../../../utils/container/compose.yaml");
@@ -69,9 +68,7 @@ fn diagnose(address: &str, flags: &[&str], expected: &[&str]) -> Value {
 
 #[test]
 fn every_port_leads_to_one_row_per_member_and_a_lost_one_is_one_finding() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut members = plan("requirepass first\nmember-password between");
     start(&mut members);
     let listed = addresses(&members, 0);
@@ -108,9 +105,7 @@ fn every_port_leads_to_one_row_per_member_and_a_lost_one_is_one_finding() {
 
 #[test]
 fn doctor_is_silent_with_tls_until_a_default_is_weakened() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let directory = tempfile::tempdir().unwrap();
     let path = format!("{}/tls", directory.path().display());
     run(&["certificates", &path, "127.0.1.1", "127.0.1.2", "127.0.1.3"]).unwrap();
@@ -136,9 +131,7 @@ fn doctor_is_silent_with_tls_until_a_default_is_weakened() {
 
 #[test]
 fn a_member_that_waits_counts_as_started_and_doctor_names_whom_it_awaits() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut members = plan("supervised systemd");
     let socket = UnixDatagram::bind(members[0].file("notify")).unwrap();
     socket.set_read_timeout(Some(wait::PATIENCE)).unwrap();
@@ -155,9 +148,7 @@ fn a_member_that_waits_counts_as_started_and_doctor_names_whom_it_awaits() {
 
 #[test]
 fn the_command_of_the_compose_file_forms_a_group() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let mut members = [(); 3].map(|()| Server::prepare_member_file("server.conf", "port PORT\nbind 127.0.0.1\n"));
     let command = COMPOSE.split_once("command: ").unwrap().1.split_inclusive(']').next().unwrap();
     let mut command = command.replace("${PASSWORD:?}", "first").replace("${MEMBER_PASSWORD:?}", "between");
@@ -179,9 +170,7 @@ fn the_command_of_the_compose_file_forms_a_group() {
 
 #[test]
 fn the_archive_follows_a_failover_and_founds_a_group_at_an_earlier_time() {
-    if !is_rubellite("groups") {
-        return;
-    }
+    e2e::rubellite_only!("groups");
     let archive = Archive::in_directory();
     let mut members = plan(&format!("archive-url {}", archive.url));
     start(&mut members);
