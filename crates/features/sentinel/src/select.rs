@@ -258,7 +258,9 @@ impl Sentinel {
             let is_heir = is_stray(server) && group.failover.plan.heir == Some(server.id);
             // The primary itself may have moved to the address of a replica.
             let has_moved = is_stray(server) && server.runid.is_some() && server.runid == group.succession.verified;
-            is_heir || has_moved || self.has_handed_over(primary, server)
+            // The roster may have chosen it just before all Sentinels stopped. Any other candidate would have to yield to it.
+            let leads = !planned && is_stray(server) && server.calls.part.leads();
+            is_heir || has_moved || leads || self.has_handed_over(primary, server)
         };
         replicas
             .filter(|replica| !(planned && is_stray(replica) && !has_taken_over(replica)))

@@ -412,6 +412,21 @@ fn a_durable_replica_at_the_primarys_address_keeps_its_witnesses() {
 }
 
 #[test]
+fn a_failover_adopts_the_server_that_the_roster_has_chosen() {
+    let mut it = Universe::new(3, FILE, 23).with_servers(2);
+    let part = |state: &str| format!("durability_state:{state}\r\ndurability_version:1\r\ndurability_member:1\r\n");
+    for (number, state) in [(1, "leading"), (2, "following"), (3, "following")] {
+        (it.server(number).keys, it.server(number).extra_info) = (100, part(state));
+    }
+    it.start_all();
+    it.settle("mymaster");
+    it.kill(1);
+    (it.server(3).primary, it.server(3).extra_info) = (None, part("taking-over"));
+    it.run_until(60_000, |it| it.any_heard("+switch-master", 0));
+    assert!(it.server(2).primary.is_some() && it.server(3).primary.is_none(), "{}", it.story());
+}
+
+#[test]
 fn reset_keeps_a_running_replica_that_has_taken_over_under_the_roster() {
     for (state, is_stopped, is_kept) in [("leading", false, true), ("leading", true, false), ("off", false, false)] {
         let mut it = with_data(&patient(), 22);
