@@ -140,6 +140,18 @@ groups:
           summary: "{{ $labels.instance }} cannot commit writes"
           description: Clients get NOREPLICAS or MASTERDOWN. See durability_reason in INFO durability; rubellite doctor gives the remedy.
 
+      # RubelliteWritesStalled reports the other cause of NOREPLICAS.
+      - alert: RubelliteWritesRefused
+        expr: >-
+          rate(redis_errors_total{job="rubellite", err="NOREPLICAS"}[2m]) > 0
+          and on (instance) redis_instance_info{job="rubellite", role="master"}
+          unless on (instance) (redis_durability_stalled{job="rubellite"} == 1 or redis_durability_outside{job="rubellite"} == 1)
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: "min-replicas-to-write stops the writes of {{ $labels.instance }}"
+          description: It lacks replicas, or a switch or a cut-over has fenced it. rubellite doctor gives the remedy.
+
       - alert: RubelliteSiteLinkDown
         expr: redis_site_peer_link_up{job="rubellite"} == 0 and on (instance) redis_instance_info{job="rubellite", role="master"}
         for: 1m

@@ -7,6 +7,7 @@ mod cluster;
 mod drift;
 mod durability;
 mod failover;
+mod fence;
 mod file_edits;
 mod group;
 mod logins;
@@ -130,6 +131,7 @@ const CHECKS: &[&[Check]] = &[
     logins::CHECKS,
     group::CHECKS,
     standbys::CHECKS,
+    fence::CHECKS,
     persistence::CHECKS,
     memory::CHECKS,
     durability::CHECKS,
@@ -161,6 +163,7 @@ pub fn examine(picture: &Picture) -> Vec<Finding> {
         .collect();
     logins::fold_symptoms(picture, &mut findings);
     group::fold_symptoms(picture, &mut findings);
+    fence::fold_symptoms(picture, &mut findings);
     findings.sort_by_key(|finding| finding.check.gravity);
     findings
 }

@@ -102,3 +102,20 @@ tests:
       - expr: *firing
         eval_time: 10m
         exp_samples: [{ labels: '{alertname="RubelliteGroupDown"}', value: 1 }]
+
+  - name: min-replicas-to-write stops one primary, another is stalled, and a third has recovered
+    interval: 30s
+    input_series:
+      - { series: 'redis_instance_info{job="rubellite", instance="a", role="master"}', values: 1+0x20 }
+      - { series: 'redis_errors_total{job="rubellite", instance="a", err="NOREPLICAS"}', values: 0+5x20 }
+      - { series: 'redis_instance_info{job="rubellite", instance="b", role="master"}', values: 1+0x20 }
+      - { series: 'redis_errors_total{job="rubellite", instance="b", err="NOREPLICAS"}', values: 0+5x20 }
+      - { series: 'redis_durability_stalled{job="rubellite", instance="b"}', values: 1+0x20 }
+      - { series: 'redis_instance_info{job="rubellite", instance="c", role="master"}', values: 1+0x20 }
+      - { series: 'redis_errors_total{job="rubellite", instance="c", err="NOREPLICAS"}', values: 0+0x16 5+0x3 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="RubelliteWritesRefused"}', value: 1 }
+          - { labels: '{alertname="RubelliteWritesStalled"}', value: 1 }

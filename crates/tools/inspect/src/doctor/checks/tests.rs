@@ -29,6 +29,7 @@ const EXAMPLES: &[&[(&str, &str)]] = &[
     durability::EXAMPLES,
     recovery::EXAMPLES,
     serving::EXAMPLES,
+    fence::EXAMPLES,
     replication::EXAMPLES,
     cluster::EXAMPLES,
     balance::EXAMPLES,
