@@ -52,6 +52,12 @@ const BACKUPS: operate::Backups = operate::Backups {
     restore: |url, time, directory| {
         backup::restore_shard(url, Some(time), 0, &[], directory, server::offline).map_err(|error| error.to_string())
     },
+    last_uploads: |url| {
+        let store = archive_store::open(url).map_err(|error| error.to_string())?;
+        let shards = archive::catalog::Catalog::read(&*store).map_err(|error| error.to_string())?.shards;
+        let histories = shards.values().flat_map(|shard| shard.histories.values());
+        Ok(histories.filter_map(|history| history.logs.iter().map(|(log, _)| log.until).max()).collect())
+    },
 };
 
 /// One allocator for every program; it counts what the server's `used_memory` tells.

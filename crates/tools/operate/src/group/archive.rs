@@ -1,10 +1,38 @@
 //! Makes a new primary the writer of its archive.
 
-use crate::error::Result;
+use std::time::{Duration, Instant};
+
+use super::restore::Backups;
+use crate::error::{Error, Result};
 use crate::upgrade::operation::{Operation, answer, attempt};
 use crate::wait::Seen;
 
 pub const TAKE_OVER: &str = "make these data the newest backup";
+/// An idle writer uploads this often, or every `archive-interval` if that is longer.
+const HEARTBEAT: Duration = Duration::from_secs(60);
+/// A writer whose upload is this late has stopped.
+const GRACE: Duration = Duration::from_secs(10);
+/// After an outage of the store, a running writer uploads within this time.
+const MIN_WATCH: Duration = Duration::from_secs(3);
+
+/// Watches the archive until another server uploads to it, or the last writer's next upload is overdue.
+pub fn has_other_writer(operation: &mut Operation, at: usize, url: &str, backups: Backups) -> Result<bool> {
+    let period = Duration::from_secs(operation.read(at)?.config.number("archive-interval")).max(HEARTBEAT);
+    let read = || (backups.last_uploads)(url).map_err(Error::Check);
+    let (before, begun) = (read()?, Instant::now());
+    let age_ms = before.iter().max().map_or(i64::MAX, |last| (runtime::clock::unix_us() / 1000).saturating_sub(*last));
+    let watch = (period + GRACE).saturating_sub(Duration::from_millis(age_ms.max(0) as u64)).max(MIN_WATCH);
+    operation.wait("watching the archive", |fleet| {
+        let (elapsed, has_changed) = (begun.elapsed(), read()? != before);
+        // An earlier run, or the server itself, may have taken the archive.
+        let is_writer = fleet.read(at).info.number("archive_writer_epoch") > 0;
+        if is_writer || has_changed || elapsed > watch {
+            return Ok(Seen::Is(has_changed && !is_writer));
+        }
+        fleet.progress.note(at, "watched", elapsed.as_secs_f64());
+        Ok(Seen::NotYet(format!("watching for {} s whether another server still writes the archive", watch.as_secs())))
+    })
+}
 
 /// Returns when the server's data can be restored. The upload of a base may outlast a request.
 pub fn take_over(operation: &mut Operation, at: usize) -> Result<()> {

@@ -16,6 +16,7 @@ use client::Address;
 use discovery::Fields;
 use statefile::{GROUP, SHARED};
 
+use super::plan::ensure;
 use super::shell::{Shell, quote};
 use crate::error::{Error, Result};
 
@@ -55,6 +56,49 @@ impl<'a> Directory<'a> {
     pub fn belongs_to(&self, info: &Fields) -> Result<bool> {
         let id = quote(info.text("group_sentinel_id"));
         Ok(self.run(&format!("test -w . && grep -qF -e {id} {} || echo no", GROUP.name))?.is_empty())
+    }
+
+    /// Tries the operations of [`Self::exchange`] on temporary files, while the server runs.
+    pub fn rehearse(&self) -> Result<()> {
+        // A hard link cannot cross a mount point, even within one file system.
+        let script = format!(
+            r#"probe=.rubellite-$$; trap 'rm -rf "$probe"' EXIT
+            mkdir "$probe"; : >"$probe/file"
+            chown -R "$(owner group.state)" "$probe" || :
+            test "$(owner "$probe/file")" = "$(owner group.state)" ||
+                refuse "--shell may not give files to the owner of group.state"
+            ln "$probe/file" "$probe/link" || refuse "its file system has no hard links"
+            for file in {} {STATE_FILES}; do
+                test ! -L "./$file" || refuse "$file is a symbolic link, whose target would be left behind"
+                if test -d "./$file"; then
+                    ln "$probe/file" "./$file/$probe" && rm "./$file/$probe"
+                else
+                    rm -f "$probe/link"; ln "./$file" "$probe/link" 2>/dev/null || test ! -e "./$file"
+                fi || refuse "$file is a mount point, or belongs to another user"
+            done"#,
+            self.data_files()
+        );
+        let reason = String::from_utf8_lossy(&self.run(&script)?).trim().to_owned();
+        ensure!(reason.is_empty(), "a restore cannot exchange the files in {} of {}: {reason}", self.paths[0], self.at);
+        Ok(())
+    }
+
+    fn data_files(&self) -> String {
+        Vec::from_iter(self.paths[1..].iter().map(|name| quote(name))).join(" ")
+    }
+
+    pub fn free_bytes(&self) -> Result<u64> {
+        let table = String::from_utf8_lossy(&self.run("df -Pk . | tail -n 1")?).into_owned();
+        // The name of the file system may have spaces. The capacity follows the available blocks.
+        let blocks = table.split_whitespace().take_while(|word| !word.ends_with('%')).last();
+        let blocks = blocks.and_then(|word| word.parse::<i64>().ok());
+        let blocks = blocks.ok_or_else(|| Error::BadReply { address: self.at.clone(), command: "df" })?;
+        Ok((blocks.max(0) as u64).saturating_mul(1024))
+    }
+
+    /// Whether an exchange has begun.
+    pub fn has_former(&self) -> Result<bool> {
+        Ok(self.run(r#"test -e "$work/former" || echo no"#)?.is_empty())
     }
 
     pub fn is_exchanged(&self) -> Result<bool> {
@@ -103,9 +147,10 @@ impl<'a> Directory<'a> {
         self.run(r#"rm -f "$work/done"; sync "$work""#).map(drop)
     }
 
-    /// The server must be stopped. `new` stays, so that this can be repeated.
+    /// The server must be stopped. `new` stays, so that this can be repeated. The new files get the owner of the
+    /// `group.state` that the server has written: `dir` may belong to root.
     pub fn exchange(&self) -> Result<()> {
-        let data = Vec::from_iter(self.paths[1..].iter().map(|name| quote(name))).join(" ");
+        let data = self.data_files();
         let script = format!(
             r#"test -e "$work/new/group.state"
             for mark in restore-*/valid; do
@@ -113,9 +158,11 @@ impl<'a> Directory<'a> {
             done
             former=$work/former; while test -e "$former"; do former=$former+; done
             mkdir "$former"
-            set -- $(ls -nd .); chown -R "$3:$4" "$work"
+            state=$work/former/group.state; test -e "$state" || state=group.state
+            user=$(owner "$state"); chown -R "$user" "$work"
             for file in {data} {STATE_FILES}; do test ! -e "./$file" || mv "./$file" "$former"; done
             ln "$work"/new/* .
+            test "$(owner group.state)" = "$user"
             sync "$former" .; : >"$work/done"; sync "$work""#
         );
         self.run(&script).map(drop)

@@ -9,7 +9,7 @@ use client::Address;
 use config::member_password::needs_quotes;
 use config::{Config, Included, Mode, Reason, Surroundings, directives};
 use discovery::Fields;
-use inspect::picture::Server;
+use inspect::picture::{Server, order};
 use inspect::text::shown;
 
 use super::options::Request;
@@ -21,11 +21,16 @@ use crate::upgrade::command::Hook;
 use crate::upgrade::operation::Operation;
 
 pub const PASSWORD: &str = "member-password";
+const RELATIVE: &str =
+    "A relative `include` depends on the directory in which the server was started. Make its path absolute";
 
 /// Whether a restart would take a directive from the configuration file.
 pub fn decide(server: &Server, name: &str) -> bool {
-    let is_argument = server.info.text("config_arguments").split(',').any(|it| it == name || it == "include");
-    !is_argument && !server.info.text("config_file").is_empty()
+    !is_argument(server, name) && !is_argument(server, "include") && !server.info.text("config_file").is_empty()
+}
+
+fn is_argument(server: &Server, name: &str) -> bool {
+    server.info.text("config_arguments").split(',').any(|it| it == name)
 }
 
 /// Fails if [`save`] could not make a directive last.
@@ -38,7 +43,9 @@ pub fn check(request: &Request, server: &Server, name: &str) -> Result<()> {
     );
     let Some(shell) = &request.shell else { return Ok(()) };
     let files = Files::read(shell, server)?.0;
-    files.holding(name).into_iter().try_for_each(|(path, _)| check_writable(shell, address, path))
+    ensure!(!files.is_guessed, "the files of {address} cannot be edited. {RELATIVE}");
+    let remedy = ". Without --shell, the server rewrites its file itself";
+    files.holding(name).into_iter().try_for_each(|(path, _)| rehearse(shell, address, path, remedy))
 }
 
 /// Fails if the files, as far as they can be read, would keep a server from rejoining after a restart.
@@ -83,20 +90,20 @@ pub fn update_copy(request: &Request, name: &str, value: Option<&str>) -> Result
     let (here, path) = (Address::tcp("localhost", 0), path.to_string_lossy());
     ensure!(names(&text, name), "{path} has no {name} line. Give --config the file that has it");
     match value {
-        None => check_writable(&shell, &here, &path),
+        None => rehearse(&shell, &here, &path, ""),
         Some(value) => shell.write(&here, &path, edited(&text, name, value)),
     }
 }
 
-fn check_writable(shell: &Shell, at: &Address, path: &str) -> Result<()> {
-    let test = r#"test -w "$file" && test -w "$(dirname "$file")" || echo no"#;
-    let verdict = shell.run(at, &format!("file=$(readlink -f {}); {test}", quote(path)))?;
-    ensure!(
-        verdict.is_empty(),
-        "{path} on {} cannot be replaced: it or its directory is read-only",
-        inspect::picture::order(at).0
-    );
-    Ok(())
+fn rehearse(shell: &Shell, at: &Address, path: &str, remedy: &str) -> Result<()> {
+    let Some(reason) = shell.rehearse(at, path)? else { return Ok(()) };
+    Err(Error::Check(shown(&format!("{path} on {} cannot be replaced: {reason}{remedy}", order(at).0))))
+}
+
+/// Whether a line makes the server leave the directory in which it was started.
+fn changes_directory(text: &[u8]) -> bool {
+    let is_here = |path: &[u8]| path == b"." || path == b"./";
+    split(text).iter().any(|words| words[0].eq_ignore_ascii_case(b"dir") && !words.get(1).is_some_and(|it| is_here(it)))
 }
 
 fn names(text: &[u8], name: &str) -> bool {
@@ -121,21 +128,38 @@ fn edited(text: &[u8], name: &str, value: &str) -> Vec<u8> {
 struct Files<'a> {
     shell: &'a Shell,
     at: &'a Address,
-    /// What relative paths start from.
-    directory: PathBuf,
+    /// The directory in which the server was started.
+    start: PathBuf,
+    /// Where the `dir` lines so far lead from there.
+    entered: PathBuf,
+    /// Whether an `include` has depended on `start`.
+    uses_start: bool,
+    /// Whether that `start` is only presumed to be the main file's directory.
+    is_guessed: bool,
     /// With their paths, the main file first.
     texts: Vec<(String, Vec<u8>)>,
 }
 
 impl<'a> Files<'a> {
+    /// A server does not report where it was started. It is still there, unless it was given a `dir`.
     fn read(shell: &'a Shell, server: &'a Server) -> Result<(Files<'a>, Config)> {
         let (at, path) = (&server.address, server.info.text("config_file"));
         let text = shell.run(at, &format!("cat {}", quote(path)))?;
-        let directory = Path::new(path).parent().unwrap_or(Path::new("/")).to_owned();
-        let mut files = Files { shell, at, directory, texts: vec![(path.to_owned(), text.clone())] };
+        let load = |start: &Path, is_guessed| {
+            let (start, texts) = (start.to_owned(), vec![(path.to_owned(), text.clone())]);
+            let mut files = Files { shell, at, start, entered: PathBuf::new(), uses_start: false, is_guessed, texts };
+            let loaded = config::load(&text, Mode::Server, &mut files);
+            (files, loaded)
+        };
+        let (mut files, mut loaded) = load(Path::new(server.config.text("dir")), false);
+        let has_moved = is_argument(server, "dir") || files.texts.iter().any(|(_, text)| changes_directory(text));
+        if files.uses_start && has_moved {
+            (files, loaded) = load(Path::new(path).parent().unwrap_or(Path::new("/")), true);
+        }
         // The whole message would quote the line, which may have a password.
-        let loaded = config::load(&text, Mode::Server, &mut files).map_err(|error| {
-            Error::Check(shown(&format!("{at} could not start from {path}: {}", error.reason.as_str())))
+        let loaded = loaded.map_err(|error| {
+            let hint = if files.is_guessed { format!(". {RELATIVE}") } else { String::new() };
+            Error::Check(shown(&format!("{at} could not start from {path}: {}{hint}", error.reason.as_str())))
         })?;
         Ok((files, loaded.config))
     }
@@ -149,8 +173,10 @@ impl<'a> Files<'a> {
 
 impl Surroundings for Files<'_> {
     fn include(&mut self, pattern: &[u8]) -> Result<Vec<Included>, Reason> {
+        let pattern = self.entered.join(&*String::from_utf8_lossy(pattern));
+        self.uses_start |= pattern.is_relative();
         let run = |script: String| self.shell.run(self.at, &script).map_err(|error| Reason::new(error.to_string()));
-        let pattern = self.directory.join(&*String::from_utf8_lossy(pattern)).to_string_lossy().into_owned();
+        let pattern = self.start.join(pattern).to_string_lossy().into_owned();
         let paths = run(format!("IFS= pattern={}; printf '%s\\n' $pattern", quote(&pattern)))?;
         let mut included = Vec::new();
         // The shell leaves a pattern without a match as it is.
@@ -164,7 +190,7 @@ impl Surroundings for Files<'_> {
     }
 
     fn enter(&mut self, path: &[u8]) -> Result<Vec<u8>, Reason> {
-        self.directory.push(&*String::from_utf8_lossy(path));
+        self.entered.push(&*String::from_utf8_lossy(path));
         Ok(path.to_vec())
     }
 }

@@ -1,6 +1,7 @@
 //! The members and standbys of the group that the named server belongs to.
 
 use client::Address;
+use inspect::access::Failure;
 use inspect::group;
 use inspect::picture::{Picture, Server};
 use inspect::survey::Surveyor;
@@ -87,6 +88,10 @@ impl Layout {
 
 pub fn leads(server: &Server) -> bool {
     server.info.is("durability_state", "leading")
+}
+
+pub fn is_stopped(server: &Server) -> bool {
+    server.away == Some(Failure::NotListening)
 }
 
 /// 0.6.0 does not report its command line, and ignores a part of the state that a restore prepares.

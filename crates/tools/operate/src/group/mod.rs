@@ -5,8 +5,9 @@
 //! ```
 //!
 //! Invariants
-//! 1. All checks come before the first change, and without `--apply` there is none.
-//! 2. A rerun resumes. It reads from the servers what it can, and the rest from a `Record`.
+//! 1. All checks come before the first change, and without `--apply` there is none. They rehearse file operations on
+//!    temporary files.
+//! 2. A rerun resumes. It reads from the servers what it can, and the rest from a `Record`, which never overrules them.
 //! 3. No task deletes a member's data, and a restore or a switch takes effect once.
 //! 4. Passwords travel only in connections, pipes and files.
 
@@ -14,6 +15,7 @@ mod archive;
 mod directory;
 mod files;
 mod forget;
+mod hand_over;
 mod layout;
 mod options;
 mod plan;
@@ -21,6 +23,7 @@ mod record;
 mod replace;
 mod restart;
 mod restore;
+mod room;
 mod rotate;
 mod shell;
 mod switch;

@@ -37,9 +37,15 @@ impl Record {
         let path = record.path.display();
         ensure!(record.is_new() || is_ours, "{path} is about other servers. Name one of those, or another --dir");
         if record.is_new() {
-            record.fields.set("named", named);
+            record.reset(request);
         }
         Ok(record)
+    }
+
+    /// Makes this the record of a new task. The file stays until the next save.
+    pub fn reset(&mut self, request: &Request) {
+        self.fields = Fields::default();
+        self.fields.set("named", request.access.server.address());
     }
 
     pub fn is_new(&self) -> bool {

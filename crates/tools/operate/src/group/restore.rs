@@ -6,7 +6,7 @@
 //!
 //! No group is founded while a member has the former roster. So until every directory is exchanged there is no new write,
 //! and the exchange is repeated whole: a host may have rebooted. Afterwards it is never repeated. The directories show that
-//! too, in case the record is behind or elsewhere.
+//! too, in case the record is behind or elsewhere. Until a member is stopped, a rerun plans anew.
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
@@ -14,17 +14,19 @@ use std::path::Path;
 
 use client::Address;
 use discovery::Fields;
-use inspect::access::Failure;
 use inspect::picture::{Server, order};
+use inspect::text::shown;
 use statefile::SHARED;
 
-use super::archive::{TAKE_OVER, take_over};
+use super::archive::{TAKE_OVER, has_other_writer, take_over};
 use super::directory::{Directory, PATHS};
 use super::files;
-use super::layout::{Layout, check_release, check_writes, leads, survey};
+use super::layout::{Layout, check_release, check_writes, is_stopped, leads, survey};
 use super::options::Request;
 use super::plan::{carry_out, ensure, joined};
 use super::record::Record;
+use super::room;
+use super::shell::Shell;
 use crate::error::{Error, Result};
 use crate::screen::say;
 use crate::upgrade::operation::Operation;
@@ -41,6 +43,8 @@ pub struct Backups {
     pub past_time: fn(&str) -> Result<String, String>,
     /// Restores an archive to a time, into an empty directory.
     pub restore: fn(url: &str, time: &str, &Path) -> Result<(), String>,
+    /// The Unix time in milliseconds of the newest log of each history in an archive.
+    pub last_uploads: fn(url: &str) -> Result<Vec<i64>, String>,
 }
 
 pub fn run(request: &Request, typed: &str, backups: Backups) -> Result<()> {
@@ -57,12 +61,13 @@ pub fn run(request: &Request, typed: &str, backups: Backups) -> Result<()> {
         ensure!(is_restored, "a restore to {time} has finished before, but no member continues its data. {AGAIN}");
         return say(&format!("The restore to {time} has already finished. Nothing was changed."));
     }
+    if record.is_at("prepared") && !has_begun(request, &record, &directories(shell, &record, &name))? {
+        record.reset(request);
+    }
     let readings = if record.is_new() { describe(request, &mut record)? } else { Vec::new() };
     let (members, standbys) = (record.addresses("servers"), record.addresses("standbys"));
     ensure!(!members.is_empty(), "{} is damaged", record.path.display());
-    let paths = |at: usize| PATHS.map(|name| record.fields.text(&format!("{name}{at}")).to_owned());
-    let directories =
-        Vec::from_iter((0..members.len()).map(|at| Directory::new(shell, members[at].clone(), paths(at), &name)));
+    let directories = directories(shell, &record, &name);
     for (Server { address, info, .. }, directory) in readings.iter().zip(&directories) {
         ensure!(
             directory.belongs_to(info)?,
@@ -73,6 +78,7 @@ pub fn run(request: &Request, typed: &str, backups: Backups) -> Result<()> {
             !directory.is_exchanged()?,
             "{work} on {address} shows an earlier restore to {time}. To discard the writes since, move it away on each member"
         );
+        directory.rehearse()?;
     }
     let marks = directories.iter().map(Directory::is_exchanged).collect::<Result<Vec<_>>>()?;
     let is_exchanged = record.is_at("exchanged") || !marks.contains(&false);
@@ -99,12 +105,16 @@ pub fn run(request: &Request, typed: &str, backups: Backups) -> Result<()> {
         if record.is_new() {
             operation.step(&prepare, |it| {
                 // If the archive lacks the time, the restore fails.
-                let _ = it.fleet.ask(0, &["ARCHIVE", "FLUSH"]);
+                let is_writer = it.fleet.ask(0, &["ARCHIVE", "FLUSH"]).is_ok();
+                record.fields.set("writer", if is_writer { "yes" } else { "no" });
                 let local = request.records.join("restored");
                 let _ = fs::remove_dir_all(&local);
                 DirBuilder::new().mode(0o700).create(&local).map_err(Error::file(&local))?;
                 (backups.restore)(&url, &time, &local)
                     .map_err(|why| Error::Check(format!("{}\nNo server was changed.", why.trim_end())))?;
+                // The copy of an interrupted run takes up room.
+                directories.iter().try_for_each(Directory::clean_up)?;
+                room::check(&local.join("dump.rdb"), &readings, &directories)?;
                 for (at, directory) in directories.iter().enumerate() {
                     directory.prepare(record.fields.text("list"), (at == 0).then_some(local.as_path()))?;
                 }
@@ -119,7 +129,16 @@ pub fn run(request: &Request, typed: &str, backups: Backups) -> Result<()> {
         }
         record.save("exchanged")?;
         let primary = operation.step(START, |it| start(it, &directories, &record))?;
-        operation.step(TAKE_OVER, |it| take_over(it, primary))?;
+        operation.step(TAKE_OVER, |it| {
+            if record.fields.is("writer", "yes") || !has_other_writer(it, primary, &url, backups)? {
+                return take_over(it, primary);
+            }
+            say(&shown(&format!(
+                "Warning: another server still writes {url}, and keeps it. This group's writes are not backed up. Give it \
+                 its own archive-url, or stop that server and run ARCHIVE TAKEOVER on {}.",
+                members[primary]
+            )))
+        })?;
         if !standbys.is_empty() {
             operation.fleet = request.fleet(&[&members[..], &standbys].concat());
             operation.step(&resync, |it| {
@@ -134,6 +153,25 @@ pub fn run(request: &Request, typed: &str, backups: Backups) -> Result<()> {
         record.save("done")?;
         Ok(format!("The group is back at {time}. Its former data are in {} on each member.", directories[0].work))
     })
+}
+
+fn directories<'a>(shell: &'a Shell, record: &Record, name: &str) -> Vec<Directory<'a>> {
+    let paths = |at: usize| PATHS.map(|name| record.fields.text(&format!("{name}{at}")).to_owned());
+    let members = record.addresses("servers").into_iter().enumerate();
+    members.map(|(at, address)| Directory::new(shell, address, paths(at), name)).collect()
+}
+
+/// Whether a prepared restore has a member that is stopped, or whose files have begun to move.
+fn has_begun(request: &Request, record: &Record, directories: &[Directory<'_>]) -> Result<bool> {
+    let picture = request.fleet(&record.addresses("servers")).read_all();
+    let listed = picture.listed();
+    for (server, directory) in picture.servers.iter().zip(directories) {
+        let is_replaced = !listed.is_empty() && !listed.contains(&server.address);
+        if !is_replaced && (is_stopped(server) || directory.has_former()?) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The ID that a member's group got when it was founded. Failovers and new members keep it.
@@ -169,10 +207,6 @@ fn describe(request: &Request, record: &mut Record) -> Result<Vec<Server>> {
     record.set_addresses("servers", &Vec::from_iter(servers.iter().map(|server| server.address.clone())));
     record.set_addresses("standbys", &layout.all()[servers.len()..]);
     Ok(servers)
-}
-
-fn is_stopped(server: &Server) -> bool {
-    server.away == Some(Failure::NotListening)
 }
 
 fn stop(operation: &mut Operation, at: usize) -> Result<()> {

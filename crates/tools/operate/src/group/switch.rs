@@ -1,29 +1,30 @@
 //! `switch`: the group stops accepting writes, and the named standby continues from its last one.
 //!
 //! ```text
-//!   fence the group ─► catch up ─► record "promoting" ─► promote ─► its file ─► lift its fence ─► archive ─► record "done"
+//!   fence ─► catch up ─► record "promoting" ─► promote ─► its file ─► lift its fence ─► archive ─► record "done"
 //! ```
 //!
 //! The fence is a shared setting. So it outlasts failovers and restarts, and the standby has it too until its role is in its
 //! file. A standby that is a primary without the record was promoted in another way, and may lack writes.
 
-use client::Address;
 use inspect::picture::Server;
 
 use super::archive::{TAKE_OVER, take_over};
 use super::files;
+use super::hand_over::{self, HandOver};
 use super::layout::{Layout, check_release, check_writes, leads, survey};
 use super::options::Request;
 use super::plan::{carry_out, ensure};
 use super::record::Record;
-use crate::error::Result;
-use crate::fence::{LastWrite, MAX_LAG, MIN_REPLICAS};
+use crate::error::{Error, Result};
+use crate::fence::MIN_REPLICAS;
 use crate::screen::say;
 use crate::upgrade::operation::Operation;
 use crate::wait::Seen;
 
 const TOO_MANY: &str = "99";
 const FENCE: &str = "make the group refuse writes";
+const PROMOTION: [&str; 3] = ["REPLICAOF", "NO", "ONE"];
 
 pub fn run(request: &Request, is_group_lost: bool) -> Result<()> {
     let picture = survey(request)?;
@@ -39,7 +40,8 @@ pub fn run(request: &Request, is_group_lost: bool) -> Result<()> {
         "{address} is no replica, and this task has not promoted it"
     );
     files::check(request, standby, "replicaof")?;
-    let mut servers = vec![address.clone()];
+    // The group that must have stayed fenced when the standby opens.
+    let mut members = if is_group_lost { Vec::new() } else { record.addresses("members") };
     if standby.is_replica() && is_group_lost {
         let is_alive = picture.data().any(leads)
             || standby.info.is_linked() && standby.info.number("master_last_io_seconds_ago") < 3;
@@ -48,18 +50,24 @@ pub fn run(request: &Request, is_group_lost: bool) -> Result<()> {
         if check_release(standby).is_err() {
             say(&format!("Warning: if {address} has --replicaof on its command line, remove it before a restart."))?;
         }
+        if !standby.shares_config() {
+            say(&format!("Warning: {address} lacks `shared-config yes`, so it may not have the group's users."))?;
+        }
     } else if standby.is_replica() {
-        let follows = standby.info.is_linked() && picture.primary_of(standby).is_some_and(leads);
-        ensure!(
-            follows,
-            "{address} does not follow a primary of a group, so it may lack writes; see `rubellite doctor`. If the \
-             group is gone, add --group-is-lost"
-        );
+        let primary = picture.primary_of(standby).filter(|it| standby.info.is_linked() && leads(it));
+        let primary = primary.ok_or_else(|| {
+            Error::Check(format!(
+                "{address} does not follow a primary of a group, so it may lack writes; see `rubellite doctor`. If \
+                 the group is gone, add --group-is-lost"
+            ))
+        })?;
         check_release(standby)?;
-        servers.extend(Layout::read(request)?.members);
+        members = Layout::read(request)?.members;
+        hand_over::check(primary, standby)?;
     }
 
-    let (is_planned, has_archive) = (servers.len() > 1, standby.info.get("archive_state").is_some());
+    let (is_planned, has_archive) =
+        (standby.is_replica() && !is_group_lost, standby.info.get("archive_state").is_some());
     let catch_up = format!("wait until {address} has the last write");
     let promote = format!("promote {address}, and remove replicaof from its file");
     let titles = [FENCE, &catch_up, &promote, TAKE_OVER];
@@ -70,34 +78,43 @@ pub fn run(request: &Request, is_group_lost: bool) -> Result<()> {
         }
         false => "",
     };
+    let servers = [std::slice::from_ref(address), &members].concat();
     carry_out(request, &servers, titles, note, |operation| {
         if request.shell.is_none() {
             // A file that cannot be written shows before the group is fenced.
             operation.send(0, &["CONFIG", "REWRITE"])?;
         }
+        let mut hand_over = HandOver::new(&request.access, address, &members, TOO_MANY);
+        record.set_addresses("members", &members);
         if is_planned {
-            operation.step(FENCE, |it| {
-                let leader = wait_for_leader(it)?;
-                it.send(leader, &["CONFIG", "SET", MIN_REPLICAS, TOO_MANY, MAX_LAG, "10"])
+            hand_over.guard(operation, |hand_over, operation| {
+                // An earlier run's intention to promote is void, since the standby is a replica.
+                record.save("fencing")?;
+                hand_over.check_stream(operation)?;
+                operation.step(FENCE, |it| hand_over.fence(it))?;
+                record.fields.set("version", operation.step(&catch_up, |it| hand_over.catch_up(it))?);
+                record.save("promoting")?;
+                hand_over.promote(operation, &PROMOTION)
             })?;
-            operation.step(&catch_up, |it| wait_for_last_write(it, address))?;
+        } else {
+            record.save("promoting")?;
         }
-        record.save("promoting")?;
         operation.step(&promote, |it| {
-            it.send(0, &["REPLICAOF", "NO", "ONE"])?;
+            it.send(0, &PROMOTION)?;
             files::save(request, it, 0, "replicaof", "")?;
-            // A replica would pass this change on to the group.
-            ensure!(!it.read(0)?.is_replica(), "{address} has become a replica again");
-            it.send(0, &["CONFIG", "SET", MIN_REPLICAS, "0"])?;
-            if request.shell.is_none() {
-                // The last rewrite has stored the fence.
-                it.send(0, &["CONFIG", "REWRITE"])?;
+            if !members.is_empty() {
+                let advice = "To open it all the same, stop the group and add --group-is-lost";
+                let is_fenced = hand_over.has_stayed_fenced(record.fields.number("version"), it);
+                ensure!(
+                    is_fenced.map_err(|why| Error::Check(format!("{why}. {address} is promoted. {advice}")))?,
+                    "the group's shared settings have changed since {address} caught up, so it may lack writes. Make it \
+                     a replica again with REPLICAOF, and rerun. {advice}"
+                );
+                // From here on, a rerun does not need the group.
+                record.set_addresses("members", &[]);
+                record.save("promoting")?;
             }
-            it.wait("waiting for the standby to serve", |fleet| {
-                let server = fleet.read(0);
-                let serves = !server.is_replica() && server.info.is("serving_state", "open");
-                Ok(if serves { Seen::Is(()) } else { Seen::NotYet(server.info.text("serving_reason").to_owned()) })
-            })
+            open(request, it)
         })?;
         if has_archive {
             operation.step(TAKE_OVER, |it| take_over(it, 0))?;
@@ -107,24 +124,19 @@ pub fn run(request: &Request, is_group_lost: bool) -> Result<()> {
     })
 }
 
-fn wait_for_leader(operation: &mut Operation) -> Result<usize> {
-    operation.wait("waiting for the group", |fleet| {
-        let leader = fleet.read_all().servers.iter().position(leads);
-        Ok(leader.map_or_else(|| Seen::NotYet("no member leads".to_owned()), Seen::Is))
-    })
-}
-
-fn wait_for_last_write(operation: &mut Operation, address: &Address) -> Result<()> {
-    let mut last_write = LastWrite::default();
-    operation.wait("waiting for the standby", |fleet| {
-        let servers = fleet.read_all().servers;
-        let is_fenced = |it: &&Server| it.config.is(MIN_REPLICAS, TOO_MANY) && !it.config.is(MAX_LAG, "0");
-        if let Some(Server { info, .. }) = servers.iter().filter(is_fenced).find(|it| leads(it)) {
-            last_write.update(info);
-            if servers[0].info.is_linked() && last_write.is_on(&servers[0].info) {
-                return Ok(Seen::Is(()));
-            }
-        }
-        Ok(Seen::NotYet(format!("{address} is behind. To give up, set {MIN_REPLICAS} back on a member")))
+/// Lifts the fence of the promoted standby.
+fn open(request: &Request, operation: &mut Operation) -> Result<()> {
+    // A replica would pass this change on to the group.
+    let standby = operation.read(0)?;
+    ensure!(!standby.is_replica(), "{} has become a replica again", standby.address);
+    operation.send(0, &["CONFIG", "SET", MIN_REPLICAS, "0"])?;
+    if request.shell.is_none() {
+        // The last rewrite has stored the fence.
+        operation.send(0, &["CONFIG", "REWRITE"])?;
+    }
+    operation.wait("waiting for the standby to serve", |fleet| {
+        let server = fleet.read(0);
+        let serves = !server.is_replica() && server.info.is("serving_state", "open");
+        Ok(if serves { Seen::Is(()) } else { Seen::NotYet(server.info.text("serving_reason").to_owned()) })
     })
 }

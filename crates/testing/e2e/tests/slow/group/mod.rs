@@ -11,4 +11,5 @@ mod operator;
 mod planned;
 mod relay;
 mod shards;
+mod task_faults;
 mod tasks;

@@ -26,13 +26,25 @@ pub struct Operator {
     /// Of the calls for one server in one step, the first is hit, and then every so many.
     pub stride: usize,
     stopped: BTreeSet<usize>,
+    archive: PathBuf,
     home: TempDir,
 }
 
 impl Operator {
     pub fn start() -> Operator {
+        Operator::with_archive(None)
+    }
+
+    /// Another group with the same `archive-url`.
+    pub fn start_twin(&self) -> Operator {
+        Operator::with_archive(Some(self.archive.clone()))
+    }
+
+    fn with_archive(archive: Option<PathBuf>) -> Operator {
         let servers = (0..4).map(|_| Server::prepare_member_file("main.conf", "")).collect();
-        let mut it = Operator { servers, stride: 1, stopped: BTreeSet::new(), home: tempfile::tempdir().unwrap() };
+        let home = tempfile::tempdir().unwrap();
+        let archive = archive.unwrap_or_else(|| home.path().join("archive"));
+        let mut it = Operator { servers, stride: 1, stopped: BTreeSet::new(), archive, home };
         assert!(Command::new("mkfifo").arg(it.file("gate")).status().unwrap().success());
         fs::write(it.file("password"), format!("{NEW}\n")).unwrap();
         let list = it.list();
@@ -59,7 +71,7 @@ impl Operator {
     }
 
     fn boot(&mut self, at: usize, role: &str) {
-        let archive = format!("archive-url file://{}\narchive-restore-on-start yes", self.file("archive").display());
+        let archive = format!("archive-url file://{}\narchive-restore-on-start yes", self.archive.display());
         let server = &mut self.servers[at];
         let text = format!("port {}\nbind 127.0.0.1\ninclude secret*.conf\n{archive}\n{role}\n", server.port());
         fs::write(server.file("main.conf"), text).unwrap();
@@ -113,6 +125,23 @@ impl Operator {
 
     pub fn run(&self, task: &str, at: usize, options: &str) -> Output {
         Output::of(self.tool(&format!("group {task} {} {options}", self.address(at))))
+    }
+
+    /// Carries out a task that stops and starts servers, and returns its output.
+    pub fn complete(&mut self, task: &str, at: usize, options: &str) -> String {
+        let (output, writer) = std::io::pipe().unwrap();
+        let mut command = self.tool(&format!("group {task} {} {options} --apply --shell sh", self.address(at)));
+        command.args(["--service", SERVICE]).stderr(writer.try_clone().unwrap()).stdout(writer);
+        let (mut child, mut text) = (command.spawn().unwrap(), String::new());
+        drop(command);
+        for line in BufReader::new(output).lines().map(Result::unwrap) {
+            text += &format!("{line}\n");
+            if let Some((action, port)) = line.strip_prefix('@').and_then(|call| call.split_once(' ')) {
+                self.answer(action, port, false);
+            }
+        }
+        assert!(child.wait().unwrap().success(), "{text}");
+        text
     }
 
     /// Kills a task at each step and at each call of a command, and runs it again until it completes. `after_kill`

@@ -12,15 +12,15 @@ use crate::support::archive::instant;
 const AROUND_WRITES: usize = 4;
 
 #[track_caller]
-fn assert_fails(output: Output, code: i32, text: &str) {
+pub fn assert_fails(output: Output, code: i32, text: &str) {
     assert!(output.status.code() == Some(code) && output.stderr.contains(text), "{}{}", output.stdout, output.stderr);
 }
 
-fn run_ids(group: &Operator) -> Vec<String> {
+pub fn run_ids(group: &Operator) -> Vec<String> {
     group.servers.iter().map(|server| server.info("run_id")).collect()
 }
 
-fn accepts(server: &Server, password: &str) -> bool {
+pub fn accepts(server: &Server, password: &str) -> bool {
     let words = ["AUTH", "_member", password].map(|word| word.as_bytes().to_vec());
     !Connection::open(server.port()).unwrap().call(&words).unwrap().is_error()
 }
@@ -156,7 +156,7 @@ fn a_restore_that_another_has_replaced_reports_no_success() {
     assert_fails(rerun(&first), 1, "was restored to another time");
 }
 
-fn work_directory(server: &Server) -> Option<std::path::PathBuf> {
+pub fn work_directory(server: &Server) -> Option<std::path::PathBuf> {
     let mut entries = fs::read_dir(server.folder()).unwrap().flatten();
     entries.find(|it| it.file_name().to_string_lossy().starts_with("restore-")).map(|it| it.path())
 }
@@ -172,7 +172,6 @@ fn a_switch_resumes_and_loses_no_write() {
     assert_fails(group.run("switch", STANDBY, "--apply --shell sh --within 2"), 1, "Rerun the command");
     assert_eq!(group.servers[STANDBY].info("role"), "slave");
     group.servers[STANDBY].connect().expect("CLIENT UNPAUSE", "OK");
-    group.servers[0].connect().expect("CONFIG SET min-replicas-to-write 0", "OK");
     load.wait_for(3);
 
     assert_eq!(group.kill_at_each_step(("switch", STANDBY, ""), |_, _, _| ()).len(), 4);
