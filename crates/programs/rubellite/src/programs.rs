@@ -85,6 +85,7 @@ const BACKUPS: operate::Backups = operate::Backups {
     restore: |url, time, directory| {
         backup::restore_shard(url, Some(time), 0, &[], directory, offline).map_err(|error| error.to_string())
     },
+    last_uploads: backup::last_uploads,
 };
 
 fn upgrade(arguments: Arguments) -> Result<(), Failure> {

@@ -89,6 +89,14 @@ pub fn past_time(text: &str) -> Result<String, String> {
     if time.0 > output::now() { Err(format!("{time} is in the future")) } else { Ok(time.to_string()) }
 }
 
+/// For each history in an archive, the Unix time in milliseconds up to which its log is uploaded.
+pub fn last_uploads(url: &str) -> Result<Vec<i64>, String> {
+    let store = archive_store::open(url).map_err(|error| error.to_string())?;
+    let shards = archive::catalog::Catalog::read(&*store).map_err(|error| error.to_string())?.shards;
+    let histories = shards.values().flat_map(|shard| shard.histories.values());
+    Ok(histories.filter_map(|history| history.logs.iter().map(|(log, _)| log.until).max()).collect())
+}
+
 /// Restores one shard, counted from 0, of a new deployment. `addresses` has one entry for each shard of a cluster, and is otherwise
 /// empty. It fails unless the whole archive covers the time and has that layout, so that all shards agree on the result.
 pub fn restore_shard(

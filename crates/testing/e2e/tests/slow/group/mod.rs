@@ -12,4 +12,5 @@ mod planned;
 mod relay;
 mod released_records;
 mod shards;
+mod task_faults;
 mod tasks;
