@@ -57,7 +57,7 @@ fn cut_over(case: Case, server: &Server) -> Case {
 /// Removes the findings whose advice would give the old side its writes or the archive back.
 pub fn fold_symptoms(picture: &Picture, findings: &mut Vec<Finding>) {
     let fenced = Vec::from_iter(picture.data().filter(|it| fence(it).is_some()).map(|it| it.address.to_string()));
-    for Finding { check, cases } in findings.iter_mut() {
+    for Finding { check, cases, .. } in findings.iter_mut() {
         let is_symptom = ["writes-refused", "too-few-copies-left"].contains(&check.name);
         cases.retain(|case| !(fenced.contains(&case.place) && (is_symptom || case.fact.contains("ARCHIVE TAKEOVER"))));
     }
