@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 
-use crate::flag::{Action, Flag};
-use crate::{Arguments, bytes, help};
+use crate::flag::Action;
+use crate::{Arguments, Flags, bytes, help};
 
 /// Declares a switch, or a flag with a value for each `<placeholder>`. A placeholder that ends in `>...` takes all remaining words.
 #[macro_export]
@@ -21,9 +21,6 @@ macro_rules! flag {
         $crate::Flag::new(&[$name], Some($argument), $help, $crate::Action::Words(store))
     }};
 }
-
-/// A part of a tool's flags.
-pub type Flags = &'static [Flag<Arguments>];
 
 /// The command line of one tool.
 pub struct Grammar {
@@ -77,7 +74,7 @@ impl Grammar {
 
     /// Reads the words after the tool's name. The error is one line.
     pub fn parse(&'static self, words: &[OsString]) -> Result<Parsed, String> {
-        let (mut arguments, mut words) = (Arguments::new(self), VecDeque::from(words.to_vec()));
+        let (mut arguments, mut words) = (Arguments::new(self.flags, self.expected()), VecDeque::from(words.to_vec()));
         while let Some(word) = words.pop_front() {
             if word == "--" {
                 arguments.operands.append(&mut words);
@@ -89,7 +86,7 @@ impl Grammar {
             }
             let mut parts = bytes(&word).splitn(2, |byte| *byte == b'=').map(OsStr::from_bytes);
             let (name, attached) = (parts.next().unwrap_or_default().to_string_lossy(), parts.next());
-            let flag = match (&*name, self.find(&name)) {
+            let flag = match (&*name, arguments.find(&name)) {
                 ("--help", _) | ("-h", None) => return Ok(Parsed::Help),
                 ("-h", _) if attached.is_none() && words.is_empty() => return Ok(Parsed::Help),
                 ("--version", _) => return Ok(Parsed::Version),
@@ -133,10 +130,6 @@ impl Grammar {
     /// The error for wrong or missing operands.
     pub fn expected(&self) -> String {
         format!("expected {}; see --help", self.operands.1)
-    }
-
-    pub(crate) fn find(&self, name: &str) -> Option<&'static Flag<Arguments>> {
-        self.flags.iter().copied().flatten().find(|flag| flag.names.contains(&name))
     }
 }
 

@@ -33,11 +33,11 @@ pub mod version;
 use std::ffi::OsString;
 
 pub use flag::{Action, Ended, Flag, Table, path};
-pub use grammar::{Failure, Flags, Grammar, Parsed};
+pub use grammar::{Failure, Grammar, Parsed};
 pub use help::wrap;
 pub use invocation::invocation;
 pub use server::{Login, Server, tls};
-pub use values::Arguments;
+pub use values::{Arguments, Flags};
 
 /// A word of a command line as bytes.
 pub fn bytes(word: &OsString) -> &[u8] {

@@ -64,7 +64,7 @@ impl Arguments {
     }
 
     pub fn sentinel_login(&mut self) -> SentinelLogin {
-        let mut value = |name| self.grammar.find(name).and_then(|_| self.value(name));
+        let mut value = |name| self.find(name).and_then(|_| self.value(name));
         let user = value("--sentinel-user");
         let password = value("--sentinel-pass").or_else(|| std::env::var_os("RUBELLITE_SENTINEL_AUTH"));
         SentinelLogin { user: user.map(OsStringExt::into_vec), password: password.map(OsStringExt::into_vec) }

@@ -7,7 +7,10 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use crate::{Flags, Grammar, Server};
+use crate::{Flag, Server};
+
+/// A part of a tool's flags.
+pub type Flags = &'static [Flag<Arguments>];
 
 /// Flags by name, and operands. Reading a flag removes it, so those that remain do not belong to the requested task.
 pub struct Arguments {
@@ -16,7 +19,9 @@ pub struct Arguments {
     /// What the flags of [`crate::login`] say.
     pub server: Server,
     values: BTreeMap<&'static str, Vec<OsString>>,
-    pub(crate) grammar: &'static Grammar,
+    declared: &'static [Flags],
+    /// The error for a missing operand.
+    expected: String,
 }
 
 impl AsMut<Server> for Arguments {
@@ -26,18 +31,22 @@ impl AsMut<Server> for Arguments {
 }
 
 impl Arguments {
-    pub(crate) fn new(grammar: &'static Grammar) -> Arguments {
-        Arguments { operands: VecDeque::new(), server: Server::default(), values: BTreeMap::new(), grammar }
+    pub(crate) fn new(declared: &'static [Flags], expected: String) -> Arguments {
+        Arguments { operands: VecDeque::new(), server: Server::default(), values: BTreeMap::new(), declared, expected }
+    }
+
+    pub(crate) fn find(&self, name: &str) -> Option<&'static Flag<Arguments>> {
+        self.declared.iter().copied().flatten().find(|flag| flag.names.contains(&name))
     }
 
     /// The next operand, which is required.
     pub fn operand(&mut self) -> Result<OsString, String> {
-        self.operands.pop_front().ok_or_else(|| self.grammar.expected())
+        self.operands.pop_front().ok_or_else(|| self.expected.clone())
     }
 
     /// All values of a flag that can be repeated.
     pub fn values(&mut self, name: &str) -> Vec<OsString> {
-        debug_assert!(self.grammar.find(name).is_some(), "{name} is not declared");
+        debug_assert!(self.find(name).is_some(), "{name} is not declared");
         self.values.remove(name).unwrap_or_default()
     }
 

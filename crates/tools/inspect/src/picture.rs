@@ -223,6 +223,11 @@ impl Server {
         }
     }
 
+    /// Whether it gives no answer at all. One that refuses the login is running.
+    pub fn is_silent(&self) -> bool {
+        self.info.is_empty() && self.failure().is_some_and(|failure| failure.is_down())
+    }
+
     /// Whether it requires the password that was withheld from it.
     pub fn lacks_login(&self) -> bool {
         self.is_unverified && self.info.is_empty() && !self.unseen.is_empty()

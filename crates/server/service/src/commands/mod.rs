@@ -38,6 +38,7 @@ pub mod scripting;
 pub mod sentinel;
 pub mod server;
 mod site;
+mod wait;
 
 /// All control commands.
 pub const TABLE: &[&[ControlBinding]] = &[
@@ -64,6 +65,7 @@ pub const TABLE: &[&[ControlBinding]] = &[
     persistence::TABLE,
     pubsub::TABLE,
     replication::TABLE,
+    wait::TABLE,
     scripting::script::TABLE,
     sentinel::TABLE,
     server::TABLE,

@@ -1,4 +1,4 @@
-//! REPLICAOF, FAILOVER, PSYNC, REPLCONF, ROLE, WAIT.
+//! REPLICAOF, FAILOVER, PSYNC, REPLCONF, ROLE.
 
 mod catch_up;
 
@@ -9,7 +9,7 @@ use journal::{ReplId, ReplOffset};
 use keyspace::UnixMillis;
 use node::control::{Control, Role};
 use node::replication::role::change_role;
-use node::replication::{failover, primary, wait, watched};
+use node::replication::{failover, primary, watched};
 use node::run::Executor;
 use node::run::admission::login;
 use node::server::{LogLevel, Server};
@@ -26,8 +26,6 @@ use crate::durability::takeover;
 use crate::shared::{self, SharedConfig};
 
 pub(super) const TABLE: &[ControlBinding] = &[
-    free("wait", wait),
-    free("waitaof", waitaof),
     free("replconf", replconf),
     free("role", role),
     global("failover", failover),
@@ -562,52 +560,6 @@ fn role(call: &mut Call<'_, '_>) -> Done {
             out.integer(if server.journal.is_awake() { end } else { -1 });
         }
     }
-    Ok(())
-}
-
-fn wait(call: &mut Call<'_, '_>) -> Done {
-    if call.executor.control().is_replica() {
-        return Err(error::replication::WAIT_ON_REPLICA);
-    }
-    let wanted = number::parse_i64(call.args.at(1)).ok_or(error::common::NOT_INTEGER)?;
-    let deadline = deadline(call, 2)?;
-    let offset = call.client.write_offset;
-    begin_wait(call, Wait::Replicas { wanted, offset, deadline })
-}
-
-fn waitaof(call: &mut Call<'_, '_>) -> Done {
-    let local = number::parse_i64(call.args.at(1)).ok_or(error::common::NOT_INTEGER)?;
-    if !(0..=1).contains(&local) {
-        return Err(error::common::out_of_range_between(0, 1));
-    }
-    let replicas = number::parse_i64(call.args.at(2)).ok_or(error::common::NOT_INTEGER)?;
-    if replicas < 0 {
-        return Err(error::common::MUST_BE_POSITIVE);
-    }
-    let deadline = deadline(call, 3)?;
-    if call.executor.control().is_replica() {
-        return Err(error::replication::WAITAOF_ON_REPLICA);
-    }
-    if local > 0 && !call.executor.control().config.aof.appendonly {
-        return Err(error::replication::WAITAOF_WITHOUT_AOF);
-    }
-    let offset = call.client.write_offset;
-    begin_wait(call, Wait::Durable { local, replicas, offset, deadline })
-}
-
-/// When a wait ends whose timeout in ms is argument `at`; 0 is never.
-pub(super) fn deadline(call: &Call<'_, '_>, at: usize) -> Result<Option<UnixMillis>, Error> {
-    let timeout = number::parse_i64(call.args.at(at)).ok_or(error::common::TIMEOUT_NOT_INTEGER)?;
-    if timeout < 0 {
-        return Err(error::common::TIMEOUT_NEGATIVE);
-    }
-    let end = call.executor.server.engine.now().0.checked_add(timeout).ok_or(error::common::TIMEOUT_OUT_OF_RANGE)?;
-    Ok((timeout > 0).then_some(UnixMillis(end)))
-}
-
-fn begin_wait(call: &mut Call<'_, '_>, wait: Wait) -> Done {
-    let at_once = call.executor.in_exec();
-    call.executor.pending.wants_acks |= !wait::answer_or_suspend(call, wait, at_once);
     Ok(())
 }
 

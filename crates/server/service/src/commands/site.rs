@@ -130,7 +130,7 @@ fn resync(call: &mut Call<'_, '_>) -> Done {
 }
 
 fn wait(call: &mut Call<'_, '_>) -> Done {
-    let (site, deadline) = (primary(call)?, super::replication::deadline(call, 2)?);
+    let (site, deadline) = (primary(call)?, super::wait::deadline(call, 2)?);
     let (site, stamp) = (site.clone(), site.request_beat());
     let wait = until(deadline, move |_, out, timed_out| {
         let (reached, peers) = site.acknowledged(stamp);

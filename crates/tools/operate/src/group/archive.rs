@@ -1,8 +1,8 @@
 //! Makes a new primary the writer of its archive.
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::restore::Backups;
 use crate::error::{Error, Result};
 use crate::upgrade::operation::{Operation, answer, attempt};
 use crate::wait::Seen;
@@ -14,6 +14,17 @@ const HEARTBEAT: Duration = Duration::from_secs(60);
 const GRACE: Duration = Duration::from_secs(10);
 /// After an outage of the store, a running writer uploads within this time.
 const MIN_WATCH: Duration = Duration::from_secs(3);
+
+/// The parts of `rubellite restore`. The binary supplies them, because they need a server.
+#[derive(Clone, Copy)]
+pub struct Backups {
+    /// Checks the argument of `--to-time`, and returns it in UTC.
+    pub past_time: fn(&str) -> Result<String, String>,
+    /// Restores an archive to a time, into an empty directory.
+    pub restore: fn(url: &str, time: &str, &Path) -> Result<(), String>,
+    /// The Unix time in milliseconds of the newest log of each history in an archive.
+    pub last_uploads: fn(url: &str) -> Result<Vec<i64>, String>,
+}
 
 /// Watches the archive until another server uploads to it, or the last writer's next upload is overdue.
 pub fn has_other_writer(operation: &mut Operation, at: usize, url: &str, backups: Backups) -> Result<bool> {

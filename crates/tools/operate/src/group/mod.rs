@@ -31,9 +31,9 @@ mod wait;
 
 use arguments::Arguments;
 
+pub use self::archive::Backups;
 pub use self::options::GRAMMAR;
 use self::options::Task;
-pub use self::restore::Backups;
 use crate::error::{Error, Result};
 
 pub fn main(arguments: Arguments, backups: Backups) -> Result<()> {

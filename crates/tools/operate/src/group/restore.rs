@@ -10,7 +10,6 @@
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
 
 use client::Address;
 use discovery::Fields;
@@ -18,6 +17,7 @@ use inspect::picture::{Server, order};
 use inspect::text::shown;
 use statefile::SHARED;
 
+use super::archive::Backups;
 use super::archive::{TAKE_OVER, has_other_writer, take_over};
 use super::directory::{Directory, PATHS};
 use super::files;
@@ -35,17 +35,6 @@ use crate::wait::Seen;
 const STOP: &str = "stop all members";
 const START: &str = "start all members, and wait until the group is whole";
 const AGAIN: &str = "To discard the present data and restore again, give a time that is one millisecond earlier";
-
-/// The parts of `rubellite restore`. The binary supplies them, because they need a server.
-#[derive(Clone, Copy)]
-pub struct Backups {
-    /// Checks the argument of `--to-time`, and returns it in UTC.
-    pub past_time: fn(&str) -> Result<String, String>,
-    /// Restores an archive to a time, into an empty directory.
-    pub restore: fn(url: &str, time: &str, &Path) -> Result<(), String>,
-    /// The Unix time in milliseconds of the newest log of each history in an archive.
-    pub last_uploads: fn(url: &str) -> Result<Vec<i64>, String>,
-}
 
 pub fn run(request: &Request, typed: &str, backups: Backups) -> Result<()> {
     let shell = request.shell.as_ref().ok_or_else(|| Error::Usage("restore needs --shell; see --help".to_owned()))?;

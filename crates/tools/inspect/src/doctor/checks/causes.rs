@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 use client::Address;
 
-use super::replication::{LATE, is_in_first_sync};
-use super::{Case, Finding, Gravity, Remedy, group};
+use super::replication::{LATE, is_in_first_sync, reporter};
+use super::{Case, Finding, Gravity, Remedy};
 use crate::doctor::survival::group::{Failover, Group, Shard};
 use crate::doctor::survival::takeover::Obstacle;
 use crate::picture::{Picture, Server};
@@ -67,29 +67,9 @@ impl Symptoms {
     }
 }
 
-/// Whether a server gives no answer at all. One that refuses the login is running.
-pub fn is_silent(server: &Server) -> bool {
-    server.info.is_empty() && server.failure().is_some_and(|failure| failure.is_down())
-}
-
-/// The one check that reports a server which cannot be read.
-pub fn reporter(picture: &Picture, server: &Server) -> &'static str {
-    if group::is_down(picture, server) {
-        "group-member-down"
-    } else if !is_silent(server) {
-        "out-of-reach"
-    } else if super::cluster::failed_nodes(picture).any(|node| server.addresses().any(|own| *own == node)) {
-        "nodes-failed"
-    } else if picture.monitors(server).any(|(_, entry)| super::sentinel::is_down(entry)) {
-        "watched-down"
-    } else {
-        "out-of-reach"
-    }
-}
-
 pub fn fold_symptoms(picture: &Picture, groups: &[Group<'_>], findings: &mut Vec<Finding>) {
     for cause in ["nodes-failed", "watched-down", "out-of-reach"] {
-        let down = picture.servers.iter().filter(|it| is_silent(it) && reporter(picture, it) == cause);
+        let down = picture.servers.iter().filter(|it| it.is_silent() && reporter(picture, it) == cause);
         let down = Vec::from_iter(down.flat_map(Server::addresses));
         if !down.is_empty() {
             of_outage(picture, groups, &down).fold_into(cause, findings);

@@ -4,7 +4,6 @@ use client::Address;
 use discovery::Fields;
 
 use super::Remedy;
-use super::causes::is_silent;
 use super::durability::group;
 use crate::picture::{Picture, Server};
 use crate::{durability, hello};
@@ -130,5 +129,5 @@ fn has_never_synced(replica: &Server) -> bool {
 
 /// A server that rejects the password is up, and does not count.
 fn is_unreachable(picture: &Picture, address: &Address) -> bool {
-    picture.find(address).is_some_and(is_silent)
+    picture.find(address).is_some_and(Server::is_silent)
 }

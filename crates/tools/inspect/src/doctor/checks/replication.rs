@@ -3,7 +3,7 @@
 use discovery::Fields;
 
 use super::Gravity::{Advice, Danger, Warning};
-use super::{Case, Check, Look, causes, failover};
+use super::{Case, Check, Look, failover};
 use crate::access::Failure;
 use crate::picture::{Picture, Server};
 use crate::text::{bytes, shown, span};
@@ -173,9 +173,8 @@ pub const CHECKS: &[Check] = &[
         title: "A server is unreachable",
         why: "No checks were run on it.",
         look: Look::All(|picture| {
-            let is_silent = |it: &&Server| {
-                it.info.is_empty() && !it.lacks_login() && causes::reporter(picture, it) == "out-of-reach"
-            };
+            let is_silent =
+                |it: &&Server| it.info.is_empty() && !it.lacks_login() && reporter(picture, it) == "out-of-reach";
             let silent = || picture.servers.iter().filter(is_silent);
             let away: Vec<String> = silent().map(reason).collect();
             let remedy = if silent().all(|server| server.away == Some(Failure::NotListening)) {
@@ -226,7 +225,7 @@ fn sync_progress(picture: &Picture, replica: &Server) -> Option<String> {
     let info = Some(&replica.info).filter(|info| replica.is_replica() && !info.is_linked())?;
     // A replica notices only after `repl-timeout` that its primary hangs.
     let primary = picture.primary_of(replica);
-    if primary.is_some_and(causes::is_silent) && !info.is("loading", "1") {
+    if primary.is_some_and(Server::is_silent) && !info.is("loading", "1") {
         return None;
     }
     let mut links = primary.into_iter().flat_map(|primary| primary.info.replicas());
@@ -267,6 +266,21 @@ fn backlog(server: &Server) -> Option<(i64, &'static str)> {
 
 fn reason(server: &Server) -> String {
     format!("{}: {}", shown(&server.address.to_string()), server.silence())
+}
+
+/// The one check that reports a server which cannot be read.
+pub fn reporter(picture: &Picture, server: &Server) -> &'static str {
+    if super::group::is_down(picture, server) {
+        "group-member-down"
+    } else if !server.is_silent() {
+        "out-of-reach"
+    } else if super::cluster::failed_nodes(picture).any(|node| server.addresses().any(|own| *own == node)) {
+        "nodes-failed"
+    } else if picture.monitors(server).any(|(_, entry)| super::sentinel::is_down(entry)) {
+        "watched-down"
+    } else {
+        "out-of-reach"
+    }
 }
 
 #[cfg(test)]
