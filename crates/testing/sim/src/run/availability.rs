@@ -183,7 +183,8 @@ impl World<'_> {
                 return Err(format!("a full sync between intact copies, to server {}", it.pid.0));
             }
             Some(_) => {}
-            None => self.availability.are_files_intact |= self.is_rested(),
+            // Servers that have yet to start look rested too, and each needs its first sync.
+            None => self.availability.are_files_intact |= self.is_rested() && self.availability.last_write > 0,
         }
         Ok(())
     }
