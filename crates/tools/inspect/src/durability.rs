@@ -152,7 +152,6 @@ fn witnesses_up(info: &Fields) -> String {
 /// `INFO` of real primaries with two replicas and three Sentinels.
 #[cfg(test)]
 pub(crate) mod recorded {
-    pub use cluster_admin::health::has_member;
     use discovery::Fields;
 
     const HEALTHY: &str = "role:master

@@ -28,8 +28,14 @@ pub fn run(request: &Request) -> Result<()> {
     let record = Record::open(request, "restart")?;
     let (stopped, running) = recorded_servers(request, &record);
     if stopped.is_empty() {
-        let roll = Roll::plan(request)?;
-        return carry_out(request, &roll.servers, &roll.titles, &roll.note, |it| roll.run(request, it, record));
+        match Roll::plan(request) {
+            Ok(roll) => {
+                return carry_out(request, &roll.servers, &roll.titles, &roll.note, |it| roll.run(request, it, record));
+            }
+            // The server that an interrupted run has restarted last may still be loading or joining.
+            Err(Error::Unhealthy { .. }) if !running.is_empty() => {}
+            Err(error) => return Err(error),
+        }
     }
     let starts = Vec::from_iter(stopped.iter().map(|address| format!("start {address}")));
     let titles = [&starts[..], &[WAIT, "restart all servers in turn"].map(str::to_owned)].concat();

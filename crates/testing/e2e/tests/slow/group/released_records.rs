@@ -13,12 +13,12 @@ fn a_task_that_0_7_0_has_left_unfinished_resumes() {
         fs::write(group.file(&format!("rubellite-group/{name}")), text).unwrap();
     };
 
-    // Only the standby is still the process that ran when the restart began.
+    // Only the standby is still the process that ran when the restart began. The files may have changed since.
     let (gone, left) = ("cd7d78c80eeba4166ecaa2f088befbd25c293e87", group.servers[STANDBY].info("run_id"));
     let processes = format!("{gone} {gone} {gone} {left}");
     write("restart", format!("named:{a}\nprocesses:{processes}\nservers:{a} {b} {c} {standby}\nstage:restarting\n"));
     let plan = group.run("restart", 0, "").success();
-    assert!(plan.contains(&format!("Plan:\n  1. restart {standby}\n\n")), "{plan}");
+    assert!([&a, &b, &c, &standby].iter().all(|it| plan.contains(&format!(". restart {it}"))), "{plan}");
 
     let name = "restore-20200103T102433.000Z";
     let [dir0, dir1, dir2] = [0, 1, 2].map(|at| {
@@ -27,6 +27,8 @@ fn a_task_that_0_7_0_has_left_unfinished_resumes() {
         fs::write(server.file(name).join("valid"), "").unwrap();
         server.folder().display().to_string()
     });
+    // The exchange has begun on one member.
+    fs::create_dir(group.servers[0].file(name).join("former")).unwrap();
     for (stage, first_step) in [("prepared", "stop all members"), ("exchanged", "start all members")] {
         let record = format!(
             "appenddirname0:appendonlydir\nappenddirname1:appendonlydir\nappenddirname2:appendonlydir\n\
