@@ -8,7 +8,7 @@ use archive::Error;
 use archive::plan::Point;
 use archive::time::{BadTime, Local};
 use arguments::login::{LOGIN, TLS};
-use arguments::{Arguments, Flags, Grammar, Server, bytes, flag};
+use arguments::{Action, Arguments, Flag, Flags, Grammar, Server, bytes, flag};
 use command::registry::{Mode, Registry};
 use service::drive::restore::{Selection, Ttls};
 
@@ -56,6 +56,12 @@ pub struct Options {
     pub is_dry_run: bool,
 }
 
+/// A URI's login applies in its place among the flags, so a later `-a` overrides it.
+fn take_target(arguments: &mut Arguments, words: &[OsString]) -> Result<usize, String> {
+    let taken = arguments.store("--into", "<server>", words)?;
+    arguments.server.take_place(bytes(&words[0])).map(|()| taken)
+}
+
 const OWN: Flags = &[
     flag!(
         "--to-time",
@@ -86,10 +92,11 @@ const OWN: Flags = &[
         "<name> <new-name>",
         "A rename-command line of the server, if an earlier release archived an unknown command. Repeatable."
     ),
-    flag!(
-        "--into",
-        "<server>",
-        "Write the keys to this primary, cluster or proxy: host:port, a socket or a redis:// URI. Existing keys stay."
+    Flag::new(
+        &["--into"],
+        Some("<server>"),
+        "Write the keys to this primary, cluster or proxy: host:port, a socket or a redis:// URI. Existing keys stay.",
+        Action::Words(take_target),
     ),
     flag!("--replace", "With --into: overwrite existing keys."),
     flag!("--dry-run", "With --into: only count the keys."),
@@ -124,7 +131,6 @@ impl Options {
         options.selection.databases = databases;
         options.selection.patterns = arguments.values("--match").into_iter().map(OsString::into_vec).collect();
         let into = arguments.value("--into");
-        into.iter().try_for_each(|server| arguments.server.take_place(bytes(server)))?;
         options.snapshots = match options.places.first() {
             Some(path) => snapshots::at(Path::new(path), options.allows_partial).map_err(|error| error.to_string())?,
             None => Vec::new(),
@@ -233,4 +239,21 @@ fn zone_definition(name: &str) -> Option<Vec<u8>> {
     let offset = name.trim_start_matches(|c: char| c.is_ascii_alphabetic());
     let is_rule = offset.starts_with(|c: char| c.is_ascii_digit() || "+-<".contains(c));
     file.or_else(|| (is_rule || ["", "UTC", "Etc/UTC"].contains(&name)).then(|| name.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use arguments::Parsed;
+
+    use super::*;
+
+    #[test]
+    fn the_later_of_a_uri_and_a_password_flag_wins() {
+        for (line, expected) in [("--into redis://:uri@db -a flag", "flag"), ("-a flag --into redis://:uri@db", "uri")]
+        {
+            let words = Vec::from_iter(line.split(' ').map(OsString::from));
+            let Ok(Parsed::Run(arguments)) = RESTORE.parse(&words) else { panic!("{line} is refused") };
+            assert_eq!(arguments.server.password.as_deref(), Some(expected.as_bytes()));
+        }
+    }
 }

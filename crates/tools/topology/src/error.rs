@@ -69,6 +69,8 @@ pub enum Error {
     Common(#[from] operate::Error),
     #[error("interrupted; the nodes started so far were stopped")]
     RolledBack,
+    #[error("interrupted; all nodes keep running. Run this command again to finish growing the cluster")]
+    StillGrowing,
     #[error("{}", .0.iter().map(Error::to_string).collect::<Vec<_>>().join("\n"))]
     Several(Vec<Error>),
 }

@@ -69,7 +69,7 @@ fn program_of(node: &Node) -> &'static str {
 /// The process of a node that runs; `None` if none does. The error says that one runs that cannot be recognised.
 pub fn running(node: &Node, files: &Files) -> Result<Option<i32>, Error> {
     let Some(process_id) = files.process_id() else { return Ok(None) };
-    if !is_alive(process_id) {
+    if !is_alive(process_id) || has_moved_away(process_id, files) {
         return Ok(None);
     }
     if let Some(info) = probe::info(node, files)
@@ -97,9 +97,18 @@ pub fn running(node: &Node, files: &Files) -> Result<Option<i32>, Error> {
 pub(crate) fn find(node: &Node, files: &Files) -> Result<Option<i32>, Error> {
     let by_port = || {
         let Stranger { process_id, config, .. } = stranger(node, files)?;
+        let process_id = process_id.filter(|id| !has_moved_away(*id, files));
         process_id.filter(|id| config.as_ref() == Some(&files.config) || works_in(*id, &files.folder) == Some(true))
     };
     Ok(running(node, files)?.or_else(by_port))
+}
+
+/// Whether a process works in another topology, to which this node's `dir` does not lead. After a move, it still reports
+/// the former path of its configuration file, where a copy may be now.
+fn has_moved_away(process_id: i32, files: &Files) -> bool {
+    let Ok(there) = std::fs::read_link(format!("/proc/{process_id}/cwd")) else { return false };
+    let is_ours = |dir: &PathBuf| dir.canonicalize().is_ok_and(|dir| dir == there);
+    there.with_file_name(crate::folder::FILE).exists() && !files.path("dir").iter().chain([&files.folder]).any(is_ours)
 }
 
 /// A process that listens on a node's port, and that the node's pid file does not name.

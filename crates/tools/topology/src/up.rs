@@ -85,6 +85,7 @@ pub fn run(up: &Up) -> Result<(), Error> {
         progress: Progress::new(&topology.nodes),
         states: vec![String::new(); topology.nodes.len()],
         started: Vec::new(),
+        is_growing: false,
         topology: &topology,
         interrupt,
     };
@@ -93,6 +94,7 @@ pub fn run(up: &Up) -> Result<(), Error> {
     match result {
         Ok(answers) => topology.show(&answers),
         Err(error @ Error::StillUnready(_)) => Err(error),
+        Err(error) if raising.is_growing => Err(if raising.interrupt.came() { Error::StillGrowing } else { error }),
         Err(error) => {
             raising.stop();
             Err(if raising.interrupt.came() { Error::RolledBack } else { error })
@@ -197,6 +199,8 @@ struct Raising<'a> {
     states: Vec<String>,
     /// The nodes that did not run before.
     started: Vec<usize>,
+    /// New nodes may own slots, so a failure must not stop them.
+    is_growing: bool,
     interrupt: Interrupt,
 }
 
@@ -266,6 +270,7 @@ impl Raising<'_> {
             }
             if let Some(members) = members.take_if(|_| are_loaded) {
                 (members..nodes.len()).for_each(|at| it.progress.tell(at, "is joining the cluster"));
+                it.is_growing = true;
                 grow::grow(&folder.sizes, nodes, files, members, &it.interrupt)?;
                 folder.note_members(nodes.len())?;
                 return Ok(Seen::NotYet("the cluster has grown".to_owned()));

@@ -113,6 +113,9 @@ fn a_copy_or_a_moved_directory_has_its_own_data() {
     let mut moved = Topology::new().unwrap();
     moved.base_port = copy.base_port;
     run("mv", "-f", &copy, &moved);
+    // Its nodes still report their former paths.
+    run("cp", "-R", &moved, &copy);
+    assert!(!copy.run(&["down"]).success().contains(" stopped (process "));
     assert_eq!(moved.run(&["down"]).success().matches(" stopped (process ").count(), 3);
     for (topology, owner) in [(moved, "copy"), (original, "original")] {
         topology.up().success();

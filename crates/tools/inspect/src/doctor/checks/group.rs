@@ -162,7 +162,8 @@ pub fn is_down(picture: &Picture, server: &Server) -> bool {
 fn down(picture: &Picture) -> Vec<Case> {
     let down: Vec<&Server> = picture.servers.iter().filter(|server| is_down(picture, server)).collect();
     let has_roster = members(picture).any(|member| member.info.number("durability_version") > 0);
-    let is_passing = !members(picture).any(leads) && has_roster && down.len() * 2 < picture.listed().len();
+    let can_vote = members(picture).all(|member| member.info.get("dir_status").is_none_or(|status| status == "ok"));
+    let is_passing = !members(picture).any(leads) && has_roster && can_vote && down.len() * 2 < picture.listed().len();
     let case = |server: &&Server| {
         let case = at(server, server.silence()).say(
             "Start it. If its disk is lost, start it with an empty directory, never with a backup. If its host is \

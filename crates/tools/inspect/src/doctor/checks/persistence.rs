@@ -162,7 +162,11 @@ pub const CHECKS: &[Check] = &[
 ];
 
 fn unwritable_dir(server: &Server) -> Option<Case> {
-    let needs_files = keeps_nothing(server) != Some(true) || server.is_in_cluster();
+    let syncs_through_disk = match server.is_replica() {
+        true => server.config.is("repl-diskless-load", "disabled"),
+        false => server.config.is("repl-diskless-sync", "no") && server.info.number("connected_slaves") > 0,
+    };
+    let needs_files = keeps_nothing(server) != Some(true) || server.is_in_cluster() || syncs_through_disk;
     let status = server.info.get("dir_status").filter(|status| *status != "ok" && needs_files)?;
     let mut dir = shown(server.config.get("dir").filter(|dir| !dir.is_empty()).unwrap_or("dir"));
     if status == "deleted" {
