@@ -147,7 +147,8 @@ fn bad_arguments_change_nothing() {
     directory.refuses("*.example.com", "pass it with --name");
     directory.refuses("--name shop", "has no hosts yet");
     directory.refuses("db1 --name", "--name needs a value");
-    for days in ["", "0", "-1", "3651", "year"] {
+    directory.refuses("db1 --days", "--days needs a value");
+    for days in ["0", "-1", "3651", "year"] {
         directory.refuses(&format!("db1 --days {days}"), "--days takes a number");
     }
     directory.refuses("db1 --force", "unknown option");

@@ -10,7 +10,9 @@ const CLUSTER: &str = "a b | b c | c a";
 
 #[track_caller]
 fn check(picture: &Picture, expected: &[(&str, Gravity)], texts: &[&str]) {
-    let findings = examine(picture);
+    let mut findings = examine(picture);
+    // The shards of these clusters have one slot each.
+    findings.retain(|it| it.check.name != "slots-uncovered");
     let text: String = findings.iter().map(|finding| format!("{:?}\n", finding.cases)).collect();
     assert_eq!(Vec::from_iter(findings.iter().map(|it| (it.check.name, it.gravity))), expected, "{text}");
     texts.iter().for_each(|part| assert!(text.contains(part), "{part}: {text}"));
@@ -62,7 +64,8 @@ fn one_dead_cluster_node_is_one_finding() {
             nodes[3].flags[0] = "master".to_owned();
         }
     });
-    check(&replaced, &[("nodes-failed", Danger)], &["b:7002", "(primary-alone)"]);
+    // The failover has put two primaries on one host, which outlasts the dead node and has its own remedy.
+    check(&replaced, &[("nodes-failed", Danger), ("majority-at-risk", Warning)], &["b:7002", "(primary-alone)"]);
 }
 
 #[test]
@@ -72,7 +75,7 @@ fn a_cause_is_as_grave_as_its_worst_symptom() {
         kill(it, 1);
         set(&mut it[0], "durability_mode:replicated durability_state:stalled durability_reason:too-few-copies");
     });
-    check(&stalled, &[("out-of-reach", Danger)], &["(writes-stalled)"]);
+    check(&stalled, &[("out-of-reach", Danger), ("power-failure-needs-operator", Warning)], &["(writes-stalled)"]);
 }
 
 #[test]
