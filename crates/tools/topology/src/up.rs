@@ -153,6 +153,13 @@ impl Topology {
             node.configure(files).map_err(Error::file(&files.config))?;
             check_configured(node, files)?;
             relocate::relocate(files)?;
+            // Nothing shows which of the directories with such a link is the original.
+            if let Ok(target) = std::fs::read_link(&files.folder) {
+                let (name, target) = (&node.name, target.display());
+                crate::screen::print(&format!(
+                    "Warning: {name} is a link to {target}. Every copy of this directory uses the data there.\n"
+                ))?;
+            }
         }
         monitoring::write(&self.folder.path, &self.nodes)
     }
