@@ -183,7 +183,9 @@ fn roll_cluster_back_and_upgrade(mut cluster: Cluster) {
     // The second attempt finds files that both releases have written.
     upgrade(&mut cluster.nodes, &[&load]);
     cluster.nodes.iter().for_each(|node| node.connect().expect("CONFIG SET cluster-node-timeout 3000", "OK"));
-    cluster.kill_primary("key");
+    // Any of its replicas may take over.
+    let primary = cluster.owner("key");
+    cluster.nodes[primary].kill();
     load.finish();
 }
 
