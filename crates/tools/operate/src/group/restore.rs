@@ -6,7 +6,7 @@
 //!
 //! No group is founded while a member has the former roster. So until every directory is exchanged there is no new write,
 //! and the exchange is repeated whole: a host may have rebooted. Afterwards it is never repeated. The directories show that
-//! too, in case the record is behind or elsewhere. Until a member is stopped, a rerun plans anew.
+//! too, in case the record is behind or elsewhere. Until a member is stopped, a rerun makes a new plan.
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;

@@ -17,7 +17,7 @@ pub struct Request {
     pub apply: bool,
     /// How long a step may go without progress.
     pub within: Duration,
-    /// Whoever is a primary now is one in the end.
+    /// The current primaries are primaries again at the end.
     pub same_primaries: bool,
 }
 
