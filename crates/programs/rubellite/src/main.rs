@@ -13,6 +13,7 @@ mod names;
 mod programs;
 mod proxy;
 mod server;
+mod targets;
 mod usage;
 
 use std::ffi::OsString;

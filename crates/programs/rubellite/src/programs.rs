@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use arguments::{Arguments, Failure, Grammar};
 
 use crate::server::{self, offline};
-use crate::{manual, names, proxy};
+use crate::{manual, names, proxy, targets};
 use Entry::{Directives, Own, Redis, Server};
 
 pub struct Program {
@@ -46,6 +46,7 @@ const SERVERS: &[Program] = &[
 const CLIENTS: &[Program] = &[
     row("cli", "command-line client", Redis(cli::main)),
     row("benchmark", "benchmark a server", Redis(benchmark::main)),
+    row("status", "show each server's role and state", Own(&operate::STATUS, targets::status)),
     row("doctor", "diagnose a deployment", Own(&inspect::DOCTOR, inspect::doctor_main)),
     row("top", "show live statistics", Own(&inspect::TOP, inspect::top_main)),
     row("console", "serve the web console", Own(&console::GRAMMAR, console::main)),
@@ -53,13 +54,14 @@ const CLIENTS: &[Program] = &[
 
 const LOCAL: &[Program] = &[
     row("up", "start a local group, cluster or other topology", Own(&topology::UP, topology::up_main)),
-    row("status", "show a local topology", Own(&topology::STATUS, topology::status_main)),
     row("down", "stop a local topology", Own(&topology::DOWN, topology::down_main)),
 ];
 
 const OPERATIONS: &[Program] = &[
     row("group", "run a group's routine tasks", Own(&operate::GROUP, |it| operate::group_main(it, BACKUPS))),
     row("cluster", "form or change a cluster", Own(&operate::CLUSTER, operate::cluster_main)),
+    row("restart", "restart the servers in turn", Own(&operate::RESTART, |it| task("restart", it))),
+    row("rotate-password", "change member-password", Own(&operate::ROTATE_PASSWORD, |it| task("rotate-password", it))),
     row("upgrade", "upgrade running servers", Own(&operate::UPGRADE, upgrade)),
     row("adopt", "migrate from Redis or Valkey", Own(&adopt::GRAMMAR, adopt::main)),
     row("certificates", "create TLS certificates", Own(&certificates::GRAMMAR, certificates::main)),
@@ -67,7 +69,7 @@ const OPERATIONS: &[Program] = &[
 ];
 
 const FILES: &[Program] = &[
-    row("restore", "restore to a point in time", Own(&backup::RESTORE, |it| backup::restore_main(it, offline))),
+    row("restore", "restore to a point in time", Own(&targets::RESTORE, |it| targets::restore(it, BACKUPS))),
     row("archive", "list or verify backups", Own(&backup::ARCHIVE, |it| backup::archive_main(it, offline))),
     row("check-rdb", "check an RDB file", Redis(check::rdb_main)),
     row("check-aof", "check or repair an AOF", Redis(check::aof_main)),
@@ -87,6 +89,10 @@ const BACKUPS: operate::Backups = operate::Backups {
     },
     last_uploads: backup::last_uploads,
 };
+
+fn task(name: &str, arguments: Arguments) -> Result<(), Failure> {
+    operate::task_main(name, arguments, BACKUPS)
+}
 
 fn upgrade(arguments: Arguments) -> Result<(), Failure> {
     operate::upgrade_main(arguments, env!("RUBELLITE_SOURCE_ID"), topology::open_directory)

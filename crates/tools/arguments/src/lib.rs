@@ -25,6 +25,7 @@ mod help;
 mod invocation;
 pub mod login;
 pub mod number;
+pub mod profile;
 mod server;
 pub mod uri;
 mod values;

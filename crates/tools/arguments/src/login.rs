@@ -3,6 +3,7 @@
 use std::io;
 use std::os::unix::ffi::OsStringExt;
 
+use crate::profile::Profile;
 use crate::{Arguments, Flag, Flags, Server, bytes, flag};
 
 const SHARED: [Flag<Arguments>; 7] = Server::flags();
@@ -10,7 +11,9 @@ const SHARED: [Flag<Arguments>; 7] = Server::flags();
 /// Where the server is, for a tool that also takes that as an operand.
 pub const SERVER: Flags = &{
     let [host, port, socket, _, _, uri, multipath] = SHARED;
-    [host, port, socket, uri, multipath]
+    let help =
+        "Server hostname or address. The default is a server of the file that RUBELLITE_CONFIG names, or 127.0.0.1.";
+    [Flag { help, ..host }, port, socket, uri, multipath]
 };
 
 /// The user and the password.
@@ -49,17 +52,18 @@ impl Arguments {
         self.server.take_place(bytes(&place)).map(|()| true)
     }
 
-    /// The server with its TLS files read, and with the password from `prompt`, a flag or the environment, in that order.
-    /// Also returns whether the command line has chosen the password.
+    /// The server with its TLS files read, and with the password from `prompt`, a flag, a variable or the profile, in that
+    /// order. Also returns whether the command line has chosen the password.
     pub fn login(&mut self, prompt: fn(&str) -> io::Result<Vec<u8>>) -> Result<(Server, bool), String> {
         let mut server = self.server.clone();
-        server.prepare()?;
         if self.is_set("--askpass") {
             server.password = Some(prompt("Please input password: ").map_err(|error| error.to_string())?);
         }
         let is_given = server.password.is_some();
         let variable = ["REDISCLI_AUTH", "VALKEYCLI_AUTH"].into_iter().find_map(std::env::var_os);
         server.password = server.password.or(variable.map(OsStringExt::into_vec));
+        Profile::from_environment()?.inspect(|profile| profile.complete(&mut server));
+        server.prepare()?;
         Ok((server, is_given))
     }
 

@@ -19,6 +19,8 @@ pub struct Server {
     pub port: u16,
     /// Instead of host and port.
     pub socket: Option<PathBuf>,
+    /// Whether the command line has given an address, even if that is the default.
+    pub is_named: bool,
     /// Connect with Multipath TCP, where the system has it.
     pub multipath: bool,
     pub user: Option<Vec<u8>>,
@@ -58,6 +60,7 @@ impl Default for Server {
             host: "127.0.0.1".to_owned(),
             port: 6379,
             socket: None,
+            is_named: false,
             multipath: false,
             user: None,
             password: None,
@@ -74,6 +77,11 @@ impl Server {
             Some(path) => Address::unix(path),
             None => Address::tcp(&self.host, self.port),
         }
+    }
+
+    fn named(&mut self) -> &mut Server {
+        self.is_named = true;
+        self
     }
 
     /// Whether TLS was asked for.
@@ -144,7 +152,7 @@ impl Server {
                 Some("<host>"),
                 "Server hostname or address (default 127.0.0.1).",
                 Value(|draft, value| {
-                    draft.as_mut().host = String::from_utf8_lossy(value).into_owned();
+                    draft.as_mut().named().host = String::from_utf8_lossy(value).into_owned();
                     Ok(())
                 }),
             ),
@@ -155,7 +163,7 @@ impl Server {
                 Value(|draft, value| {
                     let number = leading_int(value);
                     let is_number = number != 0 || value == b"0";
-                    draft.as_mut().port = port(number).filter(|_| is_number).ok_or(INVALID_PORT)?;
+                    draft.as_mut().named().port = port(number).filter(|_| is_number).ok_or(INVALID_PORT)?;
                     Ok(())
                 }),
             ),
@@ -164,7 +172,7 @@ impl Server {
                 Some("<path>"),
                 "Connect to a Unix socket instead.",
                 Value(|draft, value| {
-                    draft.as_mut().socket = Some(path(value));
+                    draft.as_mut().named().socket = Some(path(value));
                     Ok(())
                 }),
             ),
@@ -203,6 +211,7 @@ impl Server {
 
     /// A server as one word: `host`, `host:port`, a port alone, the path of a Unix socket, or a connection string.
     pub fn take_place(&mut self, word: &[u8]) -> Result<(), String> {
+        self.named();
         if word.windows(3).any(|part| part == b"://") {
             return self.take_uri(word);
         }
@@ -229,6 +238,7 @@ impl Server {
     /// What a connection string says takes the place of what was said before it.
     fn take_uri(&mut self, value: &[u8]) -> Result<(), String> {
         let uri = uri::parse(value)?;
+        self.named();
         if uri.tls {
             self.require_tls();
         }
@@ -335,6 +345,7 @@ mod tests {
             user: Some(b"me".to_vec()),
             password: Some(b"s t".to_vec()),
             db: 5,
+            is_named: true,
             ..Server::default()
         };
         assert_eq!(read("-u valkey://me:s%20t@there:7000/5"), Ok(expect.clone()));
@@ -342,6 +353,7 @@ mod tests {
         assert_eq!(read("-u redis://me:x@/5 -a y -h there -p 7000 -u redis://s%20t@"), Ok(expect.clone()));
         assert_eq!(expect.address(), Address::tcp("there", 7000));
         assert_eq!(expect.authentication(), Some(vec![b"AUTH".to_vec(), b"me".to_vec(), b"s t".to_vec()]));
+        assert_eq!(["-p 6379", "-h 127.0.0.1", "--user me"].map(|it| read(it).unwrap().is_named), [true, true, false]);
         let local = read("-s /run/sock --mptcp").unwrap();
         assert_eq!((local.address(), local.authentication()), (Address::unix("/run/sock"), None));
     }

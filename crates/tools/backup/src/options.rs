@@ -15,22 +15,9 @@ use service::drive::restore::{Selection, Ttls};
 use super::output::now;
 use super::snapshots;
 
-pub const RESTORE: Grammar = Grammar {
-    usage: "\
-Usage: rubellite restore <url> <directory> [options]
-       rubellite restore <url> --into <server> [options]
-       rubellite restore <file.rdb> --into <server> [options]
-
-Restores an archive (see archive-url) into a new or empty directory: a dump.rdb, or for a cluster
-one subdirectory per shard with dump.rdb and nodes.conf. With --into it writes the keys into a
-running deployment instead. Without options it restores everything, to the latest archived time.
-With --into the source can also be an RDB file, or the directory of a --cluster backup.
-",
-    flags: &[OWN, LOGIN, TLS],
-    notes: "The options for the login and TLS apply to the server of --into.\n",
-    operands: (2, "a URL and a directory"),
-    usage_code: 1,
-};
+/// For the command lines that this crate builds. The program's grammar adds the flags of a restore without a URL.
+pub const RESTORE: Grammar =
+    Grammar { flags: &[RESTORE_FLAGS, LOGIN, TLS], operands: (2, "a URL and a directory"), ..Grammar::EMPTY };
 
 #[derive(Default)]
 pub struct Options {
@@ -62,7 +49,7 @@ fn take_target(arguments: &mut Arguments, words: &[OsString]) -> Result<usize, S
     arguments.server.take_place(bytes(&words[0])).map(|()| taken)
 }
 
-const OWN: Flags = &[
+pub const RESTORE_FLAGS: Flags = &[
     flag!(
         "--to-time",
         "<time>",
@@ -157,7 +144,9 @@ impl Options {
             return Err((*mistake).to_owned());
         }
         options.registry()?;
-        (options.server, _) = arguments.login(cli::ask_password)?;
+        if is_live {
+            (options.server, _) = arguments.login(cli::ask_password)?;
+        }
         Ok(options)
     }
 

@@ -54,6 +54,8 @@ mod vocabulary;
 
 use std::ffi::OsString;
 
+use arguments::profile::Profile;
+
 pub use crate::input::ask_password;
 pub use crate::manager::{BalanceError, check_spread, slot_memory, spread_by_memory};
 use crate::screen::complain;
@@ -90,6 +92,9 @@ fn run(mut options: Options, vocabulary: Vocabulary, command: Vec<Vec<u8>>) -> R
     } else if options.server.password.is_none() {
         options.server.password = vocabulary.env("AUTH").as_ref().map(|value| arguments::bytes(value).to_vec());
     }
+    if vocabulary.reads_profile() {
+        follow_profile(&mut options).map_err(failure::fatal)?;
+    }
     if options.manager.command.is_some() {
         return manager::run(options, vocabulary);
     }
@@ -100,4 +105,16 @@ fn run(mut options: Options, vocabulary: Vocabulary, command: Vec<Vec<u8>>) -> R
         None if command.is_empty() => repl::run(session),
         None => oneshot::run(&mut session, command),
     }
+}
+
+/// Completes the options from `RUBELLITE_CONFIG`. Without an address, commands go to the primary, or that of their key.
+fn follow_profile(options: &mut Options) -> Result<(), String> {
+    let Some(profile) = Profile::from_environment()? else { return Ok(()) };
+    profile.complete(&mut options.server);
+    options.server.prepare()?;
+    if options.manager.command.is_some() {
+        return Ok(());
+    }
+    options.cluster |= !options.server.is_named && profile.layout_file().is_some();
+    profile.choose(&mut options.server)
 }

@@ -83,6 +83,11 @@ impl Vocabulary {
         self.env.iter().find_map(|prefix| std::env::var_os(format!("{prefix}_{what}")))
     }
 
+    /// Under the names of Redis and Valkey the tool ignores `RUBELLITE_CONFIG`, so that their scripts work as before.
+    pub fn reads_profile(&self) -> bool {
+        self.tool == OWN.tool
+    }
+
     /// What `--version` prints.
     pub fn version_line(&self) -> String {
         client_line(self.tool)

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arguments::login::SentinelLogin;
+use arguments::profile::Profile;
 use arguments::{Arguments, Login, Server};
 use client::{Address, Client, Error, Options};
 use resp::error::common::is_unknown_command;
@@ -120,11 +121,18 @@ impl Access {
         }
     }
 
-    /// From the login flags, and the next operand if there is one.
+    /// From the login flags, and the next operand if there is one. The profile supplies the rest.
     pub fn from_arguments(arguments: &mut Arguments, patience: Duration) -> Result<Access, String> {
         arguments.take_server()?;
+        let mut access = Access::from_login(arguments, patience)?;
+        Profile::from_environment()?.map_or(Ok(()), |profile| profile.choose(&mut access.server))?;
+        Ok(access)
+    }
+
+    /// For a tool that has its addresses from elsewhere.
+    pub fn from_login(arguments: &mut Arguments, patience: Duration) -> Result<Access, String> {
         let (server, is_password_given) = arguments.login(cli::ask_password)?;
-        let flags = flags_by_hand(&server, is_password_given);
+        let flags = flags_by_hand(&arguments.server, is_password_given);
         Ok(Access { flags, sentinel: arguments.sentinel_login(), ..Access::new(server, patience) })
     }
 

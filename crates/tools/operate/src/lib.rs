@@ -38,7 +38,9 @@ use arguments::{Arguments, Failure};
 
 pub use cluster::GRAMMAR as CLUSTER;
 pub use error::{Error, Result};
-pub use group::{Backups, GRAMMAR as GROUP};
+pub use group::{
+    Backups, COMMON as TASK_FLAGS, GRAMMAR as GROUP, RESTART, ROTATE_PASSWORD, SHARDS as SHARD_FLAGS, STATUS,
+};
 use upgrade::directory::OpenDirectory;
 pub use upgrade::options::GRAMMAR as UPGRADE;
 
@@ -48,8 +50,18 @@ pub fn upgrade_main(arguments: Arguments, source: &str, open_directory: OpenDire
 }
 
 /// Runs `rubellite group`.
-pub fn group_main(arguments: Arguments, backups: Backups) -> Result<(), Failure> {
-    group::main(arguments, backups).map_err(failure)
+pub fn group_main(mut arguments: Arguments, backups: Backups) -> Result<(), Failure> {
+    task_main(&arguments.operands.pop_front().unwrap_or_default().to_string_lossy(), arguments, backups)
+}
+
+/// Runs a task of `rubellite group` as a program of its own.
+pub fn task_main(name: &str, arguments: Arguments, backups: Backups) -> Result<(), Failure> {
+    group::main(name, arguments, backups).map_err(failure)
+}
+
+/// Runs `rubellite status` for servers that `up` has not started.
+pub fn status_main(arguments: Arguments) -> Result<(), Failure> {
+    group::status(arguments).map_err(Failure::of)
 }
 
 /// Runs `rubellite cluster`.

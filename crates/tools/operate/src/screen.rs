@@ -3,7 +3,9 @@
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
+use arguments::profile::Profile;
 use indicatif::{ProgressBar, ProgressStyle};
+use inspect::access::Access;
 use inspect::text::shown;
 
 use crate::error::{Error, Result};
@@ -117,4 +119,19 @@ pub fn agrees(question: &str) -> bool {
     }
     let mut answer = String::new();
     io::stdin().read_line(&mut answer).is_ok() && answer.trim() == "yes"
+}
+
+/// With a profile, says which deployment a task is about, since the command line does not show that.
+pub fn name_deployment(access: &Access) -> Result<()> {
+    let profile = Profile::from_environment().map_err(Error::Usage)?.filter(|_| !access.server.is_named);
+    let Some(profile) = profile else { return Ok(()) };
+    let (name, address) = (profile.name().unwrap_or_else(|| "The server".to_owned()), access.server.address());
+    say(&shown(&format!("Deployment: {name} at {address}, from {}", profile.files[0].display())))
+}
+
+/// Rows with aligned columns.
+pub fn table<const N: usize>(rows: &[[String; N]]) -> String {
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let line = |row: &[String; N]| String::from_iter((0..N).map(|at| format!("{:1$}  ", row[at], width(at))));
+    rows.iter().map(|row| format!("{}\n", line(row).trim_end())).collect()
 }

@@ -54,7 +54,7 @@ use arguments::{Arguments, Failure};
 
 pub use error::Error;
 pub use group::open_directory;
-pub use options::{DOWN, STATUS, UP};
+pub use options::{DOWN, UP};
 
 /// How long nothing may change before waiting ends.
 const PATIENCE: Duration = Duration::from_secs(30);

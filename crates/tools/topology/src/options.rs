@@ -54,25 +54,15 @@ and as a Sentinel on its port plus 20000. A cluster without --name has the defau
     usage_code: 1,
 };
 
-pub const STATUS: Grammar = Grammar {
-    usage: "\
-Usage: rubellite status [--dir <directory>]
-
-Shows the role and state of each node created by `rubellite up`.
-",
-    flags: &[&[flag!("--dir", "<directory>", "The directory given to `up` (default ./rubellite-topology).")]],
-    notes: "Exit code: 0 when the topology is healthy, otherwise 1.\n",
-    ..Grammar::EMPTY
-};
-
 pub const DOWN: Grammar = Grammar {
     usage: "\
 Usage: rubellite down [--dir <directory>]
 
 Stops the nodes started by `rubellite up`. Their files are kept, so `rubellite up` can restart them.
 ",
+    flags: &[&[flag!("--dir", "<directory>", "The directory given to `up` (default ./rubellite-topology).")]],
     notes: "Exit code: 0 when all nodes are stopped, otherwise 1.\n",
-    ..STATUS
+    ..Grammar::EMPTY
 };
 
 /// What `up` shall do.

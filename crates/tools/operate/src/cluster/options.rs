@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use arguments::login::{LOGIN, SERVER, TLS};
+use arguments::profile::Profile;
 use arguments::{Arguments, Flags, Grammar, flag};
 use client::Address;
 use inspect::access::Access;
@@ -65,7 +66,8 @@ It prints its plan, and --apply carries it out. If it is interrupted, rerun the 
 Example:
   rubellite cluster shop.shards --user _member --apply
 
-Log in with --user _member if there is a member-password.
+Log in with --user _member if there is a member-password. With RUBELLITE_CONFIG, the login is the profile's, and LAYOUT is the file
+NAME.shards beside it.
 Exit code: 0 if the cluster matches the layout and serves, or the plan has no blocker; 1 on a blocker or a failed step; 2 on bad
 arguments or an unreadable layout.
 ",
@@ -79,16 +81,18 @@ pub fn read(mut arguments: Arguments) -> Result<(Request, Option<PathBuf>), Stri
         ["--apply", "--remove", "--print", "--cut-over"].map(|flag| arguments.is_set(flag));
     let member = arguments.parsed("--from", "the HOST:PORT of a member", Address::parse)?;
     let from = FromGroup { member, cuts_over, traffic: Sampling::read(&mut arguments)? };
-    let (within, word) = (within(&mut arguments)?, arguments.operand()?);
+    let within = within(&mut arguments)?;
     if (print || from.member.is_none()) && from != FromGroup::default() {
         return Err("--cut-over, --sample-seconds, --cross-slot and --allow-failures need a layout and --from".into());
     }
-    if print {
-        if apply || may_remove {
-            return Err("--print takes neither --apply nor --remove".to_owned());
-        }
-        arguments.server.take_place(arguments::bytes(&word))?;
+    if print && (apply || may_remove) {
+        return Err("--print takes neither --apply nor --remove".to_owned());
     }
-    let access = Access::from_arguments(&mut arguments, REPLY_TIMEOUT)?;
-    Ok((Request { access, apply, may_remove, within, from }, (!print).then(|| word.into())))
+    let path = match Profile::from_environment()?.and_then(|profile| profile.layout_file()) {
+        Some(path) if arguments.operands.is_empty() => path.into(),
+        _ if print => arguments.operands.front().cloned().ok_or_else(|| GRAMMAR.expected())?,
+        _ => arguments.operand()?,
+    };
+    let access = if print { Access::from_arguments } else { Access::from_login }(&mut arguments, REPLY_TIMEOUT)?;
+    Ok((Request { access, apply, may_remove, within, from }, (!print).then(|| path.into())))
 }

@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
+use arguments::profile::Profile;
 use client::Address;
 use config::member_password::needs_quotes;
 use config::{Config, Included, Mode, Reason, Surroundings, directives};
@@ -12,6 +13,7 @@ use discovery::Fields;
 use inspect::picture::{Server, order};
 use inspect::text::shown;
 
+use super::layout::Layout;
 use super::options::Request;
 use super::plan::ensure;
 use super::shell::{Shell, quote};
@@ -82,17 +84,25 @@ pub fn running(operation: &mut Operation, at: usize, name: &str) -> Result<Strin
     Ok(Fields::of_reply(&operation.fleet.ask(at, &["CONFIG", "GET", name])?).text(name).to_owned())
 }
 
-/// Sets a directive in the file of `--config`. Without a value, it only checks that this would work.
-pub fn update_copy(request: &Request, name: &str, value: Option<&str>) -> Result<()> {
-    let Some(path) = &request.config else { return Ok(()) };
-    let text = std::fs::read(path).map_err(Error::file(path))?;
+/// Sets a directive in the file of `--config`, or else in the profile if that lists one of the members. Without a value,
+/// it only checks that this would work.
+pub fn update_copy(request: &Request, layout: &Layout, name: &str, value: Option<&str>) -> Result<()> {
+    let is_ours = |it: &&Profile| {
+        !request.listed.is_empty() || it.addresses().is_ok_and(|all| all.iter().any(|it| layout.has(it)))
+    };
+    let of_profile = request.profile.as_ref().filter(is_ours).map(|profile| &profile.files[..]);
     let shell = Shell { hook: Hook { option: "--config", text: "sh".into() }, within: request.within };
-    let (here, path) = (Address::tcp("localhost", 0), path.to_string_lossy());
-    ensure!(names(&text, name), "{path} has no {name} line. Give --config the file that has it");
-    match value {
-        None => rehearse(&shell, &here, &path, ""),
-        Some(value) => shell.write(&here, &path, edited(&text, name, value)),
+    for path in request.config.as_ref().map(std::slice::from_ref).or(of_profile).unwrap_or_default() {
+        let text = std::fs::read(path).map_err(Error::file(path))?;
+        let (here, path, is_there) = (Address::tcp("localhost", 0), path.to_string_lossy(), names(&text, name));
+        ensure!(is_there || request.config.is_none(), "{path} has no {name} line. Give --config the file that has it");
+        match value {
+            _ if !is_there => (),
+            None => rehearse(&shell, &here, &path, "")?,
+            Some(value) => shell.write(&here, &path, edited(&text, name, value))?,
+        }
     }
+    Ok(())
 }
 
 fn rehearse(shell: &Shell, at: &Address, path: &str, remedy: &str) -> Result<()> {

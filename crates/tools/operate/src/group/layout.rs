@@ -1,21 +1,24 @@
-//! The members and standbys of the group that the named server belongs to.
+//! The servers of the group or the named cluster that the named server belongs to.
 
 use client::Address;
 use inspect::access::Failure;
 use inspect::group;
-use inspect::picture::{Picture, Server};
+use inspect::picture::{Picture, Server, order};
 use inspect::survey::Surveyor;
+use inspect::text::shown;
 
 use super::options::Request;
-use super::plan::ensure;
+use super::plan::{WAIT, ensure};
 use crate::error::Result;
 use crate::screen::say;
-use crate::upgrade::fleet::DEPTH;
+use crate::upgrade::fleet::{DEPTH, address_of};
 
 pub struct Layout {
     /// The named server comes first.
     pub picture: Picture,
     pub name: String,
+    pub is_cluster: bool,
+    /// In a cluster, all its nodes.
     pub members: Vec<Address>,
     /// The other replicas, except those that run Redis or Valkey.
     pub standbys: Vec<Address>,
@@ -31,6 +34,7 @@ impl Layout {
     /// For a task that changes the group.
     pub fn read(request: &Request) -> Result<Layout> {
         let layout = Layout::of(survey(request)?)?;
+        layout.check_kind(request)?;
         let is_member_user = request.access.server.user.as_deref() == Some(b"_member");
         let is_open = !layout.picture.data().any(Server::has_member_password);
         ensure!(is_member_user || is_open, "this task needs --user _member, with the member-password");
@@ -38,8 +42,20 @@ impl Layout {
     }
 
     pub fn of(picture: Picture) -> Result<Layout> {
+        let node = picture.data().find(|it| it.info.get("cluster_name").is_some() && !it.nodes.is_empty());
+        if let Some(Server { info, nodes, .. }) = node {
+            let nodes = nodes.iter().filter(|it| !it.has_flag("handshake") && !it.has_flag("noaddr"));
+            let (name, mut members) = (info.text("cluster_name").to_owned(), Vec::from_iter(nodes.map(address_of)));
+            ensure!(members.len() > 1, "{} has not joined a cluster. Name another node", picture.servers[0].address);
+            members.sort_by_key(order);
+            return Ok(Layout { picture, name, is_cluster: true, members, standbys: Vec::new(), stale: Vec::new() });
+        }
         let members = picture.listed();
-        ensure!(!members.is_empty(), "{} is no member of a group, and leads to none", picture.servers[0].address);
+        ensure!(
+            !members.is_empty(),
+            "{} is no member of a group or a named cluster, and leads to none",
+            picture.servers[0].address
+        );
         let name = picture.data().find_map(|server| server.info.get("group_name")).unwrap_or_default().to_owned();
         let stale = Vec::from_iter(inspect::standbys::stale(&picture));
         let links = Vec::from_iter(picture.data().flat_map(|it| it.info.replicas()).map(|link| link.address));
@@ -49,7 +65,25 @@ impl Layout {
             false => picture.is_standby(it) && it.program().0 == "Rubellite",
         };
         let standbys = picture.servers.iter().filter(is_standby).map(|it| it.address.clone()).collect();
-        Ok(Layout { picture, name, members, standbys, stale })
+        Ok(Layout { picture, name, is_cluster: false, members, standbys, stale })
+    }
+
+    pub fn check_kind(&self, request: &Request) -> Result<()> {
+        let named = &self.picture.servers[0].address;
+        ensure!(
+            request.accepts_cluster || !self.is_cluster,
+            "{named} is no member of a group. Use `rubellite cluster`"
+        );
+        Ok(())
+    }
+
+    /// The title of the step that ends most tasks.
+    pub fn wait_title(&self) -> &'static str {
+        if self.is_cluster { "wait until the cluster is whole" } else { WAIT }
+    }
+
+    pub fn has(&self, address: &Address) -> bool {
+        self.members.contains(address) || self.picture.find(address).is_some()
     }
 
     /// The members, and then the standbys that replicate.
@@ -84,6 +118,18 @@ impl Layout {
         };
         self.stale.iter().try_for_each(warn)
     }
+
+    pub fn warn_of_weak_settings(&self) -> Result<()> {
+        let field = if self.is_cluster { "cluster_weakened" } else { "group_weakened" };
+        for member in self.picture.data().filter(|it| self.is_cluster || it.is_member()) {
+            let names = shown(member.info.text(field));
+            if !names.is_empty() {
+                let remedy = "These settings protect less than a group's defaults; see `rubellite doctor`";
+                say(&format!("Warning: {} has {field}:{names}. {remedy}.", member.address))?;
+            }
+        }
+        Ok(())
+    }
 }
 
 pub fn leads(server: &Server) -> bool {
@@ -111,5 +157,12 @@ pub fn check_writes(primary: &Server) -> Result<()> {
     ensure!(!is_fenced, "{address} refuses writes, as after a switch: min-replicas-to-write is {needed}");
     let error = info.text("serving_write_error");
     ensure!(["", "none", "OOM"].contains(&error), "{address} refuses writes with {error}; see `rubellite doctor`");
+    Ok(())
+}
+
+/// A member that cannot write its state files cannot vote.
+pub fn check_directory(Server { address, info, .. }: &Server) -> Result<()> {
+    let status = info.get("dir_status").unwrap_or("ok");
+    ensure!(status == "ok", "{address} reports dir_status:{status}");
     Ok(())
 }

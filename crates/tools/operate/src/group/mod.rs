@@ -1,4 +1,5 @@
-//! `rubellite group`: one subcommand, and one file, for each routine task of a group.
+//! `rubellite group`: one subcommand, and one file, for each routine task of a group. `restart`, `rotate-password`, `restore`
+//! and `status` are programs too, and work on a named cluster as well.
 //!
 //! ```text
 //!   options ─► Layout: members, standbys ─► checks ─► plan ── --apply ──► steps, on an `upgrade::Operation` ─► final check
@@ -26,24 +27,30 @@ mod restore;
 mod room;
 mod rotate;
 mod shell;
+mod status;
 mod switch;
 mod wait;
 
 use arguments::Arguments;
 
 pub use self::archive::Backups;
-pub use self::options::GRAMMAR;
-use self::options::Task;
+pub use self::options::{COMMON, GRAMMAR, RESTART, ROTATE_PASSWORD, SHARDS, STATUS};
+use self::options::{Request, Task};
 use crate::error::{Error, Result};
 
-pub fn main(arguments: Arguments, backups: Backups) -> Result<()> {
-    let (task, request) = options::read(arguments).map_err(Error::Usage)?;
+pub fn status(mut arguments: Arguments) -> Result<()> {
+    status::run(&Request::of(&mut arguments).map_err(Error::Usage)?)
+}
+
+pub fn main(name: &str, arguments: Arguments, backups: Backups) -> Result<()> {
+    let (task, request) = options::read(name, arguments).map_err(Error::Usage)?;
+    crate::screen::name_deployment(&request.access)?;
     match task {
         Task::Wait => wait::run(&request),
         Task::Restart => restart::run(&request),
         Task::Replace { old, new } => replace::run(&request, &old, &new),
         Task::RotatePassword { file } => rotate::run(request, &file),
-        Task::Restore { time } => restore::run(&request, &time, backups),
+        Task::Restore { time } => restore::run(&request, time.as_deref().unwrap_or_default(), backups),
         Task::Switch { is_group_lost } => switch::run(&request, is_group_lost),
         Task::Forget { standby } => forget::run(&request, &standby),
     }

@@ -27,7 +27,7 @@ pub fn run(request: &Request, old: &Address, new: &Address) -> Result<()> {
     }
     let with_file = Vec::from_iter((0..servers.len()).filter(|at| files::decide(&servers[*at], GROUP)));
     with_file.iter().try_for_each(|at| files::check(request, &servers[*at], GROUP))?;
-    files::update_copy(request, GROUP, None)?;
+    files::update_copy(request, &layout, GROUP, None)?;
 
     let list = format!("{name} {}", joined(&members, " "));
     let may_lead = has_old && layout.picture.find(old).is_some_and(Server::is_member) && !servers.iter().any(leads);
@@ -75,7 +75,7 @@ pub fn run(request: &Request, old: &Address, new: &Address) -> Result<()> {
         })?;
         operation.step(SAVE, |it| {
             with_file.iter().try_for_each(|at| files::save(request, it, *at, GROUP, &list))?;
-            files::update_copy(request, GROUP, Some(&list))?;
+            files::update_copy(request, &layout, GROUP, Some(&list))?;
             it.settle()
         })?;
         Ok(format!("{name} is whole: {}. {old} is no member, and can be switched off.", joined(&members, ", ")))

@@ -12,12 +12,13 @@ use inspect::survey::Gap;
 use super::files::{self, PASSWORD};
 use super::layout::{Layout, check_release, survey};
 use super::options::Request;
-use super::plan::{WAIT, carry_out, ensure, joined};
+use super::plan::{carry_out, ensure, joined};
 use crate::error::{Error, Result};
 use crate::upgrade::fleet::Fleet;
 use crate::upgrade::operation::Operation;
 
 const CLOSE: &str = "close the connections that have logged in as _member";
+const PROXIES: &str = "Afterwards, give the cluster's proxies the new password, and restart them.\n";
 
 pub fn run(mut request: Request, file: &Path) -> Result<()> {
     let text = std::fs::read_to_string(file).map_err(Error::file(file))?;
@@ -27,7 +28,11 @@ pub fn run(mut request: Request, file: &Path) -> Result<()> {
     // The members drop the old password before the standbys do.
     let is_refusal = |failure: &Failure| matches!(failure, Failure::Login(reply) if reply.starts_with("WRONGPASS"));
     let is_dropped = match survey(&request) {
-        Ok(picture) => picture.listed().iter().filter_map(|it| picture.find(it)?.failure()).any(|it| is_refusal(&it)),
+        Ok(picture) => {
+            let (members, is_cluster) = (picture.listed(), picture.cluster().is_some());
+            let servers = picture.servers.iter().filter(|it| is_cluster || members.contains(&it.address));
+            servers.filter_map(Server::failure).any(|it| is_refusal(&it))
+        }
         Err(error) => matches!(error, Error::Survey(Gap::Unreachable { failure, .. }) if is_refusal(&failure)),
     };
     if is_dropped {
@@ -35,20 +40,21 @@ pub fn run(mut request: Request, file: &Path) -> Result<()> {
     }
     let (request, layout) = (&request, Layout::read(&request)?);
     let mut servers = layout.require(request, &layout.all())?;
-    servers.retain(|server| server.is_member() || server.has_member_password());
+    servers.retain(|server| layout.is_cluster || server.is_member() || server.has_member_password());
     for server @ Server { address, .. } in &servers {
         ensure!(server.has_member_password(), "{address} has no {PASSWORD}");
         check_release(server)?;
         files::check(request, server, PASSWORD)?;
     }
-    files::update_copy(request, PASSWORD, None)?;
+    files::update_copy(request, &layout, PASSWORD, None)?;
 
     let addresses = Vec::from_iter(servers.into_iter().map(|server| server.address));
     let names = joined(&addresses, ", ");
     let add = format!("add the new password on {names}, and to their files");
     let remove = "remove the old password from the servers and their files";
     let old = String::from_utf8_lossy(request.access.server.password.as_deref().unwrap_or_default());
-    carry_out(request, &addresses, &[add.as_str(), remove, CLOSE, WAIT], "", |operation| {
+    let (wait, proxies) = (layout.wait_title(), if layout.is_cluster { PROXIES } else { "" });
+    carry_out(request, &addresses, &[add.as_str(), remove, CLOSE, wait], proxies, |operation| {
         let all = || 0..addresses.len();
         operation.step(&add, |it| {
             if request.shell.is_none() {
@@ -65,11 +71,11 @@ pub fn run(mut request: Request, file: &Path) -> Result<()> {
         operation.fleet = Fleet::of(&access, &addresses, None);
         operation.step(remove, |it| {
             all().try_for_each(|at| set(request, it, at, new))?;
-            files::update_copy(request, PASSWORD, Some(new))
+            files::update_copy(request, &layout, PASSWORD, Some(new))
         })?;
         let kill = ["CLIENT", "KILL", "USER", "_member"];
         operation.step(CLOSE, |it| all().try_for_each(|at| it.send(at, &kill)))?;
-        operation.step(WAIT, |it| {
+        operation.step(wait, |it| {
             for at in all() {
                 ensure!(files::running(it, at, PASSWORD)? == new, "{} has restarted meanwhile", addresses[at]);
             }
@@ -77,7 +83,7 @@ pub fn run(mut request: Request, file: &Path) -> Result<()> {
             it.settle()
         })?;
         layout.warn_of_stale()?;
-        Ok(format!("Only the new password is valid on {names}, also after a restart."))
+        Ok(format!("Only the new password is valid on {names}, also after a restart.\n{proxies}").trim_end().to_owned())
     })
 }
 

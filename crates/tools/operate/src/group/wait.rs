@@ -2,9 +2,8 @@
 
 use inspect::access::Failure;
 use inspect::survey::Gap;
-use inspect::text::shown;
 
-use super::layout::{Layout, check_writes, leads, survey};
+use super::layout::{Layout, check_directory, check_writes, leads, survey};
 use super::options::Request;
 use super::plan::{WAIT, ensure, joined};
 use crate::error::{Error, Result};
@@ -23,6 +22,7 @@ pub fn run(request: &Request) -> Result<()> {
             }
             picture => Layout::of(picture?).map(Seen::Is),
         })?;
+        layout.check_kind(request)?;
         let (named, mut servers) = (&layout.picture.servers[0], layout.members.clone());
         ensure!(named.is_member() || named.is_replica(), "{} is neither a member nor a standby", named.address);
         if !named.addresses().any(|address| servers.contains(address)) {
@@ -45,13 +45,8 @@ pub fn run(request: &Request) -> Result<()> {
     check_writes(&primary)?;
     let layout = Layout::of(survey(request)?)?;
     layout.warn_of_stale()?;
-    for member in layout.picture.data().filter(|it| it.is_member()) {
-        let names = shown(member.info.text("group_weakened"));
-        if !names.is_empty() {
-            let remedy = "These settings protect less than a group's defaults; see `rubellite doctor`";
-            say(&format!("Warning: {} has group_weakened:{names}. {remedy}.", member.address))?;
-        }
-    }
+    layout.warn_of_weak_settings()?;
+    layout.picture.data().filter(|it| it.is_member()).try_for_each(check_directory)?;
     say(&format!("{} is whole: {}. The primary is {}.", layout.name, joined(&layout.members, ", "), primary.address))
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use client::{Address, Value};
 use cluster_admin::progress::Progress;
+use discovery::Node;
 use inspect::access::Access;
 use inspect::picture::{Picture, Server};
 use inspect::probe::{Depth, Probe, read_all};
@@ -154,10 +155,17 @@ impl Fleet {
 
 /// A cluster node under the host name that it announces, which is what `ssh` knows. A name that leads elsewhere, as that
 /// of a load balancer does, would restart the wrong server.
+pub fn address_of(node: &Node) -> Address {
+    let resolve = |host: &str| Vec::from_iter((host, 0).to_socket_addrs().into_iter().flatten().map(|it| it.ip()));
+    let is_its_name = resolve(&node.host).first().filter(|_| !node.hostname.is_empty()).is_some_and(|ip| {
+        let found = Vec::from_iter(resolve(&node.hostname).into_iter().filter(|it| it.is_ipv4() == ip.is_ipv4()));
+        !found.is_empty() && found.iter().all(|other| other == ip)
+    });
+    Address::tcp(if is_its_name { &node.hostname } else { &node.host }, node.port)
+}
+
 fn named_address(server: &Server) -> Option<Address> {
     let Address::Tcp { port, .. } = server.address else { return None };
-    let (name, ip) = (&server.myself().filter(|node| !node.hostname.is_empty())?.hostname, server.ips.first()?);
-    let found = (name.as_str(), port).to_socket_addrs().ok()?.map(|address| address.ip());
-    let found = Vec::from_iter(found.filter(|other| other.is_ipv4() == ip.is_ipv4()));
-    (!found.is_empty() && found.iter().all(|other| other == ip)).then(|| Address::tcp(name, port))
+    let node = Node { host: server.ips.first()?.to_string(), port, ..server.myself()?.clone() };
+    Some(address_of(&node)).filter(|it| *it == Address::tcp(&node.hostname, port))
 }

@@ -34,5 +34,9 @@ use self::directory::OpenDirectory;
 use crate::error::{Error, Result};
 
 pub(crate) fn main(arguments: Arguments, source: &str, open_directory: OpenDirectory) -> Result<()> {
-    run::run(&options::read(arguments).map_err(Error::Usage)?, release::Release::ours(source), open_directory)
+    let request = options::read(arguments).map_err(Error::Usage)?;
+    if let options::Target::Servers(access, _) = &request.target {
+        crate::screen::name_deployment(access)?;
+    }
+    run::run(&request, release::Release::ours(source), open_directory)
 }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use arguments::login::{LOGIN, ONE_SERVER, SENTINEL, SERVER, TLS};
+use arguments::profile::Profile;
 use arguments::{Arguments, Flags, Grammar, flag};
 use inspect::access::Access;
 
@@ -36,8 +37,7 @@ const OWN: Flags = &[
     flag!(
         "--restart",
         "<command>",
-        "Shell command that restarts one server. It is run for each server, with RUBELLITE_HOST and RUBELLITE_PORT in its \
-         environment."
+        "Shell command that restarts the server at RUBELLITE_HOST and RUBELLITE_PORT. Without it, each server restarts itself."
     ),
     flag!(
         "--within",
@@ -52,8 +52,8 @@ const OWN: Flags = &[
 
 pub const GRAMMAR: Grammar = Grammar {
     usage: "\
-Usage: rubellite upgrade [--dir <directory>] [--apply] [options]
-       rubellite upgrade HOST:PORT --restart <command> [--apply] [options]
+Usage: rubellite upgrade [HOST:PORT] [--restart <command>] [--apply] [options]
+       rubellite upgrade [--dir <directory>] [--apply] [options]
 
 Rolling upgrade of running Rubellite servers to this version. Sentinels and replicas are restarted first, each after the previous one is in
 sync; then each primary fails over and is restarted as a replica. It prints the versions, the plan and any blockers; --apply carries out
@@ -64,6 +64,7 @@ the plan. It stops at the first error; rerun the command to resume.
 Example:
   rubellite upgrade db1:6379 --restart 'ssh \"$RUBELLITE_HOST\" sudo systemctl restart \"rubellite@$RUBELLITE_PORT\"'
 
+Without HOST:PORT it upgrades the deployment of RUBELLITE_CONFIG, or else that of `rubellite up`.
 The command must restart that one process. This one suits units that are named after their port.
 
 An older version loads the files of this one unless they hold data types that it lacks; see docs/guide/upgrade.md.
@@ -83,14 +84,11 @@ pub fn read(mut arguments: Arguments) -> Result<Request, String> {
     let (within, restart) = (within(&mut arguments)?, arguments.value("--restart"));
     let target = match (arguments.path("--dir")?, arguments.take_server()?) {
         (Some(_), true) => return Err("give a directory or a server, not both".to_owned()),
-        (None, true) if apply && restart.is_none() => {
-            return Err("--apply needs --restart <command>; see --help for an example".to_owned());
-        }
-        (None, true) => {
+        (None, is_named) if is_named || Profile::is_set() => {
             Target::Servers(Box::new(Access::from_arguments(&mut arguments, Duration::from_secs(10))?), restart)
         }
-        (_, false) if restart.is_some() => return Err("--restart is for servers that are named as HOST:PORT".into()),
-        (folder, false) => Target::Folder(folder.unwrap_or_else(|| directory::DEFAULT.into())),
+        _ if restart.is_some() => return Err("--restart is for servers that are named as HOST:PORT".into()),
+        (folder, _) => Target::Folder(folder.unwrap_or_else(|| directory::DEFAULT.into())),
     };
     Ok(Request { target, apply, within, same_primaries })
 }
@@ -117,7 +115,6 @@ mod tests {
     #[test]
     fn what_does_not_belong_together_is_one_line() {
         for (line, expect) in [
-            ("db --apply", "--restart"),
             ("db --dir /d", "not both"),
             ("--restart x", "HOST:PORT"),
             ("a b", "expected one server"),

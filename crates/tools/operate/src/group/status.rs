@@ -1,0 +1,69 @@
+//! `status`: the role, state and release of each server, and whether the deployment is whole. It asks once, and does not wait.
+
+use client::Address;
+use inspect::picture::{Picture, Server, order};
+use inspect::survey::Surveyor;
+use inspect::text::{several, shown};
+
+use super::layout::{Layout, check_directory, check_writes};
+use super::options::Request;
+use super::plan::ensure;
+use crate::error::Result;
+use crate::screen::{self, say};
+use crate::upgrade::fleet::{DEPTH, address_of};
+use crate::upgrade::members::{self, Outdated};
+
+pub fn run(request: &Request) -> Result<()> {
+    // The listed servers are asked too, because the others do not know a blank or forgotten node.
+    let seeds = [&[request.access.server.address()], &request.listed[..]].concat();
+    let mut picture = Surveyor::new(&request.access, DEPTH).survey(&seeds).partial();
+    let layout = Layout::of(picture.clone()).ok();
+    let is_left_out = |it: &Server| {
+        let is_stale = layout.as_ref().is_some_and(|layout| layout.stale.contains(&it.address));
+        let is_twice = it.info.is_empty() && name(&picture, it) != it.address && seeds.contains(&name(&picture, it));
+        is_twice || (is_stale || picture.has_vanished(it)) && !seeds.contains(&it.address)
+    };
+    let mut servers = Vec::from_iter(picture.servers.iter().filter(|it| !is_left_out(it)).cloned());
+    servers.sort_by_key(|it| order(&name(&picture, it)));
+    let names = Vec::from_iter(servers.iter().map(|it| shown(&name(&picture, it).to_string())));
+    picture.servers = servers;
+
+    let mut problems = members::read(&names, &picture, &Outdated::NONE).err().unwrap_or_default();
+    let mut rows = vec![["SERVER", "ROLE", "RELEASE", "STATE"].map(str::to_owned)];
+    for (server, name) in picture.servers.iter().zip(&names) {
+        let own = problems.iter().position(|it| it.starts_with(&format!("{name} "))).map(|at| problems.remove(at));
+        let problem = own.or_else(|| check(server).err().map(|error| error.to_string()));
+        let state = problem.map_or("ok".to_owned(), |it| it.split_once(' ').unwrap_or_default().1.to_owned());
+        let role = if server.info.is_empty() { "-" } else { server.role() };
+        rows.push([name.clone(), role.to_owned(), shown(server.program().1), state]);
+    }
+    screen::print(&screen::table(&rows))?;
+    layout.iter().try_for_each(|layout| layout.warn_of_stale().and_then(|()| layout.warn_of_weak_settings()))?;
+
+    let troubled = rows[1..].iter().filter(|row| row[3] != "ok").count();
+    match troubled {
+        0 => problems.extend(members::transition(&names, &picture)),
+        _ => problems.insert(0, format!("{} of {} not ok", troubled, several(names.len() as i64, "server"))),
+    }
+    let name = layout.map_or("The deployment".to_owned(), |layout| shown(&layout.name));
+    ensure!(problems.is_empty(), "{name} is not whole: {}. See `rubellite doctor`", problems.join("; "));
+    say(&format!("{name} is whole."))
+}
+
+/// What the checks before a restart leave out. An error begins with the server's address.
+fn check(server: &Server) -> Result<()> {
+    let Server { address, info, .. } = server;
+    let is_removed = info.is("cluster_node_state", "removed") || inspect::group::is_removed(info);
+    ensure!(!is_removed, "{address} has been removed, but is still listed");
+    if server.is_member() || server.is_in_cluster() {
+        check_directory(server)?;
+    }
+    if server.holds_data() && !server.is_replica() { check_writes(server) } else { Ok(()) }
+}
+
+/// A cluster's nodes know each other by IP address, and the operator knows them by name.
+fn name(picture: &Picture, server: &Server) -> Address {
+    let mut nodes = picture.data().flat_map(|it| &it.nodes);
+    let node = server.myself().or_else(|| nodes.find(|node| Address::tcp(&node.host, node.port) == server.address));
+    node.filter(|node| !node.hostname.is_empty()).map_or(server.address.clone(), address_of)
+}
