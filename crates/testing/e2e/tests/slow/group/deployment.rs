@@ -167,7 +167,7 @@ impl Deployment {
     /// Boots a lost host, and waits until it is a member again.
     pub fn bring_back(&mut self, name: &str) {
         self.power_on(name);
-        self.run(&format!("ssh {name} systemctl start rubellite; group wait {name}:6379"));
+        self.run(&format!("ssh {name} systemctl start rubellite; rubellite group wait {name}:6379"));
     }
 }
 

@@ -12,11 +12,11 @@ use crate::support::archive::instant;
 /// `app HOST COMMAND...` sends a command to a host's group port. `verified` also checks the host's name, as libraries do.
 const DEFINITIONS: &str = r#"
 password=APP-PASSWORD
-app() { REDISCLI_AUTH=$password cli --user app -p 16379 -h "$@"; }
+app() { REDISCLI_AUTH=$password rubellite cli -e --user app -p 16379 -h "$@"; }
 eventually() { until "$@"; do sleep 0.5; done; }
 everywhere() { for host in $hosts; do test "$(app $host GET $1)" = "$2"; done; }
 verified() { openssl s_client -brief -connect $1:$2 -verify_hostname $1 -verify_return_error -CAfile tls/ca.crt; }
-field() { cli -h $1 INFO everything | tr -d '\r' | sed -n "s/^$2://p"; }
+field() { rubellite cli -h $1 INFO everything | tr -d '\r' | sed -n "s/^$2://p"; }
 primary() { field $1 group_primary | cut -d: -f1; }
 "#;
 
@@ -60,14 +60,15 @@ fn the_guide_runs_as_it_is_printed() {
     deployment.run(
         "for host in $hosts dr1; do
            app $host -p 6379 PING 2>&1 | grep WRONGPASS
-           REDISCLI_AUTH=MEMBER-PASSWORD cli -h $host PING 2>&1 | grep WRONGPASS
+           REDISCLI_AUTH=MEMBER-PASSWORD rubellite cli -h $host PING 2>&1 | grep WRONGPASS
          done
          password=NEW-APP-PASSWORD; everywhere greeting hello",
     );
 
     // The lowest address is the first primary. A failover shows that the Sentinels have the new password too.
     deployment.lose("db1", Loss::Silent);
-    deployment.run("eventually app db2 SET failover survived");
+    deployment.run("eventually app db2 SET failover survived; test $(rubellite cli ROLE | head -1) = master");
+    deployment.run("status=0; rubellite status >shown || status=$?; test $status = 1; grep 'db1:6379.*unreachable' shown");
     deployment.bring_back("db1");
 
     deployment.lose("db3", Loss::Silent);
@@ -90,18 +91,18 @@ fn the_guide_runs_as_it_is_printed() {
     deployment.follow_and_compare("Restore");
     deployment.run(
         "everywhere greeting hello; everywhere before-replacement yes; test $(app dr1 -p 6379 GET greeting) = hello
-         app db2 SET after-restore yes; cli -h db1 -p 16379 ARCHIVE FLUSH
+         app db2 SET after-restore yes; rubellite cli -e ARCHIVE FLUSH
          rubellite restore s3://backups/shop latest; grep -a after-restore latest/dump.rdb",
     );
 
     deployment.run(
-        "former=$(primary db1); ssh $former systemctl restart rubellite; group wait $former:6379
+        "former=$(primary db1); ssh $former systemctl restart rubellite; rubellite group wait $former:6379
          follows() { test $(primary db1) != $former && test \"$(field dr1 master_host)\" = $(primary db1); }
-         eventually follows; group wait dr1:6379; eventually app db1 SET last write",
+         eventually follows; rubellite group wait dr1:6379; eventually app db1 SET last write",
     );
     deployment.follow_and_compare("Switch to the standby");
     deployment.run(
-        "app db1 SET too late 2>&1 | grep NOREPLICAS
+        "app db1 SET too late 2>&1 | grep NOREPLICAS; rubellite status 2>&1 | grep 'shop is not whole'
          test $(app dr1 -p 6379 GET last) = write; app dr1 -p 6379 SET first write
          ssh dr1 systemctl restart rubellite; eventually app dr1 -p 6379 SET second write
          test $(app dr1 -p 6379 GET first) = write",

@@ -9,6 +9,7 @@ mod impaired;
 mod machine;
 mod operator;
 mod planned;
+mod profile;
 mod relay;
 mod released_records;
 mod shards;

@@ -111,11 +111,19 @@ fn the_cluster_guide_runs_as_it_is_printed() {
     deployment.follow_and_compare("Upgrade");
     deployment.run(&format!("check_upgraded {source_id}"));
     applications.work_after("the upgrade");
+    for (heading, check) in [("Change a setting", "check_setting"), ("Rotate a password", "check_rotated")] {
+        deployment.follow_and_compare(heading);
+        deployment.run(check);
+        applications.work_after(heading);
+    }
     drop(applications);
 
     deployment.run(&format!("when={}; make_mistake", instant()));
     deployment.follow_and_compare("Restore");
     deployment.run("check_restored");
+    deployment.run("for host in db4 db5 db6; do ssh $host 'systemctl stop rubellite; rm -r /var/lib/rubellite'; done");
+    deployment.follow_and_compare("Bring back a lost shard");
+    deployment.run("keys=$((keys + 1)); check_shards 3; test $(app db2 -p 26379 DBSIZE) = $keys");
 
     assert_eq!(deployment.unprinted, [""; 0]);
     assert_eq!(errors_after, errors_before, "growing or shrinking has failed requests");

@@ -1,14 +1,15 @@
 # What shards.rs runs on the workstation, between the sections of the cluster's guide. The shell ends at a failure.
 
-app() { REDISCLI_AUTH=APP-PASSWORD redis-cli -e -c $login --user app -h "$@"; }
-field() { redis-cli $login -h $1 -p ${3:-6379} INFO everything | tr -d '\r' | sed -n "s/^$2://p"; }
+app() { REDISCLI_AUTH=APP-PASSWORD rubellite cli -e -c --user app -h "$@"; }
+field() { rubellite cli -h $1 -p ${3:-6379} INFO everything | tr -d '\r' | sed -n "s/^$2://p"; }
 listed_hosts() { sed 's/:[0-9]*//g' shop.shards; }
 
 # The cluster has this many shards of three in-sync copies, and no other node.
 check_shards() {
-  redis-cli $login --cluster check db2:6379 >checked || { cat checked; false; }
+  rubellite cli --cluster check db2:6379 >checked || { cat checked; false; }
   test "$(grep -c '^M: ' checked)" = $1
-  test "$(redis-cli $login -h db2 CLUSTER NODES | grep -c @)" = $((3 * $1))
+  test "$(rubellite cli -h db2 CLUSTER NODES | grep -c @)" = $((3 * $1))
+  test "$(rubellite status | grep -c ' ok$')" = $((3 * $1))
   for host in $(listed_hosts); do
     test "$(field $host durability_member)" = 1
     test "$(app $host GET greeting)" = hello
@@ -18,10 +19,10 @@ check_shards() {
 check_formed() {
   check_shards 3
   for host in $(listed_hosts); do ssh $host cat /etc/rubellite/rubellite.conf | cmp - rubellite.conf; done
-  rubellite cluster --print db1:6379 $login | grep -v '^#' | diff - shop.shards
+  rubellite cluster --print | grep -v '^#' | diff - shop.shards
   app db1 FLUSHALL 2>&1 | grep NOPERM
   # Warnings may concern the machine that runs the test.
-  rubellite doctor db1:6379 $login | tee findings
+  rubellite doctor | tee findings
   test "$(grep -c -e CRITICAL -e certificate findings)" = 0
 }
 
@@ -31,13 +32,21 @@ check_examples() {
     client.get('greeting').then((value) => process.exit(value === 'hello' ? 0 : 1));"
 }
 
+check_setting() { for host in $(listed_hosts); do test "$(field $host maxclients)" = 2000; done; }
+check_rotated() {
+  for host in $(listed_hosts); do
+    REDISCLI_AUTH=MEMBER-PASSWORD rubellite cli -h $host PING 2>&1 | grep WRONGPASS
+    ssh $host cat /etc/rubellite/rubellite.conf | cmp - rubellite.conf
+  done
+}
+
 install_binary() { for host in $(listed_hosts); do ssh $host ln -sf $1 /usr/local/bin/rubellite; done; }
 check_upgraded() { for host in $(listed_hosts); do test "$(field $host rubellite_source_id)" = $1; done; }
-flush_archive() { redis-cli -e $login --cluster call db1:6379 ARCHIVE FLUSH --cluster-only-masters; }
+flush_archive() { rubellite cli -e --cluster call db1:6379 ARCHIVE FLUSH --cluster-only-masters; }
 
 make_mistake() {
   keys=$(app db2 -p 26379 DBSIZE)
-  redis-cli -e $login -h db2 -p 26379 FLUSHALL
+  rubellite cli -e -h db2 -p 26379 FLUSHALL
   flush_archive
 }
 
@@ -58,7 +67,7 @@ check_restored() {
 rejoin() {
   for unit in rubellite@{6379..6381} rubellite-cluster-proxy; do ssh $1 systemctl start $unit; done
   until for port in {6379..6381}; do field $1 durability_state $port; done | grep leading; do sleep 0.5; done
-  rubellite cluster shop.shards $login --apply
+  rubellite cluster --apply
 }
 
 start_group() {
@@ -67,8 +76,8 @@ start_group() {
   sed 's/ db/ old/g' group.conf >rubellite.conf
   start old1 old2 old3
   mv cluster.conf rubellite.conf
-  rubellite group wait old1:6379 $login
-  redis-cli -e $login -h old1 ACL SETUSER app on '>APP-PASSWORD' '~*' '&*' +@all -@dangerous +info +role
+  rubellite group wait old1:6379
+  rubellite cli -e -h old1 ACL SETUSER app on '>APP-PASSWORD' '~*' '&*' +@all -@dangerous +info +role
   app old1 -p 16379 SET greeting hello
 }
 

@@ -1,0 +1,70 @@
+//! `RUBELLITE_CONFIG` is enough for the tools, and never sends a command to a server that the user has not meant.
+
+use std::fs;
+
+use e2e::{Output, Program, Server};
+
+use super::operator::{NEW, OLD, Operator, STANDBY};
+use super::tasks::{accepts, assert_fails};
+
+/// The files of the first member are the profile.
+fn with_profile() -> Operator {
+    let group = Operator::start();
+    for name in ["main.conf", "secret.conf"] {
+        fs::copy(group.servers[0].file(name), group.file(name)).unwrap();
+    }
+    group
+}
+
+fn run(group: &Operator, words: &str) -> Output {
+    let mut command = Program::ours().by_own_name();
+    command.args(words.split(' ')).env("RUBELLITE_CONFIG", group.file("main.conf")).current_dir(group.file(""));
+    Output::of(command)
+}
+
+#[test]
+fn status_and_cli_work_while_any_member_is_down() {
+    let mut group = with_profile();
+    assert_eq!(run(&group, "status").success().matches(" ok\n").count(), 4);
+    for at in 0..STANDBY {
+        group.set_running(at, false);
+        group.primary();
+        e2e::wait::until("a write", || run(&group, "cli SET key value").stdout == "OK\n");
+        let status = run(&group, "status");
+        let row = status.stdout.lines().find(|line| line.starts_with(&group.address(at))).unwrap().to_owned();
+        assert!(row.contains("is unreachable"), "{}", status.stdout);
+        assert_fails(status, 1, "is not whole");
+        group.set_running(at, true);
+        run(&group, "group wait").success();
+    }
+    run(&group, "cli CONFIG SET min-replicas-to-write 99").success();
+    let status = run(&group, "status");
+    assert!(status.stdout.contains("refuses writes"), "{}", status.stdout);
+    assert_fails(status, 1, "is not whole");
+}
+
+#[test]
+fn an_address_or_a_directory_outranks_the_profile() {
+    let (group, other) = (with_profile(), Server::start(&[]));
+    run(&group, &format!("cli -p {} --user default SET key elsewhere", other.port())).success();
+    other.connect().expect("GET key", "\"elsewhere\"");
+    assert_eq!(run(&group, "cli EXISTS key").success(), "0\n");
+    assert_fails(run(&group, "status --dir none"), 1, "none");
+    assert_fails(run(&group, "upgrade --dir none --apply"), 2, "none");
+    assert_fails(run(&group, "group switch --apply"), 2, "needs HOST:PORT");
+    assert_fails(run(&group, "restore --to-time 1 --match x --apply"), 1, "--match needs the URL");
+    assert_fails(run(&group, "restore file:///none out --apply"), 1, "--apply is for a restore without a URL");
+}
+
+#[test]
+fn a_rotation_updates_only_the_profile_of_its_own_group() {
+    let (group, other) = (with_profile(), Operator::start());
+    let rotate = |server: &str| run(&group, &format!("rotate-password {server}--new-password-file password --apply"));
+    let stored = || fs::read_to_string(group.file("secret.conf")).unwrap();
+    rotate(&format!("{} ", other.address(0))).success();
+    assert!(accepts(&other.servers[0], NEW) && stored().contains(OLD));
+    let said = rotate("").success();
+    assert!(said.starts_with("Deployment: ") && !said.contains(OLD) && !said.contains(NEW), "{said}");
+    assert!(!accepts(&group.servers[0], OLD) && !stored().contains(OLD));
+    assert_eq!(run(&group, "cli ACL WHOAMI").success(), "_member\n");
+}
