@@ -204,6 +204,7 @@ const OWN: &[&str] = &[
     "archive|takeover",
     "client|durability",
     "cluster|aside",
+    "config|check",
     "config|setlocal",
     "config|unshare",
     "syncconfig",
@@ -345,7 +346,8 @@ fn rows_of_a_sentinel_say_what_the_peers_sentinel_says() {
 
 fn grammar(args: &[Arg]) -> String {
     let of_both = args.iter().filter(|arg| arg.since.is_none_or(|since| !OF_REDIS.contains(&since)));
-    let shown = of_both.map(|arg| {
+    // Only `SHUTDOWN` has this word.
+    let shown = of_both.filter(|arg| arg.token != Some("RESTART")).map(|arg| {
         let mut line = format!("{}:{}", arg.name, arg.kind.name());
         if !matches!(arg.kind, ArgKind::OneOf | ArgKind::Block) {
             line += &format!(" '{}'", arg.display.unwrap_or(arg.name));

@@ -59,6 +59,7 @@ Examples:
             "\
 Usage: {command} [/path/to/redis.conf] [options] [-]
        {command} - (read config from stdin)
+       {command} --check [/path/to/redis.conf] [options] (check the files, and exit)
        {command} -v or --version
        {command} -h or --help
 

@@ -52,6 +52,14 @@ pub fn reset() {
     ASKED.store(false, Ordering::Release);
 }
 
+/// Lets SIGTERM and SIGINT end the process at once, as they do early in a start. Returns whether one has come since the last
+/// [`reset`].
+pub fn uninstall() -> bool {
+    // Both signals exist, so it does not fail.
+    let _ = [libc::SIGTERM, libc::SIGINT].map(|signal| handle(signal, libc::SIG_DFL, 0));
+    ASKED.load(Ordering::Acquire)
+}
+
 extern "C" fn on_shutdown(signal: libc::c_int) {
     if ASKED.swap(true, Ordering::AcqRel) && signal == libc::SIGINT {
         log::from_handler(process::INSIST);

@@ -13,6 +13,7 @@
 //! | [`group`] | A member of a group: its start, its group port, and the steps that its state machine decides |
 //! | [`named_cluster`] | A node with `cluster NAME`: its start, and the rewrite of its AOF after it has given slots away |
 //! | [`replica`] | Applies what the primary sends |
+//! | [`restart`] | The conditions under which a server restarts itself |
 //! | [`shutdown`] | The steps of a shutdown |
 //! | [`watchdog`] | Reports stalls |
 //! | [`info`] | `INFO` and the metrics |
@@ -32,6 +33,7 @@ pub mod info;
 pub mod named_cluster;
 pub mod reconfigure;
 pub mod replica;
+pub mod restart;
 pub mod shared;
 pub mod shutdown;
 pub mod testing;

@@ -18,7 +18,8 @@
 //! clients; here clients go on reading meanwhile, and writes wait, so that nothing is acknowledged that the snapshot does not
 //! hold.
 //!
-//! With `FAILOVER`, a primary first hands its role over to a replica.
+//! With `FAILOVER`, a primary first hands its role over to a replica. With `RESTART`, a primary pauses writes before the last look,
+//! which fails if the next start would lack data.
 
 mod failover;
 
@@ -38,6 +39,7 @@ use session::Message;
 
 use self::failover::Outcome;
 pub(crate) use self::failover::candidates;
+use crate::restart;
 
 /// Asks for the end. `waiter` is the client that does. While an end is under way another one changes nothing.
 pub fn request(server: &Server, mut wish: Wish, waiter: Option<Waiter>, described: Option<&str>) {
@@ -58,7 +60,7 @@ pub fn request(server: &Server, mut wish: Wish, waiter: Option<Waiter>, describe
     }
     // What needs no waiting happens at once, whatever the control thread is waiting for.
     let control = server.control.load();
-    let waits = fails_over(server, &control, wish) || !needs_no_replicas(server, &control, wish);
+    let waits = wish.restart || fails_over(server, &control, wish) || !needs_no_replicas(server, &control, wish);
     if !rests(server, waiter.is_some()) && !waits {
         last_look(server, &control, wish);
     }
@@ -110,6 +112,11 @@ pub(crate) fn saved(server: &Server, good: bool, exit: Exit) -> bool {
 /// After what time the program, which is over, is to begin anew.
 pub fn again(server: &Server) -> Option<Duration> {
     server.life.shutdown.progress()?.wish.again
+}
+
+/// Whether the installed binary is to be executed, now that the server is over.
+pub fn restarts(server: &Server) -> bool {
+    server.life.exit_code() == 0 && server.life.shutdown.progress().is_some_and(|it| it.wish.restart)
 }
 
 /// How long an end under way will wait for replicas yet, in ms.
@@ -174,7 +181,7 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
             Outcome::Replaced => wait_for_replicas(executor, wish, now),
             Outcome::GivenUp => wait_for_replicas(executor, wish, deadline),
         },
-        Stage::Replicas(until) if until <= now || all_in_sync(server) => {
+        Stage::Replicas(until) if (until <= now || all_in_sync(server)) && !needs_pause(&executor.control(), wish) => {
             last_look(server, &executor.control(), wish);
             server.host.wake_control();
         }
@@ -202,20 +209,30 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
     }
 }
 
-fn fails_over(server: &Server, control: &Control, wish: Wish) -> bool {
+pub(crate) fn fails_over(server: &Server, control: &Control, wish: Wish) -> bool {
     wish.failover && failover::is_possible(server, control)
+}
+
+/// A restart must not acknowledge a write after it has found the data safe.
+fn needs_pause(control: &Control, wish: Wish) -> bool {
+    wish.restart && !control.is_replica() && control.pauses[PauseReason::Shutdown as usize].what == Pause::None
 }
 
 /// Gives lagging replicas until `deadline` to catch up.
 fn wait_for_replicas(executor: &mut Executor<'_>, wish: Wish, deadline: UnixMillis) {
     let server = executor.server;
-    if deadline <= server.engine.now() || all_in_sync(server) {
+    let waits = server.engine.now() < deadline && !all_in_sync(server);
+    if !waits && !needs_pause(&executor.control(), wish) {
         last_look(server, &executor.control(), wish);
         return server.host.wake_control();
     }
     set_stage(server, Stage::Replicas(deadline));
     pause_for_replicas(executor);
-    server.host.log(LogLevel::Notice, log_text::shutdown::WAITING);
+    if waits {
+        server.host.log(LogLevel::Notice, log_text::shutdown::WAITING);
+    } else {
+        server.host.wake_control();
+    }
 }
 
 /// Asks the replicas for their offsets, and pauses writes.
@@ -244,6 +261,12 @@ fn may_exit(server: &Server, control: &Control, wish: Wish) -> bool {
 fn last_look(server: &Server, control: &Control, wish: Wish) {
     log_replicas(server);
     if !may_exit(server, control, wish) {
+        return set_stage(server, Stage::Failed);
+    }
+    if wish.restart
+        && let Err(why) = restart::secure_data(server, control, wish)
+    {
+        server.host.log(LogLevel::Warning, &format!("The server cannot restart: {why}"));
         return set_stage(server, Stage::Failed);
     }
     if server.persistence.cancel(&[Kind::Dump, Kind::Sync, Kind::Rewrite]) {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use config::ShutdownFlags;
 use keyspace::UnixMillis;
 use parking_lot::Mutex;
 
@@ -22,6 +23,14 @@ pub struct Wish {
     pub failover: bool,
     /// Then the program begins anew, after this time.
     pub again: Option<Duration>,
+    /// Then the installed binary is executed. The shutdown fails if that would lose data.
+    pub restart: bool,
+}
+
+impl From<&ShutdownFlags> for Wish {
+    fn from(&ShutdownFlags { save, nosave, now, force, safe, failover }: &ShutdownFlags) -> Wish {
+        Wish { save, nosave, now, force, safe, failover, ..Wish::default() }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -87,6 +96,8 @@ impl Shutdown {
         let is_new = state.is_none();
         let new = || (Progress { wish, stage: Stage::Asked, offset: start(), has_waiters: false }, Vec::new());
         let (progress, waiters) = state.get_or_insert_with(new);
+        // A request to stop outranks a restart.
+        progress.wish.restart &= wish.restart;
         waiters.extend(waiter);
         progress.has_waiters = !waiters.is_empty();
         is_new

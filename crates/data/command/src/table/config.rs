@@ -1,6 +1,6 @@
 //! `CONFIG`, `MODULE` and `DEBUG`.
 
-use crate::row::arg::{block, string};
+use crate::row::arg::{block, string, word};
 use crate::row::{Flags as F, Group, Row};
 use crate::traits::{Permit, Traits};
 
@@ -8,6 +8,12 @@ pub static ROWS: &[Row] = &[
     Row::new("config", Group::Server, "2.0.0", -2)
         .summary("Read and change the configuration")
         .complexity("Depends on the subcommand."),
+    Row::new("config|check", Group::Server, "9.1.0", -2)
+        .summary("Check that the server could restart with the binary and the files that are on its disk")
+        .complexity("O(N), N = size of the configuration and state files.")
+        .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::NO_MULTI])
+        .traits(Traits::NEEDS_OWN_PORT)
+        .args(&[word("details", "DETAILS").optional()]),
     Row::new("config|get", Group::Server, "2.0.0", -3)
         .summary("Read configuration directives")
         .complexity("O(N), N = configuration parameters provided.")

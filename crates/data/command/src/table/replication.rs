@@ -133,6 +133,7 @@ pub static ROWS: &[Row] = &[
                         word("force", "FORCE").optional().since("7.0.0"),
                         word("safe", "SAFE").optional().since("9.0.0"),
                         word("failover", "FAILOVER").optional().since("9.0.0"),
+                        word("restart", "RESTART").optional(),
                     ],
                 ),
                 word("abort", "ABORT").since("7.0.0"),

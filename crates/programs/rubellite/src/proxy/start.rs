@@ -20,8 +20,10 @@ use super::dialer::Dialer;
 use super::thread::IoThread;
 use super::{node_file, now, page};
 use crate::links::LinkLoop;
+use crate::server::host::VERSION;
+use crate::server::load::Files;
 use crate::server::settings::{self, Outside, Title};
-use crate::server::start::{self, Files, VERSION, during};
+use crate::server::start::{self, during};
 
 /// Lower than a server's limit: all threads of a proxy are active, and each has its own connections to every server.
 const MOST_DEFAULT_THREADS: usize = 8;

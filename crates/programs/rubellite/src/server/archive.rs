@@ -27,9 +27,7 @@ struct Threads {
 /// The threads are not joined, because one may be stuck in a request.
 pub fn begin(server: &'static Server, config: &Config, io_threads: usize) -> Result<Running, String> {
     let (Some(url), Some(archive)) = (&config.archive.url, server.features.get()) else { return Ok(Running(None)) };
-    let store =
-        archive_store::open(&String::from_utf8_lossy(url)).map_err(|error| format!("Invalid archive-url: {error}"))?;
-    let store: Arc<dyn Store> = store.into();
+    let store = open(url)?;
     if config.archive.restore_on_start {
         let retries = Retries::Patient(|error| log::warning(format!("Archive: {error}; retrying")));
         let patient =
@@ -44,6 +42,12 @@ pub fn begin(server: &'static Server, config: &Config, io_threads: usize) -> Res
         let _ = sender.send(threads::run_logs(&server, archive, &*store));
     })?;
     Ok(Running(Some(Threads { server, archive, is_complete: receiver })))
+}
+
+/// It sends no request.
+pub fn open(url: &[u8]) -> Result<Arc<dyn Store>, String> {
+    let store = archive_store::open(&String::from_utf8_lossy(url));
+    store.map(Arc::from).map_err(|error| format!("Invalid archive-url: {error}"))
 }
 
 fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), String> {

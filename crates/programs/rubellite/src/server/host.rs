@@ -34,6 +34,16 @@ const PARALLEL_GRAIN: usize = 128;
 /// Stack of an I/O thread: deep enough for the deepest command, small enough for many idle threads.
 pub const STACK: usize = 1 << 20;
 
+/// Our version.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// `rubellite_source_id`.
+pub const SOURCE: &str = env!("RUBELLITE_SOURCE_ID");
+
+/// `redis_build_id`.
+pub fn build() -> String {
+    build_id::of_this_program().map_or_else(|| "0".to_owned(), |id| id[..id.len().min(16)].to_owned())
+}
+
 /// The system's clocks.
 pub struct SystemClock;
 
@@ -68,9 +78,9 @@ impl ProcessHost {
     /// A host whose background threads start when they are first needed. Work that is divided gets up to `threads` threads.
     pub fn new(control: Arc<Waker>, outside: Arc<Outside>, config_file: Option<PathBuf>, threads: usize) -> Self {
         let facts = ProcessFacts {
-            version: super::start::VERSION.to_owned(),
-            source: env!("RUBELLITE_SOURCE_ID").to_owned(),
-            build: build_id::of_this_program().map_or_else(|| "0".to_owned(), |id| id[..id.len().min(16)].to_owned()),
+            version: VERSION.to_owned(),
+            source: SOURCE.to_owned(),
+            build: build(),
             pid: std::process::id(),
             os: usage::system_name(),
             compiler: format!("rustc-{}", env!("CARGO_PKG_RUST_VERSION")),

@@ -13,14 +13,18 @@
 
 mod archive;
 mod archive_restore;
+mod check;
+mod checker;
 mod console;
 mod control;
 mod descriptors;
 pub mod disk;
+mod dry_disk;
 mod first_load;
 mod group_port;
 mod group_probe;
-mod host;
+pub mod host;
+pub mod load;
 mod member_sentinel;
 mod migrator;
 mod offline;

@@ -16,7 +16,7 @@ use config::{Config, Directive, Effect, Line, LineError, Reason};
 use runtime::accept::{Acceptor, Transport};
 use runtime::daemon::{self, Supervisor};
 use runtime::listen::{self, TcpOptions};
-use runtime::{crash, errno, log, rlimit, title};
+use runtime::{crash, errno, files, log, rlimit, title};
 
 use super::tls::keys;
 
@@ -235,8 +235,39 @@ pub fn enter(path: &[u8]) -> Result<Vec<u8>, Reason> {
 
 /// Whether the log can be written where the configuration says.
 pub fn check_log(config: &Config) -> Result<(), Reason> {
+    try_log(config, log::check)
+}
+
+/// The same without creating the file.
+pub fn check_log_creatable(config: &Config) -> Result<(), Reason> {
+    if config.general.logfile.is_empty() { Ok(()) } else { try_log(config, check_creatable) }
+}
+
+fn try_log(config: &Config, check: fn(&Path) -> io::Result<()>) -> Result<(), Reason> {
     let file = Path::new(OsStr::from_bytes(&config.general.logfile));
-    log::check(file).map_err(|e| Reason::log_file(&format!("{}: {}", file.display(), errno::text(&e))))
+    check(file).map_err(|e| Reason::log_file(&format!("{}: {}", file.display(), errno::text(&e))))
+}
+
+/// Whether a file can be written, or else created.
+pub fn check_creatable(path: &Path) -> io::Result<()> {
+    match path.metadata() {
+        Ok(found) if found.is_dir() => Err(rustix::io::Errno::ISDIR.into()),
+        Ok(_) => files::check_writable(path),
+        Err(_) => files::check_writable(&path.with_file_name(".")),
+    }
+}
+
+/// Fails if the configuration names no port and no socket.
+pub fn check_reachable(config: &Config) -> Result<(), String> {
+    let is_nowhere = (config.main_port() == 0 || config.network.bind.is_empty()) && config.network.unixsocket.is_none();
+    if is_nowhere { Err(log_text::start::NOWHERE.to_owned()) } else { Ok(()) }
+}
+
+/// The ID of `unixsocketgroup`, if there is such a socket.
+pub fn socket_group(config: &Config) -> Result<Option<u32>, String> {
+    let name = config.network.unixsocket.as_ref().and(config.network.unixsocketgroup.as_deref());
+    let name = name.map(String::from_utf8_lossy);
+    name.map(|name| listen::group_id(&name).ok_or_else(|| log_text::start::no_such_group(&name))).transpose()
 }
 
 /// Listens on a port, if there is one. False, with the reason in the log, when that fails.
@@ -302,26 +333,15 @@ pub fn listen_all(config: &Config, acceptor: &Acceptor) -> io::Result<bool> {
     if let Some(warning) = listen::backlog_warning(backlog) {
         log::warning(warning);
     }
-    if (config.main_port() == 0 || config.network.bind.is_empty()) && config.network.unixsocket.is_none() {
-        log::warning(log_text::start::NOWHERE);
+    let Ok(group) = check_reachable(config).and_then(|()| socket_group(config)).map_err(log::warning) else {
         return Ok(false);
-    }
+    };
     if !PORTS.into_iter().all(|port| listen_tcp(config, port, acceptor)) {
         return Ok(false);
     }
     if let Some(path) = &config.network.unixsocket {
         let path = Path::new(OsStr::from_bytes(path));
         let permissions = (config.network.unixsocketperm != 0).then_some(config.network.unixsocketperm);
-        let group = match &config.network.unixsocketgroup {
-            Some(name) => match listen::group_id(&String::from_utf8_lossy(name)) {
-                Some(group) => Some(group),
-                None => {
-                    log::warning(log_text::start::no_such_group(&String::from_utf8_lossy(name)));
-                    return Ok(false);
-                }
-            },
-            None => None,
-        };
         match listen::unix(path, permissions, group, backlog) {
             Ok(listener) => acceptor.open("unix", vec![listener])?,
             Err(why) => {

@@ -2,39 +2,37 @@
 
 use std::ffi::{OsStr, OsString};
 use std::io;
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{Arc, OnceLock};
 
 use ::console::http::Port;
-use ::sentinel::driver::{SentinelHost, state_file};
-use acl::Declared;
+use ::sentinel::driver::SentinelHost;
 use cluster::Cluster;
-use command::registry::{Mode as CommandMode, Registry};
+use command::registry::Mode as CommandMode;
 use config::directives::process::Supervised;
-use config::{CommandLine, Config, Included, LineError, Loaded, Mode, Reason, Surroundings};
+use config::{CommandLine, Config};
 use identity::in_use;
 use node::server::Server;
-use node::users;
 use persistence::load::LoadError;
 use platform::Platform;
-use platform::disk::{Disk, NOT_THERE};
 use runtime::accept::Acceptor;
 use runtime::daemon::{PidFile, Supervisor};
-use runtime::{Reactor, again, alloc, cores, crash, daemon, entropy, errno, files, log, signals, source, title};
+use runtime::{Reactor, again, alloc, cores, crash, daemon, entropy, errno, files, log, signals, title};
 use service::drive::assemble::{self, Parts};
 use service::drive::{disk, flush, snapshot};
 use service::info::report;
+use service::restart::Checker;
 
 use super::disk::SystemDisk;
 use super::first_load::FirstLoad;
-use super::host::{ProcessHost, STACK, SystemClock};
+use super::host::{ProcessHost, STACK, SystemClock, VERSION};
+use super::load::{Purpose, Texts, load};
 use super::settings::{self, Outside, Title};
-use super::{console, control, group_port, member_sentinel, page, replica, reread, sentinel, site, thread, traces};
-
-/// Our version.
-pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+use super::{
+    check, checker, console, control, group_port, member_sentinel, page, replica, sentinel, site, thread, traces,
+};
 
 const EVENT_LOOP: &str = "cannot create an event loop";
 
@@ -52,20 +50,22 @@ pub fn sentinel_main(args: &[OsString]) -> ExitCode {
 fn start(args: &[OsString], mode: CommandMode) -> ExitCode {
     let name = args.first().map(|a| a.to_string_lossy().into_owned()).unwrap_or_default();
     let name = name.as_str();
-    let arguments: Vec<Vec<u8>> = args.iter().skip(1).map(|a| a.as_bytes().to_vec()).collect();
-    let arguments = &arguments[..];
+    let mut arguments: Vec<Vec<u8>> = args.iter().skip(1).map(|a| a.as_bytes().to_vec()).collect();
     alloc::begin();
+    if check::take_flag(&mut arguments) {
+        return check::main(name, &CommandLine::parse(&arguments), mode);
+    }
     title::init();
     again::remember();
-    let line = CommandLine::parse(arguments);
-    let texts = match load(name, &line, mode) {
+    let line = CommandLine::parse(&arguments);
+    let texts = match load(name, &line, mode, Purpose::Start) {
         Ok(texts) => texts,
         Err(message) => {
             eprintln!("{message}");
             return ExitCode::FAILURE;
         }
     };
-    let result = run(name, texts);
+    let result = run(name, texts, checker::checker(arguments.len()));
     log::finish();
     match result {
         Ok(code) => ExitCode::from(code),
@@ -74,83 +74,6 @@ fn start(args: &[OsString], mode: CommandMode) -> ExitCode {
             ExitCode::FAILURE
         }
     }
-}
-
-/// Files and folders for the configuration's reader.
-pub struct Files;
-
-impl Surroundings for Files {
-    fn include(&mut self, path: &[u8]) -> Result<Vec<Included>, Reason> {
-        let files = source::glob(Path::new(OsStr::from_bytes(path))).map_err(|e| Reason::new(e.to_string()))?;
-        let read = |path: PathBuf| match source::read(&path) {
-            Ok(text) => Ok(Included { path: path.into_os_string().into_vec(), text }),
-            Err(e) => Err(Reason::new(errno::text(&e))),
-        };
-        files.into_iter().map(read).collect()
-    }
-
-    fn enter(&mut self, path: &[u8]) -> Result<Vec<u8>, Reason> {
-        settings::enter(path)
-    }
-}
-
-/// What the texts of a configuration say.
-struct Texts {
-    loaded: Loaded,
-    registry: Registry,
-    users: Vec<Declared>,
-    file: Option<PathBuf>,
-    flags: service::info::Arguments,
-    reader: service::shared::ConfigReader,
-    /// In a Sentinel, what its lines say.
-    machine: Option<::sentinel::Sentinel>,
-    /// What there is to say about the file.
-    warning: Option<String>,
-}
-
-fn load(name: &str, line: &CommandLine, mode: CommandMode) -> Result<Texts, String> {
-    let is_sentinel = mode == CommandMode::Sentinel;
-    let mut file = None;
-    let mut text = Vec::new();
-    let mut warning = None;
-    if let Some(path) = &line.file {
-        let path = Path::new(OsStr::from_bytes(path));
-        let found = if is_sentinel {
-            state_file::read(&SystemDisk, path).map(|found| found.map(|found| (found.text, found.warning)))
-        } else {
-            SystemDisk.read(path).map(|text| text.map(|text| (text, None)))
-        };
-        let found = found.map_err(String::from).and_then(|found| found.ok_or_else(|| NOT_THERE.to_owned()));
-        (text, warning) =
-            found.map_err(|why| format!("Fatal error, can't open config file '{}': {why}", path.display()))?;
-        file = Some(std::path::absolute(path).unwrap_or_else(|_| path.to_owned()));
-    }
-    let stdin = if line.stdin { source::read_stdin().map_err(|e| e.to_string())? } else { Vec::new() };
-    let reader = reread::reader(name, line, &text, &stdin);
-    let refused = |e: config::LineError| e.message(VERSION);
-    let read_as = if is_sentinel { Mode::Sentinel } else { Mode::Server };
-    let mut loaded = config::load_all(&line.texts(&text, &stdin), read_as, &mut Files).map_err(refused)?;
-    loaded.started_as(name);
-    let whole = |reason| refused(LineError::whole(reason));
-    // A file without the directive is rewritten with it, and may be used from elsewhere then.
-    loaded.config.general.dir = settings::enter(&loaded.config.general.dir).map_err(whole)?;
-    settings::check_log(&loaded.config).map_err(whole)?;
-    if loaded.config.proxy != Default::default() && loaded.config.cluster.name.is_none() {
-        return Err(whole(Reason::new(
-            "upstream and the other proxy directives are for `rubellite proxy` only".to_owned(),
-        )));
-    }
-    let registry = settings::registry(&loaded.renames, mode).map_err(refused)?;
-    let users = users::declared(&loaded.users, &loaded.config, &registry).map_err(refused)?;
-    let machine = is_sentinel.then(|| sentinel::machine(&loaded)).transpose().map_err(refused)?;
-    // A Sentinel rewrites its file anyway.
-    if let Some(path) = file.as_deref().filter(|_| !is_sentinel && !loaded.superseded.is_empty())
-        && let Err(why) = SystemDisk.replace(path, &config::without_superseded(&text, &loaded.superseded))
-    {
-        warning = Some(format!("Cannot remove a superseded password from {}: {}", path.display(), why.text));
-    }
-    let flags = service::info::Arguments::of(line.texts(b"", &stdin).iter().map(|(_, text)| *text));
-    Ok(Texts { loaded, registry, users, file, flags, reader, machine, warning })
 }
 
 /// A Sentinel must be able to keep what it learns.
@@ -165,7 +88,7 @@ pub fn during(step: &'static str) -> impl Fn(io::Error) -> String {
     move |e| format!("Fatal: {step}: {}", errno::text(&e))
 }
 
-fn run(name: &str, texts: Texts) -> Result<u8, String> {
+fn run(name: &str, texts: Texts, checker: Checker) -> Result<u8, String> {
     let Texts { loaded, registry, users: declared, file, flags, reader, machine, warning } = texts;
     let mut config = loaded.config;
     if machine.is_some() {
@@ -191,7 +114,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         Some(text) => structures::hash::seed_by(text),
     }
     let supervisor = supervisor(&config);
-    if config.process.daemonize && supervisor.is_none() {
+    if config.process.daemonize && supervisor.is_none() && !again::is_restarted() {
         daemon::daemonize().map_err(during("cannot daemonize"))?;
     }
     log::notice(log_text::start::starting("Rubellite"));
@@ -278,6 +201,8 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
             sentinel::process(&config, &watcher),
         );
         server.features.attach(Arc::new(watch));
+    } else {
+        server.features.attach(Arc::new(checker));
     }
     server.features.attach(Arc::new(flags));
     server.features.attach(Arc::new(reader));
@@ -300,7 +225,10 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         // The last line says why there are no data.
         return Ok(1);
     }
-    outside.tell_supervisor("STOPPING=1\n");
+    // After this message, systemd would wait for an exit.
+    if !service::shutdown::restarts(server) {
+        outside.tell_supervisor("STOPPING=1\n");
+    }
     server.write_files();
     server.persistence.aof.catch_up();
     if server.persistence.aof.is_on() {
@@ -319,7 +247,10 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         }
     }
     archive.finish();
-    log::warning(log_text::shutdown::bye(if server.is_sentinel() { "Sentinel" } else { "Rubellite" }));
+    log::warning(match server {
+        server if service::shutdown::restarts(server) => format!("Restarting as {}", again::path().display()),
+        server => log_text::shutdown::bye(if server.is_sentinel() { "Sentinel" } else { "Rubellite" }),
+    });
     // Clients see the end when everything is given back, ports and locks too: whoever has asked for it may start the next
     // server at once.
     if let Some(node) = &server.cluster {
@@ -329,6 +260,10 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     in_use::WORKING.release();
     log::finish();
     drop(connections);
+    // A signal may have come after the control thread had ended.
+    if service::shutdown::restarts(server) && !signals::uninstall() {
+        again::restart();
+    }
     if let Some(delay) = service::shutdown::again(server) {
         again::begin(delay);
     }
@@ -360,7 +295,7 @@ pub fn supervisor(config: &Config) -> Option<Supervisor> {
         return None;
     }
     log::notice(there);
-    if wanted == Supervisor::Upstart {
+    if wanted == Supervisor::Upstart && !again::is_restarted() {
         daemon::stop_for_upstart();
     }
     Some(wanted)

@@ -34,7 +34,7 @@ const MOST: usize = 512;
 
 /// Where the collector is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Collector {
+pub struct Collector {
     /// With its port.
     host: String,
     path: String,
@@ -53,10 +53,15 @@ struct Span {
     micros: u64,
 }
 
-/// Begins to tell the collector, if there is one. The error names what is wrong with the directive.
+/// The error names what is wrong with the directive.
+pub fn collector(config: &Config) -> Result<Option<Collector>, String> {
+    let text = config.network.otlp_endpoint.as_deref().filter(|text| !text.is_empty());
+    text.map(|text| Collector::parse(&String::from_utf8_lossy(text))).transpose()
+}
+
+/// Starts sending to the collector, if there is one.
 pub fn begin(server: &'static Server, config: &Config) -> Result<(), String> {
-    let Some(text) = config.network.otlp_endpoint.as_deref().filter(|text| !text.is_empty()) else { return Ok(()) };
-    let collector = Collector::parse(&String::from_utf8_lossy(text))?;
+    let Some(collector) = collector(config)? else { return Ok(()) };
     let tell = move || {
         let (mut next, mut is_heard, mut pause, mut spans) = (0, true, PAUSE, Vec::new());
         loop {

@@ -16,10 +16,11 @@ use resp::error;
 use session::Flag;
 
 use super::{Call, ControlBinding, Done, free, global};
-use crate::reconfigure;
 use crate::shared::{self, Edit, SharedConfig};
+use crate::{reconfigure, restart};
 
 pub(super) const TABLE: &[ControlBinding] = &[
+    free("config|check", check),
     free("config|get", get),
     global("config|set", set),
     global("config|setlocal", set_local),
@@ -29,6 +30,31 @@ pub(super) const TABLE: &[ControlBinding] = &[
     free("config|resetstat", resetstat),
     free("config|help", super::help::help),
 ];
+
+fn check(call: &mut Call<'_, '_>) -> Done {
+    let has_details = call.args.len() == 3 && call.args.at(2).eq_ignore_ascii_case(b"details");
+    if call.args.len() > 2 && !has_details {
+        return Err(error::common::SYNTAX);
+    }
+    restart::check(call, move |report, reply| {
+        if !has_details {
+            return report.require().map(|()| reply.ok());
+        }
+        let fields = [
+            ("result", report.result),
+            ("reason", report.reason),
+            ("rubellite_version", report.version),
+            ("rubellite_source_id", report.source),
+            ("redis_build_id", report.build),
+        ];
+        reply.map(fields.len());
+        for (name, value) in fields {
+            reply.bulk(name.as_bytes());
+            reply.bulk(value.as_bytes());
+        }
+        Ok(())
+    })
+}
 
 fn get(call: &mut Call<'_, '_>) -> Done {
     let patterns: Vec<&[u8]> = call.args.from(2).iter().collect();

@@ -8,7 +8,7 @@ use resp::error;
 use session::Wait;
 
 use super::{Call, ControlBinding, Done, free, global};
-use crate::shutdown;
+use crate::{restart, shutdown};
 
 pub(super) const TABLE: &[ControlBinding] = &[
     global("save", save),
@@ -115,10 +115,11 @@ fn end(call: &mut Call<'_, '_>) -> Done {
             b"abort" => abort = true,
             b"safe" => wish.safe = true,
             b"failover" => wish.failover = true,
+            b"restart" => wish.restart = true,
             _ => return Err(error::common::SYNTAX),
         }
     }
-    if (wish.save && wish.nosave) || (abort && call.args.len() > 2) {
+    if (wish.save && wish.nosave) || (wish.restart && wish.force) || (abort && call.args.len() > 2) {
         return Err(error::common::SYNTAX);
     }
     let server = call.executor.server;
@@ -132,8 +133,11 @@ fn end(call: &mut Call<'_, '_>) -> Done {
         call.client.out.ok();
         return Ok(());
     }
-    if !wish.nosave && server.busy.is_busy() {
+    if (wish.restart || !wish.nosave) && server.busy.is_busy() {
         return Err(server.busy.refusal());
+    }
+    if wish.restart {
+        return check_and_restart(call, wish);
     }
     if server.busy.is_busy() {
         // The operation that runs would keep the global lock from whoever would go about it more carefully.
@@ -143,8 +147,37 @@ fn end(call: &mut Call<'_, '_>) -> Done {
         call.client.suspend(Wait::Action);
         return Ok(());
     }
+    request(call, wish);
+    Ok(())
+}
+
+/// The words of the command add to `shutdown-on-sigterm`, whose `force` does not apply.
+fn check_and_restart(call: &mut Call<'_, '_>, asked: Wish) -> Done {
+    restart::check(call, |report, _| report.require())?;
+    if call.is_resumed() {
+        // The check is still running.
+        return Ok(());
+    }
+    let (server, control) = (call.executor.server, call.executor.control());
+    let usual = &control.config.process.shutdown_on_sigterm;
+    let wish = Wish {
+        save: asked.save || usual.save && !asked.nosave,
+        nosave: asked.nosave || usual.nosave && !asked.save,
+        now: asked.now || usual.now,
+        safe: asked.safe || usual.safe,
+        failover: asked.failover || usual.failover,
+        ..asked
+    };
+    // After a failover, the data are replicated.
+    match restart::data_at_risk(server, &control, wish).filter(|_| !shutdown::fails_over(server, &control, wish)) {
+        Some(why) => return Err(restart::refusal(why)),
+        None => request(call, wish),
+    }
+    Ok(())
+}
+
+fn request(call: &mut Call<'_, '_>, wish: Wish) {
     let who = call.executor.server.describe(&call.client.info);
     call.client.suspend(Wait::Action);
-    shutdown::request(server, wish, Some((call.client.id(), call.executor.me)), Some(&who));
-    Ok(())
+    shutdown::request(call.executor.server, wish, Some((call.client.id(), call.executor.me)), Some(&who));
 }

@@ -188,16 +188,7 @@ impl<'s> ServerCron<'s> {
 
     /// A signal asks for the end, which is to be like this.
     pub fn asked_to_end(&self, how: &ShutdownFlags) {
-        let wish = Wish {
-            save: how.save,
-            nosave: how.nosave,
-            now: how.now,
-            force: how.force,
-            safe: how.safe,
-            failover: how.failover,
-            again: None,
-        };
-        shutdown::request(self.server, wish, None, None);
+        shutdown::request(self.server, Wish::from(how), None, None);
     }
 }
 

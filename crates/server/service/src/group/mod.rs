@@ -25,6 +25,7 @@ use resp::Error;
 
 pub(crate) use self::damage::Damage;
 pub(crate) use self::open::Opening;
+pub(crate) use self::own::has_data;
 pub use self::restored::{is_restored, note_restore};
 pub(crate) use self::steps::{enter, warn_of_weak_values};
 use crate::reconfigure;

@@ -49,10 +49,8 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
     let is_current = standing == Standing::Leading || is_linked && standing == Standing::Following;
     let newer_roster = newer.and(sentinel.as_ref()).and_then(|it| it.roster.as_ref());
     let seats = roster.into_iter().chain(newer_roster).flat_map(|it| &it.witnesses).map(|it| it.name.clone()).collect();
-    let has_data = server.engine.counts().values().any(|count| count.keys > 0)
-        || control.is_damaged && super::Damage::of(server).is_some_and(|damage| damage.is_foreign())
-        || !server.functions.codes().is_empty()
-        || server.features.catalog.as_ref().is_some_and(|catalog| !catalog.save().records.is_empty());
+    let has_data =
+        has_data(server) || control.is_damaged && super::Damage::of(server).is_some_and(|damage| damage.is_foreign());
     let version = shared.map_or(0, |shared| shared.value().version.number);
     let report = Report {
         run_id: server.life.run_id.clone(),
@@ -101,6 +99,13 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         is_replicated: config.replication.durability == Durability::Replicated,
         is_switched_off,
     })
+}
+
+/// Whether the server has keys, functions or indexes.
+pub(crate) fn has_data(server: &Server) -> bool {
+    server.engine.counts().values().any(|count| count.keys > 0)
+        || !server.functions.codes().is_empty()
+        || server.features.catalog.as_ref().is_some_and(|catalog| !catalog.save().records.is_empty())
 }
 
 /// The listed addresses, each with the Sentinel that it reports, or else the one that this member's Sentinel remembers.

@@ -32,6 +32,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
             "The directives whose lines from a stock `redis.conf` a member or a node of a named cluster ignores, comma-separated."),
         ("io_threads_active", "1 if more than one thread may serve clients."),
         ("availability_zone", "The `availability-zone` directive."),
+        ("shutdown_in_progress", "During shutdown, also before a restart: 1."),
         ("shutdown_in_milliseconds", "During shutdown: time left to wait for replicas."),
         ("shutdown_wants_failover", "During shutdown: 1 while this primary asks its Sentinels to replace it."),
         ("threads threads_in_use", "The most threads that execute commands, and how many of them the load needs now."),

@@ -48,6 +48,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.flag("io_threads_active", server.clients.mailboxes.len() > 1);
     page.field("availability_zone", String::from_utf8_lossy(&config.cluster.availability_zone));
     listeners(page);
+    if server.life.shutdown.is_under_way() {
+        page.flag("shutdown_in_progress", true);
+    }
     if let Some(left) = crate::shutdown::left(server) {
         page.field("shutdown_in_milliseconds", left);
     }

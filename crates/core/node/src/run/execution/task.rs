@@ -222,10 +222,12 @@ pub(crate) fn began(client: &Client) -> Option<u64> {
     client.request.progress()?.task.as_ref()?.downcast_ref::<Suspended>().map(|it| it.began)
 }
 
-/// Whether the client's command changes the shared configuration, and has run some of its steps. Of the other commands
-/// of its group, only `REPLCONF` has steps.
+/// Whether the client's command changes the shared configuration, and has run some of its steps. Only three other
+/// commands of its group have steps.
 pub(crate) fn is_changing_config(client: &Client, row: &Row) -> bool {
-    row.group == Group::Server && row.fullname != "replconf" && began(client).is_some()
+    row.group == Group::Server
+        && !matches!(row.fullname, "replconf" | "config|check" | "shutdown")
+        && began(client).is_some()
 }
 
 impl FeatureCall<'_, '_> {

@@ -1,0 +1,185 @@
+//! `rubellite server --check`: the steps of a start up to the loading of data, on a disk that discards writes.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use command::registry::Mode;
+use config::{CommandLine, Config, LineError, Place, directives};
+use platform::Platform;
+use runtime::listen::{self, TcpOptions};
+use runtime::{Reactor, entropy, errno, log};
+use service::drive::assemble::{self, Parts};
+use service::restart::Report;
+
+use super::checker::{self, Running};
+use super::dry_disk::DryDisk;
+use super::host::{self, ProcessHost, SystemClock, VERSION};
+use super::load::{self, Purpose, Refusal, Texts};
+use super::settings::{self, Outside};
+use super::{archive, traces};
+
+const DETAILS: &str = "Run the server's command with --check for details";
+
+struct Failure {
+    /// The files are at fault, and not the arguments, the environment or the state of the running server.
+    is_in_files: bool,
+    /// For a client. It quotes no line.
+    summary: String,
+    /// What a start would print.
+    message: String,
+}
+
+impl From<String> for Failure {
+    fn from(message: String) -> Failure {
+        Failure { is_in_files: false, summary: message.clone(), message }
+    }
+}
+
+/// Removes the flag, and returns whether it was there. The value of a directive may look the same.
+pub fn take_flag(arguments: &mut Vec<Vec<u8>>) -> bool {
+    let is_flag = |at: &usize| {
+        let options = CommandLine::parse(&arguments[..=*at]).options;
+        arguments[*at] == checker::FLAG.as_bytes() && options.rsplit(|byte| *byte == b'\n').next() == Some(b"check ")
+    };
+    (0..arguments.len()).find(is_flag).map(|at| arguments.remove(at)).is_some()
+}
+
+pub fn main(name: &str, line: &CommandLine, mode: Mode) -> ExitCode {
+    let running = Running::read();
+    let failure = check(name, line, mode, running.as_ref()).err();
+    match (&failure, running) {
+        (Some(failure), None) => eprintln!("{}", failure.message),
+        (None, None) => println!("The configuration is valid."),
+        (_, Some(_)) => {
+            let (result, reason) = match &failure {
+                Some(it) => (if it.is_in_files { "invalid" } else { "failed" }, it.summary.clone()),
+                None => ("ok", String::new()),
+            };
+            let [result, version, source] = [result, VERSION, host::SOURCE].map(str::to_owned);
+            println!("{}", checker::encode(&Report { result, version, source, build: host::build(), reason }));
+        }
+    }
+    ExitCode::from(u8::from(failure.is_some()))
+}
+
+fn check(name: &str, line: &CommandLine, mode: Mode, running: Option<&Running>) -> Result<(), Failure> {
+    if mode == Mode::Sentinel {
+        return Err(format!("{} is not available for a Sentinel", checker::FLAG).into());
+    }
+    let is_pipe = |file: &[u8]| Path::new(OsStr::from_bytes(file)).metadata().is_ok_and(|it| !it.is_file());
+    if running.is_some() && (line.stdin || line.file.as_deref().is_some_and(is_pipe)) {
+        return Err("its configuration is not in a regular file, and cannot be read again".to_owned().into());
+    }
+    let Texts { loaded, registry, users: declared, .. } =
+        load::load(name, line, mode, Purpose::Check).map_err(|refusal| match &refusal {
+            Refusal::File(why) => why.clone().into(),
+            Refusal::Line(error) => Failure {
+                is_in_files: error.place != Place::Arguments,
+                summary: summarize_line(error),
+                message: refusal.to_string(),
+            },
+        })?;
+    let (mut config, outside) = (loaded.config, Arc::new(Outside::default()));
+    config.general.logfile.clear();
+    log::set(settings::log_settings(&config));
+    loaded.warnings.iter().for_each(log::warning);
+    structures::hash::seed(entropy::seed(), entropy::seed());
+    outside.begin(&mut config).map_err(|(directive, why)| match directive.effect {
+        config::Effect::Tls => Failure { is_in_files: true, ..why.to_string().into() },
+        _ => format!("{}: {why}", directive.name).into(),
+    })?;
+    let waker = Reactor::new().map_err(|error| errno::text(&error))?.inbox().waker().clone();
+    let host = Arc::new(ProcessHost::new(waker, outside, None, 1));
+    let platform = Platform { disk: Arc::new(DryDisk), clock: Arc::new(SystemClock), host };
+    let config = Arc::new(config);
+    let parts = Parts { config: config.clone(), declared, registry, threads: 1, shards: 1 };
+    let server = assemble::assemble(parts, platform).map_err(|message| Failure {
+        is_in_files: true,
+        summary: summarize(&message, &config),
+        message,
+    })?;
+    let config = &server.startup_config;
+    let hide =
+        |name: &'static str| move |message| Failure { message, ..format!("{name} is invalid. {DETAILS}").into() };
+    config.archive.url.as_deref().map(archive::open).transpose().map_err(hide("archive-url"))?;
+    traces::collector(config).map_err(hide("otlp-endpoint"))?;
+    running.map_or(Ok(()), |running| running.compare(config))?;
+    Ok(check_listeners(config, running)?)
+}
+
+/// A port that the server may be using is left alone, and only its addresses are tried.
+fn check_listeners(config: &Config, running: Option<&Running>) -> Result<(), String> {
+    let network = &config.network;
+    settings::check_reachable(config)?;
+    settings::socket_group(config)?;
+    if let Some(path) = &network.unixsocket {
+        let path = Path::new(OsStr::from_bytes(path));
+        settings::check_creatable(path).map_err(|error| format!("unixsocket: {}", errno::text(&error)))?;
+    }
+    let ports = [
+        ("port", network.port, &network.bind),
+        ("tls-port", config.tls.port, &network.bind),
+        ("metrics-port", network.metrics_port, &network.metrics_bind),
+        ("console-port", network.console_port, &network.console_bind),
+    ];
+    for (name, port, bind) in ports.into_iter().filter(|(_, port, _)| *port != 0) {
+        let bind = Vec::from_iter(bind.iter().map(|address| String::from_utf8_lossy(address).into_owned()));
+        let tried = if running.is_none_or(|running| running.listens_on(port)) { 0 } else { port };
+        listen::tcp(&bind, tried, &TcpOptions { backlog: 1, mark: 0 }).map_err(|refused| {
+            let why = refused.warnings.last().and_then(|line| line.rsplit(": ").next()).unwrap_or_default();
+            format!("it could not listen on its {name}: {why}")
+        })?;
+    }
+    Ok(())
+}
+
+/// Where a line is, and why it is refused unless the reason could reveal a part of it.
+fn summarize_line(LineError { place, line, reason }: &LineError) -> String {
+    let Some((number, text)) = line else { return reason.to_string() };
+    let place = match place {
+        Place::Included { path, .. } => format!("line {number} of {}", String::from_utf8_lossy(path)),
+        Place::Arguments => "an argument".to_owned(),
+        Place::File | Place::Stdin => format!("line {number} of the configuration file"),
+    };
+    let text = String::from_utf8_lossy(text).to_lowercase();
+    let (name, values) = text.split_once(char::is_whitespace).unwrap_or((&text, ""));
+    let name = name.trim_matches(['"', '\'']);
+    let is_secret = name == "user" || directives::find(name.as_bytes()).is_some_and(|it| it.flags.sensitive);
+    let lower = reason.as_str().to_lowercase();
+    let is_quoted = values.split(|c: char| !c.is_alphanumeric()).any(|word| word.len() > 3 && lower.contains(word));
+    if is_secret || is_quoted { format!("{place} is invalid. {DETAILS}") } else { format!("{place}: {reason}") }
+}
+
+/// Errors in the users and in `nodes.conf` quote their lines.
+fn summarize(message: &str, config: &Config) -> String {
+    if ["Group: ", "Cluster: ", "Shared configuration: "].iter().any(|topic| message.starts_with(topic)) {
+        return message.to_owned();
+    }
+    let what = match () {
+        () if message.starts_with(&log_text::acl::aborting("")) => "the ACL file is missing or invalid",
+        () if config.cluster.enabled => "the users, the cluster's settings or its state file are invalid",
+        () => "the users are invalid",
+    };
+    format!("{what}. {DETAILS}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_flag_is_told_from_the_value_of_a_directive() {
+        for (line, rest) in [
+            ("--check x.conf", "x.conf"),
+            ("x.conf --check --port 1", "x.conf --port 1"),
+            ("--save --check", "--save"),
+            ("--requirepass --check", "--requirepass --check"),
+        ] {
+            let mut words = Vec::from_iter(line.split(' ').map(|word| word.as_bytes().to_vec()));
+            assert_eq!((take_flag(&mut words), words.join(&b' ')), (line != rest, rest.into()), "{line}");
+        }
+    }
+}
