@@ -350,6 +350,7 @@ fn log_replicas(server: &Server) {
 mod tests {
     use journal::ReplId;
 
+    use super::{Wish, request, restarts};
     use crate::testing::Node;
 
     const ID: &[u8; 40] = b"0123456789012345678901234567890123456789";
@@ -363,6 +364,31 @@ mod tests {
         node.pass(100);
         assert!(node.server.is_over());
         assert_eq!(node.heard(sentinel).matches("goodbye").count(), 1);
+    }
+
+    #[test]
+    fn a_restart_fails_if_a_write_has_come_that_it_would_lose() {
+        let mut node = Node::start("save ''");
+        let client = node.connect();
+        request(node.server, Wish { restart: true, ..Wish::default() }, None, None);
+        assert_eq!(node.say(client, "SET k 1"), "+OK\r\n");
+        (0..3).for_each(|_| node.pass(100));
+        assert_eq!(node.say(client, "DEL k"), ":1\r\n");
+        request(node.server, Wish { restart: true, ..Wish::default() }, None, None);
+        (0..3).for_each(|_| node.pass(100));
+        assert!(node.server.is_over() && restarts(node.server));
+    }
+
+    #[test]
+    fn a_stop_outranks_a_restart() {
+        for restart in [[true, false], [false, true]] {
+            let mut node = Node::start("save ''");
+            restart
+                .into_iter()
+                .for_each(|restart| request(node.server, Wish { restart, ..Wish::default() }, None, None));
+            (0..3).for_each(|_| node.pass(100));
+            assert!(node.server.is_over() && !restarts(node.server));
+        }
     }
 
     #[test]

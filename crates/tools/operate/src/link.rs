@@ -80,6 +80,12 @@ impl Link {
         Ok(replies)
     }
 
+    /// Sends a command, and leaves its reply to [`Link::next_before`].
+    pub fn send<S: AsRef<[u8]>>(&mut self, words: &[S]) -> Result<()> {
+        self.client.queue(words);
+        self.client.flush().map_err(|reason| self.lost(words, reason))
+    }
+
     /// The next value that the server pushes, unless the deadline comes first.
     pub fn next_before(&mut self, deadline: Instant) -> Result<Option<Value>> {
         let left = deadline.saturating_duration_since(Instant::now());

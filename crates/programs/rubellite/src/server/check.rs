@@ -77,7 +77,7 @@ fn check(name: &str, line: &CommandLine, mode: Mode, running: Option<&Running>) 
         load::load(name, line, mode, Purpose::Check).map_err(|refusal| match &refusal {
             Refusal::File(why) => why.clone().into(),
             Refusal::Line(error) => Failure {
-                is_in_files: error.place != Place::Arguments,
+                is_in_files: error.line.is_some() && error.place != Place::Arguments,
                 summary: summarize_line(error),
                 message: refusal.to_string(),
             },

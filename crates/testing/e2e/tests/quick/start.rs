@@ -187,6 +187,20 @@ fn a_server_begins_anew_as_it_was_started() {
     }
 }
 
+#[test]
+fn a_server_checks_its_file_and_restarts_with_it() {
+    e2e::rubellite_only!("SHUTDOWN RESTART");
+    let server = Server::configured(&Program::ours(), "main.conf", "port PORT\nbind 127.0.0.1\nthreads 1\n");
+    let (mut client, text) = (server.connect(), std::fs::read_to_string(server.file("main.conf")).unwrap());
+    client.expect("SET key value", "OK");
+    std::fs::write(server.file("main.conf"), format!("{text}maxclient 77\n")).unwrap();
+    assert!(client.run("SHUTDOWN RESTART").to_string().contains("line 4 of the configuration file"));
+    std::fs::write(server.file("main.conf"), format!("{text}maxclients 77\n")).unwrap();
+    assert!(client.call(&["SHUTDOWN", "RESTART"]).is_err(), "the connection ends");
+    server.wait_for_log_count("Ready to accept connections", 2);
+    assert_eq!([server.info("maxclients"), server.run("GET key").text()], ["77", "value"]);
+}
+
 /// Whoever looks for the child of a save finds one, and ends the save by ending that.
 #[test]
 fn a_save_is_a_process_that_can_be_killed() {

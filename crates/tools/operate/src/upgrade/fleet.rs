@@ -40,7 +40,7 @@ struct Seat {
 
 enum Starter {
     Folder(Box<dyn Directory>),
-    /// Only a plan can do without the command.
+    /// Without one, the servers restart themselves.
     Command(Option<Hook>),
 }
 
@@ -129,6 +129,15 @@ impl Fleet {
     /// A connection for the checks that are shared with `adopt`.
     pub fn connect(&self, at: usize) -> Result<Link> {
         Link::open(&self.seats[at].access, self.seats[at].probe.address())
+    }
+
+    pub fn has_hook(&self) -> bool {
+        matches!(self.starter, Starter::Command(Some(_)))
+    }
+
+    /// Whether the servers get `SHUTDOWN RESTART` instead of [`Fleet::restart`].
+    pub fn restarts_itself(&self) -> bool {
+        matches!(self.starter, Starter::Command(None))
     }
 
     pub fn restart(&mut self, at: usize, within: Duration) -> Result<()> {

@@ -83,6 +83,7 @@ fn problem(picture: &Picture, server: &Server, primary: Option<&Server>, is_old:
     Some(match health::fault(info, primary.map(|it| &it.info), needs) {
         _ if server.failure().is_some() => format!("is unreachable: {}", server.silence()),
         _ if program != "Rubellite" => format!("is {program} {version}: `rubellite adopt` replaces it"),
+        _ if is_stopping(server) => "is shutting down".to_owned(),
         _ if server.is_sentinel() => return group_problem(picture, server),
         _ if server.is_member() && !(info.is("group_state", "member") && info.is("group_reason", "none")) => {
             let fields = ["group_state", "group_reason", "group_waiting_for"].map(|name| info.text(name));
@@ -100,6 +101,10 @@ fn problem(picture: &Picture, server: &Server, primary: Option<&Server>, is_old:
         }
         _ => return sentinel_problem(server),
     })
+}
+
+pub fn is_stopping(server: &Server) -> bool {
+    server.info.is("shutdown_in_progress", "1")
 }
 
 /// Why a member's own Sentinel could not take part in a failover.
@@ -245,6 +250,7 @@ mod tests {
             (server(2, &REPLICA.replace(":x", ":y")), "replicates from a server outside this deployment"),
             (changed("valkey_version:9.1.2\nrole:master", ""), "is Valkey 9.1.2: `rubellite adopt`"),
             (changed("", ""), "is unreachable"),
+            (server(2, &format!("{REPLICA} shutdown_in_progress:1")), "is shutting down"),
             (changed("rubellite_version:1\nrole:master\nslave0:ip=h,port=3", "requirepass:(set)"), "`masterauth`"),
         ] {
             assert!(members(&[server(1, PRIMARY), other]).unwrap_err()[0].contains(expect), "{expect}");

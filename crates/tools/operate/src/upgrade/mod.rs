@@ -25,6 +25,7 @@ mod hand_over;
 pub(crate) mod members;
 pub(crate) mod operation;
 pub(crate) mod options;
+pub(crate) mod preflight;
 mod release;
 mod run;
 

@@ -1,7 +1,7 @@
 //! What `upgrade` and the tasks of a group have in common: waiting for servers, and restarting them in turn.
 
 use std::ops::RangeInclusive;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cluster_admin::order::{Members, Step, Way};
 use cluster_admin::progress::Progress;
@@ -13,6 +13,7 @@ use super::members::{self, Outdated};
 use super::release::Release;
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupt;
+use crate::link::Link;
 use crate::screen::Screen;
 use crate::wait::{self, Seen, Waiter};
 
@@ -106,11 +107,18 @@ impl Operation {
         let process = |server: &Server| (server.info.text("run_id").to_owned(), server.info.int("process_id"));
         let (name, outdated) = (self.fleet.names[at].clone(), self.outdated.clone());
         let before = self.read(at)?;
-        self.fleet.restart(at, self.within)?;
+        let mut request = self.fleet.restarts_itself().then(RestartRequest::default);
+        if request.is_none() {
+            self.fleet.restart(at, self.within)?;
+        }
         self.wait("waiting for the restart", |fleet| {
+            request.iter_mut().try_for_each(RestartRequest::poll)?;
             let server = match answer(fleet, at) {
                 Seen::Is(server) if process(&server) != process(&before) => server,
-                Seen::Is(_) => return Ok(Seen::NotYet(format!("{name} has not restarted yet"))),
+                Seen::Is(server) => {
+                    request.iter_mut().try_for_each(|request| request.send(fleet, at, &server))?;
+                    return Ok(Seen::NotYet(format!("{name} has not restarted yet")));
+                }
                 Seen::NotYet(state) => return Ok(Seen::NotYet(state)),
             };
             if let Outdated::OtherThan(ours) = &outdated
@@ -143,6 +151,33 @@ impl Operation {
     pub fn wait<T>(&mut self, what: &'static str, mut poll: impl FnMut(&mut Fleet) -> Result<Seen<T>>) -> Result<T> {
         self.fleet.progress = Progress::default();
         wait::until(self, what, self.within, |it| poll(&mut it.fleet))
+    }
+}
+
+/// `SHUTDOWN RESTART`, on a connection of its own: it is answered only if it fails, which may take as long as a save.
+#[derive(Default)]
+struct RestartRequest(Option<Link>);
+
+impl RestartRequest {
+    const WORDS: [&str; 2] = ["SHUTDOWN", "RESTART"];
+
+    /// Fails if the server has refused.
+    fn poll(&mut self) -> Result<()> {
+        let Some(link) = &mut self.0 else { return Ok(()) };
+        match link.next_before(Instant::now() + Duration::from_millis(10)) {
+            Ok(Some(reply)) => return Err(link.refused(&Self::WORDS, reply.as_error().unwrap_or_default())),
+            Ok(None) => {}
+            Err(_) => self.0 = None,
+        }
+        Ok(())
+    }
+
+    /// Sends it to the old process, unless it is in progress. A server drops it if the connection closes during the check.
+    fn send(&mut self, fleet: &Fleet, at: usize, server: &Server) -> Result<()> {
+        if self.0.is_none() && !members::is_stopping(server) {
+            self.0.insert(fleet.connect(at)?).send(&Self::WORDS)?;
+        }
+        Ok(())
     }
 }
 

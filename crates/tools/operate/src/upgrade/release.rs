@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use discovery::Fields;
 use inspect::picture::Server;
 
 /// A program, as servers name theirs.
@@ -37,6 +38,13 @@ impl Release {
         Release { program: program.to_owned(), version: version.to_owned(), source, build }
     }
 
+    /// The binary that has answered `CONFIG CHECK DETAILS`.
+    pub fn of_check(report: &Fields) -> Release {
+        let [version, source, build] =
+            ["rubellite_version", "rubellite_source_id", "redis_build_id"].map(|name| report.text(name).to_owned());
+        Release { program: "Rubellite".to_owned(), version, source, build }
+    }
+
     /// Whether a server runs another program than this one.
     pub fn replaces(&self, server: &Server) -> bool {
         Release::of(server).is_replaced_by(self, server.is_here())
@@ -44,7 +52,7 @@ impl Release {
 
     /// Two builds of the same source differ only on this host: elsewhere they may
     /// be for another CPU.
-    fn is_replaced_by(&self, ours: &Release, is_here: bool) -> bool {
+    pub fn is_replaced_by(&self, ours: &Release, is_here: bool) -> bool {
         self.version != ours.version
             || self.source != ours.source
             || is_here && !ours.build.is_empty() && !ours.build.starts_with(&self.build)

@@ -9,6 +9,7 @@ use super::fleet::Fleet;
 use super::members::{self, Outdated};
 use super::operation::{Operation, line};
 use super::options::{Request, Target};
+use super::preflight::Findings;
 use super::release::Release;
 use crate::error::{Error, Result};
 use crate::screen;
@@ -34,7 +35,10 @@ pub fn run(request: &Request, ours: Release, open_directory: OpenDirectory) -> R
     }
     screen::print(&plan(&members, &steps, &homes))?;
     screen::print(&effects::describe(&fleet, &picture.servers, &members, &steps)?)?;
-    let mut blockers: Vec<Error> = members.dangers(&steps).into_iter().map(Error::DataLoss).collect();
+    let findings = Findings::of(&fleet, &picture.servers, &members, &steps, &outdated)?;
+    let (note, mut blockers) = findings.judge("--restart", request.apply);
+    screen::print(&note)?;
+    blockers.extend(members.dangers(&steps).into_iter().map(Error::DataLoss));
     blockers.extend(effects::missing_commands(&fleet, &members, &steps)?);
     let has_failover = steps.iter().any(|step| matches!(step, Step::HandOver { .. }));
     let mut servers = picture.servers.iter().enumerate();

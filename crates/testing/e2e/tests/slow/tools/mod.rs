@@ -12,5 +12,6 @@ mod cluster;
 mod doctor;
 mod from_group;
 mod group;
+mod restart;
 mod topology;
 mod upgrade;

@@ -11,14 +11,14 @@ use e2e::{Connection, Output, Program, Server, absent, ports, wait};
 use crate::support::topology::Topology;
 
 /// Our binary, one that is older, and the directory of a deployment.
-struct Programs {
-    ours: PathBuf,
-    older: PathBuf,
-    topology: Topology,
+pub struct Programs {
+    pub ours: PathBuf,
+    pub older: PathBuf,
+    pub topology: Topology,
 }
 
 impl Programs {
-    fn find() -> Option<Programs> {
+    pub fn find() -> Option<Programs> {
         let topology = Topology::new()?;
         let ours = std::fs::canonicalize(Program::ours().folder().join("redis-server")).expect("the binary");
         if let Some(older) = std::env::var_os("RUBELLITE_OLDER") {
