@@ -104,11 +104,10 @@ impl Deployment {
                 break;
             }
             assert!(fatal.is_some() && !text.contains("secret"), "{text}");
-            // An upgrade keeps no record, and begins only with healthy servers. A restart needs the server that it names.
-            match words.starts_with("upgrade") {
-                true => wait::until("healthy servers", || Output::of(self.command("upgrade SERVER")).status.success()),
-                false => wait::until("the named server", || self.servers[0].info("shutdown_in_progress").is_empty()),
-            }
+            // An upgrade keeps no record, and begins only with healthy servers.
+            let has_plan =
+                || !words.starts_with("upgrade") || Output::of(self.command("upgrade SERVER")).status.success();
+            wait::until("healthy servers", has_plan);
         }
         load.finish();
         println!("{words} was killed {} times", passed.len());
