@@ -101,7 +101,7 @@ pub fn encode(Report { result, version, source, build, reason }: &Report) -> Str
 fn decode(output: &[u8]) -> Option<Report> {
     let output = String::from_utf8_lossy(output);
     let words = Vec::from_iter(output.lines().last()?.splitn(6, ' ').map(str::to_owned));
-    let [mark, result, version, source, build, reason] = words.try_into().ok()?;
+    let [mark, result, version, source, build, reason] = <[String; 6]>::try_from(words).ok()?;
     (mark == MARK).then_some(Report { result, version, source, build, reason })
 }
 
@@ -110,7 +110,7 @@ pub fn checker(own: usize) -> Checker {
     let mut words = Vec::from_iter(std::env::args_os());
     // In this place, a release without the flag takes it for an unknown directive before it has read any file.
     words.insert(words.len() - own, FLAG.into());
-    Checker(Arc::new(move |control| {
+    Checker(Arc::new(move |control: &Control| {
         run(&words, &Running::encode(control)).unwrap_or_else(|why| Report {
             result: "failed".to_owned(),
             reason: format!("{} {why}", again::path().display()),
