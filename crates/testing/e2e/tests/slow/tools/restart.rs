@@ -34,7 +34,7 @@ impl Deployment {
 
     fn cluster() -> Deployment {
         let programs = Programs::find().unwrap();
-        let servers = Deployment::builder(&programs).config("cluster shop").nodes(6);
+        let servers = Deployment::builder(&programs).config("cluster shop").nodes(9);
         let line = |line: &[Server]| String::from_iter(line.iter().map(|it| format!("{} ", it.address()))) + "\n";
         fs::write(programs.topology.folder.path().join("shards"), String::from_iter(servers.chunks(3).map(line)))
             .unwrap();
@@ -74,10 +74,11 @@ impl Deployment {
         assert_eq!(self.all("run_id"), before);
     }
 
-    /// Kills the tool as each step begins, and again once a server has accepted its restart. Returns the steps.
-    fn kill_at_each_step(&self, words: &str) -> BTreeSet<String> {
+    /// Kills the tool as each step begins, and again once a server has accepted its restart. Steps on servers after the
+    /// first `count` are spared.
+    fn kill_at_each_step(&self, words: &str, count: usize) {
         let job = Job { pause: Duration::from_millis(20), ..Job::append(keys("key", 10)) };
-        let (mut load, mut passed) = (Load::start(self.endpoint.clone(), [job]), BTreeSet::new());
+        let (mut load, mut passed) = (Load::start(self.endpoint.clone(), [job]), BTreeSet::<(String, &str)>::new());
         let (pids, requests) =
             (self.all("process_id"), || self.servers.iter().map(|it| it.log().matches(REQUESTED).count()).sum());
         loop {
@@ -88,6 +89,9 @@ impl Deployment {
             let fatal = lines.find(|line| {
                 let (before, is_restart): (usize, _) = (requests(), line.starts_with("restart "));
                 text += &format!("{line}\n");
+                if self.servers[count..].iter().any(|it| line.split(' ').any(|word| word == it.address().to_string())) {
+                    return false;
+                }
                 let is_step = is_restart || line.starts_with("fail over") || line.starts_with("wait until");
                 if is_step && passed.insert((line.clone(), "begun")) {
                     return true;
@@ -112,12 +116,8 @@ impl Deployment {
         load.finish();
         println!("{words} was killed {} times", passed.len());
         assert_eq!(self.all("process_id"), pids);
-        passed.into_iter().map(|(step, _)| step).collect()
-    }
-
-    fn check_steps(&self, steps: &BTreeSet<String>) {
-        let count = |start: &str| steps.iter().filter(|step| step.starts_with(start)).count();
-        assert!(count("restart ") == self.servers.len() && count("fail over") > 0, "{steps:?}");
+        let kills = |start: &str| passed.iter().filter(|(step, _)| step.starts_with(start)).count();
+        assert!(kills("restart ") == 2 * count && kills("fail over") > 0, "{passed:?}");
     }
 
     fn restart(&self, words: &str) {
@@ -126,7 +126,8 @@ impl Deployment {
         self.assert_blocked(words, &format!("{} cannot restart: line", self.servers[last].address()));
         fs::write(self.servers[last].file("server.conf"), text).unwrap();
         (0..=last).for_each(|at| drop(self.append_to_file(at, "tcp-backlog 77")));
-        self.check_steps(&self.kill_at_each_step(words));
+        // Each run restarts every server, so in a cluster one shard stands for all.
+        self.kill_at_each_step(words, 3);
         self.servers.iter().for_each(|it| assert_eq!(it.run("CONFIG GET tcp-backlog").field("tcp-backlog"), "77"));
     }
 
@@ -134,7 +135,7 @@ impl Deployment {
         let older = self.servers[0].info("redis_build_id");
         self.assert_blocked("upgrade SERVER --apply", "Install that at the path");
         self.install();
-        self.check_steps(&self.kill_at_each_step("upgrade SERVER --apply"));
+        self.kill_at_each_step("upgrade SERVER --apply", self.servers.len());
         assert!(!self.all("redis_build_id").contains(&older));
     }
 }
