@@ -82,8 +82,12 @@ const INSTALLATION: &[Program] = &[
 
 const BACKUPS: operate::Backups = operate::Backups {
     past_time: backup::past_time,
-    restore: |url, time, directory| {
-        backup::restore_shard(url, Some(time), 0, &[], directory, offline).map_err(|error| error.to_string())
+    restore: |url, time, addresses, directory| {
+        backup::restore_all(url, time, addresses, directory, offline).map_err(|error| error.to_string())
+    },
+    last_owners: |url, slots| backup::last_owners(url, slots).map_err(|error| error.to_string()),
+    restore_lost: |url, id, directory| {
+        backup::restore_lost_shard(url, id, directory, offline).map_err(|error| error.to_string())
     },
     last_uploads: backup::last_uploads,
 };

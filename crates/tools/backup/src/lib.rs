@@ -17,16 +17,18 @@ mod report;
 mod router;
 mod snapshots;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::path::Path;
 
 use archive::catalog::Catalog;
 use archive::format::BaseInfo;
-use archive::plan::Point;
+use archive::plan::{Point, Scope, plan_for};
 use archive::{Error, Store};
 use archive_store::Retries;
 use arguments::{Arguments, Failure, Grammar};
 use command::registry::Registry;
+use newtypes::SlotSet;
 use node::server::Server;
 
 use self::job::Job;
@@ -65,22 +67,33 @@ fn open(url: &OsStr) -> Result<(Box<dyn Store>, Catalog), Error> {
 
 /// Runs `rubellite restore`.
 pub fn restore_main(arguments: Arguments, offline: Offline) -> Result<(), Failure> {
-    restore(&Options::read(arguments)?, offline).map_err(Failure::of)
+    let options = Options::read(arguments)?;
+    match options.directory() {
+        Some(directory) => restore_files(&options, directory, offline).map(drop),
+        None => restore_live(&options, offline),
+    }
+    .map_err(Failure::of)
 }
 
-fn restore(options: &Options, offline: Offline) -> Result<(), Error> {
-    let Some(directory) = options.directory() else {
-        let mut writer = Writer::connect(options, offline)?;
-        let result = match options.snapshots.is_empty() {
-            true => run_jobs(options, |job| writer.restore(job)),
-            false => options.snapshots.iter().try_for_each(|file| writer.restore_snapshot(file)),
-        };
-        return writer.finish(result);
+fn restore_live(options: &Options, offline: Offline) -> Result<(), Error> {
+    let mut writer = Writer::connect(options, offline)?;
+    let result = match options.snapshots.is_empty() {
+        true => run_jobs(options, |job| writer.restore(job)),
+        false => options.snapshots.iter().try_for_each(|file| writer.restore_snapshot(file)),
     };
+    writer.finish(result)
+}
+
+/// Returns the point that it has restored, as text.
+fn restore_files(options: &Options, directory: &Path, offline: Offline) -> Result<String, Error> {
     files::check_empty(directory)?;
-    run_jobs(options, |job| files::restore(job, directory, offline))?;
+    let mut point = String::new();
+    run_jobs(options, |job| {
+        point = job.point();
+        files::restore(job, directory, offline)
+    })?;
     say(format_args!("Restored into {}", directory.display()));
-    Ok(())
+    Ok(point)
 }
 
 /// An argument of `--to-time` in UTC, so that each moment has one spelling. A time in the future is an error.
@@ -89,12 +102,47 @@ pub fn past_time(text: &str) -> Result<String, String> {
     if time.0 > output::now() { Err(format!("{time} is in the future")) } else { Ok(time.to_string()) }
 }
 
-/// For each history in an archive, the Unix time in milliseconds up to which its log is uploaded.
-pub fn last_uploads(url: &str) -> Result<Vec<i64>, String> {
+/// The ID of each history in an archive, and the Unix time in milliseconds up to which its log is uploaded.
+pub fn last_uploads(url: &str) -> Result<BTreeMap<String, i64>, String> {
     let store = archive_store::open(url).map_err(|error| error.to_string())?;
-    let shards = archive::catalog::Catalog::read(&*store).map_err(|error| error.to_string())?.shards;
-    let histories = shards.values().flat_map(|shard| shard.histories.values());
-    Ok(histories.filter_map(|history| history.logs.iter().map(|(log, _)| log.until).max()).collect())
+    let shards = Catalog::read(&*store).map_err(|error| error.to_string())?.shards;
+    let histories = shards.values().flat_map(|shard| &shard.histories);
+    Ok(histories.filter_map(|(id, it)| Some((id.clone(), it.logs.iter().map(|(log, _)| log.until).max()?))).collect())
+}
+
+/// The IDs of the archived shards that were the last to have any of these slots.
+pub fn last_owners(url: &str, slots: &SlotSet) -> Result<Vec<String>, Error> {
+    let (store, catalog) = open(url.as_ref())?;
+    let plan = plan_for(&*store, &catalog, Point::Latest, None, &Scope { allows_partial: true, ..Scope::default() })?;
+    let owners = BTreeSet::from_iter(slots.iter().filter_map(|slot| *plan.owners.get(slot.index())?));
+    Ok(owners.into_iter().map(|index| plan.shards[index].name.to_owned()).collect())
+}
+
+/// Restores the latest data of the shard with this ID, whatever the others have. Returns their time.
+pub fn restore_lost_shard(url: &str, id: &str, directory: &Path, offline: Offline) -> Result<String, Error> {
+    let mut options = Options::of(url, None, directory)?;
+    options.shards.push(id.to_owned());
+    restore_files(&options, directory, offline)
+}
+
+/// Restores all shards, by default to the latest time, and returns that time. The shards of a cluster get the first of
+/// `addresses`, which is otherwise empty.
+pub fn restore_all(
+    url: &str,
+    time: Option<&str>,
+    addresses: &[String],
+    directory: &Path,
+    offline: Offline,
+) -> Result<String, Error> {
+    let mut options = Options::of(url, time, directory)?;
+    let (point, shards) =
+        whole_plan(&options, |shards| shards <= addresses.len() && (shards > 0 || addresses.is_empty()))?;
+    if shards == 0 {
+        // A file of the latest time has a replication position, and would pass for the former data.
+        options.point = Some(point);
+    }
+    options.set_addresses(&addresses[..shards]);
+    restore_files(&options, directory, offline)
 }
 
 /// Restores one shard, counted from 0, of a new deployment. `addresses` has one entry for each shard of a cluster, and is otherwise
@@ -107,26 +155,28 @@ pub fn restore_shard(
     directory: &Path,
     offline: Offline,
 ) -> Result<(), Error> {
-    let words = time.into_iter().flat_map(|time| ["--to-time", time]).chain(["--", url]).map(OsStr::new);
-    let arguments = RESTORE.arguments(words.chain([directory.as_os_str()]));
-    let mut options = arguments.and_then(Options::read).map_err(Error::Local)?;
+    let mut options = Options::of(url, time, directory)?;
+    let (_, shards) = whole_plan(&options, |shards| shards == addresses.len())?;
+    options.shards.extend((shards > 0).then(|| (shard + 1).to_string()));
+    options.set_addresses(addresses);
+    restore_files(&options, directory, offline).map(drop)
+}
+
+/// The point of a restore of all shards, and their number, which is 0 without a cluster. It fails unless that number `fits`.
+fn whole_plan(options: &Options, fits: impl Fn(usize) -> bool) -> Result<(Point, usize), Error> {
     let (store, catalog) = open(options.url())?;
-    let whole = Job::new(&*store, &catalog, &options, options.point.unwrap_or(Point::Latest), &[]).map_err(
-        |error| match error {
-            Error::Empty => error,
-            _ => Error::Local(format!("{error}\n{}", report::available(&catalog))),
-        },
-    )?;
-    let shards = if catalog.format.cluster { whole.plan.shards.len() } else { 0 };
-    if shards != addresses.len() {
-        return Err(Error::Local(match shards {
-            0 => "the archive is not that of a cluster".to_owned(),
-            _ => format!("the archive needs a cluster of {shards} shards"),
-        }));
+    let whole =
+        Job::new(&*store, &catalog, options, options.point.unwrap_or(Point::Latest), &[]).map_err(
+            |error| match error {
+                Error::Empty => error,
+                _ => Error::Local(format!("{error}\n{}", report::available(&catalog))),
+            },
+        )?;
+    match if catalog.format.cluster { whole.plan.shards.len() } else { 0 } {
+        shards if fits(shards) => Ok((whole.plan.point, shards)),
+        0 => Err(Error::Local("the archive is not that of a cluster".to_owned())),
+        shards => Err(Error::Local(format!("the archive needs a cluster of {shards} shards"))),
     }
-    options.shards.extend(catalog.format.cluster.then(|| (shard + 1).to_string()));
-    options.addresses = (1..=shards).map(|number| number.to_string()).zip(addresses.iter().cloned()).collect();
-    restore(&options, offline)
 }
 
 /// Plans again after each damaged object, because another base or an overlapping log may give the same data.

@@ -161,6 +161,17 @@ impl Options {
         Ok(options)
     }
 
+    /// For a restore into a directory that another tool makes.
+    pub fn of(url: &str, time: Option<&str>, directory: &Path) -> Result<Options, Error> {
+        let words = time.into_iter().flat_map(|time| ["--to-time", time]).chain(["--", url]).map(OsStr::new);
+        RESTORE.arguments(words.chain([directory.as_os_str()])).and_then(Options::read).map_err(Error::Local)
+    }
+
+    /// One for each shard, in their order.
+    pub fn set_addresses(&mut self, addresses: &[String]) {
+        self.addresses = (1_usize..).map(|number| number.to_string()).zip(addresses.iter().cloned()).collect();
+    }
+
     pub fn url(&self) -> &OsStr {
         &self.places[0]
     }

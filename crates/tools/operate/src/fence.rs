@@ -1,10 +1,72 @@
 //! Stops the writes of a group with a shared setting, which outlasts failovers and restarts and reaches its replicas.
+//!
+//! `switch` and `--from` both fence a group, wait until the new side has its [`LastWrite`], and only then let that take over.
+
+use std::time::Duration;
 
 use discovery::Fields;
 
 pub const MIN_REPLICAS: &str = "min-replicas-to-write";
 pub const MAX_LAG: &str = "min-replicas-max-lag";
 pub const VERSION: &str = "shared_config_version";
+/// A hand-over that stalls for this long lifts its fence.
+pub const MAX_STALL: Duration = Duration::from_secs(10);
+
+/// The task that has fenced a group. Neither goes on behind the other's fence, because each would open its own new side.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Fence {
+    Switch,
+    CutOver,
+}
+
+/// The values of [`MIN_REPLICAS`] and [`MAX_LAG`].
+#[derive(Clone, Copy)]
+pub struct WriteLimit {
+    replicas: u64,
+    lag: u64,
+}
+
+impl WriteLimit {
+    const SWITCH: u64 = 99;
+    /// A cut-over adds this, so that any run can work out the former value.
+    const CUT_OVER: u64 = 9_000_000;
+    const DEFAULT_LAG: u64 = 10;
+
+    pub fn of(directives: &Fields) -> WriteLimit {
+        WriteLimit { replicas: directives.number(MIN_REPLICAS), lag: directives.number(MAX_LAG) }
+    }
+
+    /// The number of replicas that a write needs.
+    pub fn needed(self) -> u64 {
+        if self.lag == 0 { 0 } else { self.replicas }
+    }
+
+    pub fn fence(self) -> Option<Fence> {
+        match self.needed() {
+            Self::SWITCH => Some(Fence::Switch),
+            Self::CUT_OVER.. => Some(Fence::CutOver),
+            _ => None,
+        }
+    }
+
+    pub fn with(self, fence: Fence) -> WriteLimit {
+        let former = self.before_cut_over();
+        match fence {
+            Fence::Switch => WriteLimit { replicas: Self::SWITCH, lag: Self::DEFAULT_LAG },
+            Fence::CutOver => WriteLimit { replicas: former.replicas + Self::CUT_OVER, ..former },
+        }
+    }
+
+    pub fn before_cut_over(self) -> WriteLimit {
+        let lag = if self.lag == 0 { Self::DEFAULT_LAG } else { self.lag };
+        WriteLimit { replicas: self.needed() % Self::CUT_OVER, lag }
+    }
+
+    /// The command that sets it.
+    pub fn command(self) -> [String; 6] {
+        ["CONFIG", "SET", MIN_REPLICAS, &self.replicas.to_string(), MAX_LAG, &self.lag.to_string()].map(str::to_owned)
+    }
+}
 
 /// A position at or after the last write of a fenced primary. Heartbeats keep advancing the primary's own offset.
 #[derive(Default)]
@@ -32,5 +94,22 @@ impl LastWrite {
             && (replica.get(VERSION).is_none() || replica.number(VERSION) >= self.version)
             && !replica.is("loading", "1")
             && !replica.is("master_sync_in_progress", "1")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_fence_is_recognised_and_a_cut_over_keeps_the_former_value() {
+        for (replicas, lag, needed) in [(0, 10, 0), (1, 5, 1), (2, 0, 0), (99, 0, 0)] {
+            let limit = WriteLimit { replicas, lag };
+            assert_eq!(limit.fence(), None);
+            for fence in [Fence::Switch, Fence::CutOver] {
+                assert_eq!(limit.with(fence).fence(), Some(fence));
+            }
+            assert_eq!(limit.with(Fence::CutOver).with(Fence::CutOver).before_cut_over().needed(), needed);
+        }
     }
 }

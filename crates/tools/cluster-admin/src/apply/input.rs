@@ -7,19 +7,24 @@ use crate::planner::{self, Cause, Member, Next};
 use crate::{Node, NodeId};
 
 /// With fewer shards, no election can replace a primary.
-const MIN_SHARDS: usize = 3;
+pub const MIN_SHARDS: usize = 3;
 
 pub fn refusal(survey: &Survey, may_remove: bool) -> Option<Next> {
     let cluster = &survey.cluster;
+    bad_layout(survey)
+        .map(bad_input)
+        .or_else(|| lost_shard(survey))
+        .or_else(|| unlisted(survey, may_remove))
+        .or_else(|| planner::overflow(cluster, &planner::transfers(cluster)))
+}
+
+/// What is wrong with the layout whatever is to be done with it.
+pub fn bad_layout(survey: &Survey) -> Option<String> {
     let unfit = |(number, it): (usize, &Member)| Some(format!("line {number}: {} {}", it.name, unfit(survey, it)?));
     duplicate(survey)
         .or_else(|| too_small(survey))
         .or_else(|| numbered(survey).find_map(unfit))
         .or_else(|| mixed(survey))
-        .map(bad_input)
-        .or_else(|| lost_shard(survey))
-        .or_else(|| unlisted(survey, may_remove))
-        .or_else(|| planner::overflow(cluster, &planner::transfers(cluster)))
 }
 
 /// A node whose data did not come from this cluster. The tool assigns slots only to nodes that have met.
@@ -37,7 +42,7 @@ pub fn unrelated_data(survey: &Survey) -> Option<Next> {
     })
 }
 
-fn bad_input(message: String) -> Next {
+pub fn bad_input(message: String) -> Next {
     Next::Blocked(Cause::BadInput, message)
 }
 
@@ -118,38 +123,51 @@ fn mixed(survey: &Survey) -> Option<String> {
 fn lost_shard(survey: &Survey) -> Option<Next> {
     let (cluster, nodes) = (&survey.cluster, &survey.anchor.report.nodes);
     let shard_of = |id| survey.shard_of(id);
-    let copies = Vec::from_iter(cluster.members().flat_map(|it| [it.id(), it.primary()]).flatten().map(shard_of));
-    let owner = nodes.iter().find(|node| cluster.is_unclaimed(node) && !copies.contains(&shard_of(&node.id)))?;
+    let owner = nodes.iter().find(|node| cluster.is_unclaimed(node) && !survey.has_copy(&node.id))?;
     let shard = nodes.iter().filter(|node| shard_of(&node.id) == shard_of(&owner.id));
     let down = Vec::from_iter(shard.filter(|node| !survey.overwritten.contains(&node.id)).map(describe));
     let blank = survey.listed().filter(|it| it.answers() && !it.knows_slots()).map(|it| it.name.as_str());
     let state = match down.is_empty() {
-        true => format!("Its nodes were wiped (blank now: {}). To go on without", Vec::from_iter(blank).join(", ")),
-        false => format!(
-            "{} may return with the data: start them. Only if they are gone for good, to go on without",
-            down.join(", ")
-        ),
+        true => format!("Its nodes were wiped (blank now: {}).", Vec::from_iter(blank).join(", ")),
+        false => {
+            format!("{} may return with the data: start them. Go on only if they are gone for good.", down.join(", "))
+        }
+    };
+    let restore = match survey.anchor.report.info.text("archive_url") {
+        "" => "",
+        _ => {
+            " To bring the shard back from the archive, list blank nodes on its line, and run `rubellite restore --lost-shards`."
+        }
     };
     let message = format!(
-        "no node that answers has the data of a shard with {} slots. {state} its keys, send CLUSTER FORGET {} to every node, \
-         and rerun this command. Then bring the keys back with `rubellite restore --shard ID --into HOST:PORT`",
+        "no node that answers has the data of a shard with {} slots. {state}{restore} To do without its keys, send CLUSTER \
+         FORGET {} to every node, and rerun this command",
         owner.slots.len(),
         owner.id
     );
     Some(Next::Blocked(Cause::ShardLost, message))
 }
 
-fn describe(node: &Node) -> String {
+pub fn describe(node: &Node) -> String {
     if node.has_flag("noaddr") { format!("node {}", node.id) } else { endpoint(node).to_string() }
 }
 
 fn unlisted(survey: &Survey, may_remove: bool) -> Option<Next> {
     let running = survey.members().filter(|it| it.is_leaving).map(|it| it.name.clone());
-    let names = Vec::from_iter(running.chain(survey.absent.iter().filter(|it| !survey.is_replaced(it)).map(describe)));
-    if !may_remove && !names.is_empty() {
-        let remedy = "If the layout is outdated, --print shows the current one. Otherwise pass --remove";
-        return Some(bad_input(format!("the cluster has nodes that the layout lacks: {}. {remedy}", names.join(", "))));
-    }
+    let names = running.chain(survey.absent.iter().filter(|it| !survey.is_replaced(it)).map(describe));
+    lacking(names, "pass --remove").filter(|_| !may_remove).or_else(|| unreported(survey))
+}
+
+pub fn lacking(names: impl Iterator<Item = String>, remedy: &str) -> Option<Next> {
+    let names = Some(Vec::from_iter(names).join(", ")).filter(|names| !names.is_empty())?;
+    Some(bad_input(format!(
+        "the cluster has nodes that the layout lacks: {names}. If the layout is outdated, `rubellite cluster --print` shows \
+         the current one. Otherwise {remedy}"
+    )))
+}
+
+/// Waits for an absent node that may still serve, out of this tool's reach.
+pub fn unreported(survey: &Survey) -> Option<Next> {
     let node = survey.absent.iter().find(|node| !survey.cluster.has_failed(&node.id))?;
     let state = if survey.overwritten.contains(&node.id) { "has a new ID" } else { "does not answer" };
     Some(Next::Wait(format!("{} {state}, but its peers have not reported it as failed", describe(node))))

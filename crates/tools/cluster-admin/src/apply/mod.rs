@@ -13,6 +13,7 @@ mod input;
 mod network;
 mod pacer;
 mod read;
+mod restore;
 mod survey;
 #[cfg(test)]
 mod tests;
@@ -22,6 +23,7 @@ use std::net::IpAddr;
 use discovery::HostPort;
 
 pub use self::drive::{History, Host, Pass, Stop, converge, drive};
+pub use self::input::MIN_SHARDS;
 pub use self::network::Network;
 pub use self::read::read;
 pub use self::survey::{Survey, endpoint};

@@ -81,6 +81,12 @@ impl Survey {
         self.shards.iter().find(|shard| shard.contains(root)).and_then(BTreeSet::first).unwrap_or(root)
     }
 
+    /// Whether any member of a node's shard answers.
+    pub(super) fn has_copy(&self, id: &NodeId) -> bool {
+        let shard = self.shard_of(id);
+        self.members().flat_map(|it| [it.id(), it.primary()]).flatten().any(|copy| self.shard_of(copy) == shard)
+    }
+
     /// The node that has the slots of a node's shard.
     pub(super) fn owner_for(&self, id: &NodeId) -> Option<&Node> {
         let shard = self.shard_of(id);

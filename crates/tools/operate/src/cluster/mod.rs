@@ -4,7 +4,7 @@
 
 pub mod admin;
 mod from;
-mod network;
+pub(crate) mod network;
 mod options;
 mod plan;
 mod print;
@@ -29,14 +29,18 @@ const MAX_LAYOUT_BYTES: u64 = 1 << 20;
 pub(crate) fn main(arguments: Arguments) -> Result<()> {
     let (request, path) = options::read(arguments).map_err(Usage)?;
     let Some(path) = path else { return print::run(&request.access) };
-    let layout = load(&path).map_err(|reason| Usage(format!("{}: {reason}", path.display())))?;
+    let layout = load(&path)?;
     match &request.from.member {
         Some(member) => from::run(&request, &layout, member),
         None => run::run(&request, &layout),
     }
 }
 
-fn load(path: &Path) -> Result<Layout, String> {
+pub(crate) fn load(path: &Path) -> Result<Layout> {
+    read(path).map_err(|reason| Usage(format!("{}: {reason}", path.display())))
+}
+
+fn read(path: &Path) -> Result<Layout, String> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(MAX_LAYOUT_BYTES + 1).read_to_end(&mut bytes));
     match read.map_err(|error| os_text(&error))? as u64 {

@@ -19,25 +19,20 @@ use inspect::picture::Server;
 use super::layout::leads;
 use super::plan::ensure;
 use crate::error::{Error, Result};
-use crate::fence::{LastWrite, MAX_LAG, MIN_REPLICAS, VERSION};
+use crate::fence::{Fence, LastWrite, MAX_STALL, MIN_REPLICAS, VERSION, WriteLimit};
 use crate::screen::say;
 use crate::upgrade::fleet::Fleet;
 use crate::upgrade::members::Outdated;
 use crate::upgrade::operation::{Operation, attempt};
 use crate::wait::Seen;
 
-/// The longest time without progress before the promotion.
-const MAX_STALL: Duration = Duration::from_secs(10);
-
 /// Its operation has the new side first, and then the members.
 pub struct HandOver<'a> {
     access: &'a Access,
     target: &'a Address,
     members: &'a [Address],
-    /// The value of `min-replicas-to-write` that is the fence.
-    fence: &'a str,
-    /// `min-replicas-to-write` and `min-replicas-max-lag` before this run has fenced the group.
-    former: Option<[String; 2]>,
+    /// From before this run has fenced the group.
+    former: Option<WriteLimit>,
     has_seen_fence: bool,
     may_be_promoted: bool,
 }
@@ -61,9 +56,19 @@ pub fn check(primary: &Server, target: &Server) -> Result<()> {
     Ok(())
 }
 
+/// Fails if the writes may be going to a cluster.
+pub fn check_no_cut_over(server: &Server) -> Result<()> {
+    ensure!(
+        WriteLimit::of(&server.config).fence() != Some(Fence::CutOver),
+        "`rubellite cluster --from` has fenced {}, so a cluster may take the group's writes; see `rubellite doctor`",
+        server.address
+    );
+    Ok(())
+}
+
 impl<'a> HandOver<'a> {
-    pub fn new(access: &'a Access, target: &'a Address, members: &'a [Address], fence: &'a str) -> HandOver<'a> {
-        HandOver { access, target, members, fence, former: None, has_seen_fence: false, may_be_promoted: false }
+    pub fn new(access: &'a Access, target: &'a Address, members: &'a [Address]) -> HandOver<'a> {
+        HandOver { access, target, members, former: None, has_seen_fence: false, may_be_promoted: false }
     }
 
     /// Runs the steps up to the promotion with a short timeout, and lifts the fence if they fail.
@@ -77,7 +82,7 @@ impl<'a> HandOver<'a> {
         let result = steps(self, operation);
         operation.within = within;
         let Err(cause) = result else { return Ok(()) };
-        let outcome = match &self.former {
+        let outcome = match self.former {
             _ if self.may_be_promoted => format!("{} may be promoted, so the group stays as it is.", self.target),
             None if self.has_seen_fence => {
                 "The group still refuses writes, as an earlier run left it. See `rubellite doctor`.".to_owned()
@@ -97,10 +102,10 @@ impl<'a> HandOver<'a> {
 
     pub fn fence(&mut self, operation: &mut Operation) -> Result<()> {
         let (at, leader) = wait_for_leader(operation)?;
-        if !self.is_fenced(&leader) {
-            self.former = Some([MIN_REPLICAS, MAX_LAG].map(|name| leader.config.text(name).to_owned()));
-        }
-        set(operation, at, [self.fence, "10"])
+        check_no_cut_over(&leader)?;
+        let limit = WriteLimit::of(&leader.config);
+        self.former = (!is_fenced(&leader)).then_some(limit);
+        set(operation, at, limit.with(Fence::Switch))
     }
 
     /// Waits until the new side has the last write. Returns the version of the shared configuration with the fence.
@@ -117,13 +122,9 @@ impl<'a> HandOver<'a> {
     }
 
     /// Whether the group has refused writes ever since [`Self::catch_up`] returned this version.
-    pub fn has_stayed_fenced(&self, version: u64, operation: &mut Operation) -> Result<bool> {
+    pub fn has_stayed_fenced(version: u64, operation: &mut Operation) -> Result<bool> {
         let (_, leader) = wait_for_leader(operation)?;
-        Ok(self.is_fenced(&leader) && leader.info.number(VERSION) == version)
-    }
-
-    fn is_fenced(&self, server: &Server) -> bool {
-        server.config.is(MIN_REPLICAS, self.fence) && !server.config.is(MAX_LAG, "0")
+        Ok(is_fenced(&leader) && leader.info.number(VERSION) == version)
     }
 
     fn follow(&mut self, operation: &mut Operation, needs_fence: bool) -> Result<u64> {
@@ -131,10 +132,10 @@ impl<'a> HandOver<'a> {
         operation.wait("waiting for the standby", |fleet| {
             let (servers, address) = (fleet.read_all().servers, self.target);
             let target = &servers[0];
-            self.has_seen_fence = servers[1..].iter().any(|it| self.is_fenced(it));
+            self.has_seen_fence = servers[1..].iter().any(is_fenced);
             self.may_be_promoted |= is_promoted(target);
             ensure!(!self.may_be_promoted, "{address} is no longer a replica");
-            let Some(leader) = servers[1..].iter().find(|it| leads(it) && (!needs_fence || self.is_fenced(it))) else {
+            let Some(leader) = servers[1..].iter().find(|it| leads(it) && (!needs_fence || is_fenced(it))) else {
                 return Ok(Seen::NotYet(format!(
                     "no member leads{}",
                     if needs_fence { " with the fence" } else { "" }
@@ -154,28 +155,32 @@ impl<'a> HandOver<'a> {
     }
 
     /// Returns what has become of the group.
-    fn lift(&self, former: &[String; 2], within: Duration) -> Result<String> {
+    fn lift(&self, former: WriteLimit, within: Duration) -> Result<String> {
         // A new operation outlasts the first Ctrl-C. Without the new side, it does not wait for that to answer.
         let mut group = Operation::new(Fleet::of(self.access, self.members, None), Outdated::NONE, within)?;
         let mut set_on_leader = |values| wait_for_leader(&mut group).and_then(|(at, _)| set(&mut group, at, values));
-        set_on_leader([former[0].as_str(), &former[1]])?;
+        set_on_leader(former)?;
         if !is_promoted(&Fleet::of(self.access, std::slice::from_ref(self.target), None).read(0)) {
             return Ok("The group accepts writes again.".to_owned());
         }
         let diverged = format!("{} was promoted meanwhile, so writes may have diverged.", self.target);
-        Ok(match set_on_leader([self.fence, "10"]) {
+        Ok(match set_on_leader(former.with(Fence::Switch)) {
             Ok(()) => format!("{diverged} The group refuses writes again."),
             Err(error) => format!("{diverged} Stop the group, which may still accept writes: {error}"),
         })
     }
 }
 
+fn is_fenced(server: &Server) -> bool {
+    WriteLimit::of(&server.config).fence() == Some(Fence::Switch)
+}
+
 fn is_promoted(target: &Server) -> bool {
     !target.info.is_empty() && !target.is_replica()
 }
 
-fn set(operation: &mut Operation, at: usize, [min_replicas, max_lag]: [&str; 2]) -> Result<()> {
-    operation.send(at, &["CONFIG", "SET", MIN_REPLICAS, min_replicas, MAX_LAG, max_lag])
+fn set(operation: &mut Operation, at: usize, limit: WriteLimit) -> Result<()> {
+    operation.send(at, &limit.command().each_ref().map(String::as_str))
 }
 
 fn wait_for_leader(operation: &mut Operation) -> Result<(usize, Server)> {

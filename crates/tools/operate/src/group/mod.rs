@@ -25,6 +25,7 @@ mod restart;
 mod restore;
 mod room;
 mod rotate;
+mod shards;
 mod shell;
 mod switch;
 mod wait;

@@ -1,158 +1,357 @@
-//! `restore`: the group is founded again, from its archive at a point in time and with its present users and settings.
+//! `restore`: a group or a named cluster is founded again, from its archive at a point in time and with its present users
+//! and settings. The first server of each shard, its *founder*, gets the data. A group is one shard.
 //!
 //! ```text
 //!   prepare, while it serves ─► "prepared" ─► stop all, exchange files ─► "exchanged" ─► start, archive, standbys ─► "done"
 //! ```
 //!
-//! No group is founded while a member has the former roster. So until every directory is exchanged there is no new write,
-//! and the exchange is repeated whole: a host may have rebooted. Afterwards it is never repeated. The directories show that
-//! too, in case the record is behind or elsewhere. Until a member is stopped, a rerun makes a new plan.
+//! No group is founded while a member has the former roster, and no shard takes writes before its replicas are attached. So
+//! until every directory is exchanged there is no new write, and the exchange is repeated whole: a host may have rebooted.
+//! Afterwards it is never repeated. The directories show that too, in case the record is behind or elsewhere. Until a server
+//! is stopped, a rerun makes a new plan.
+//!
+//! `--lost-shards` takes the same steps, but stops only the founders, which are blank.
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
+use std::path::PathBuf;
 
 use client::Address;
 use discovery::Fields;
 use inspect::picture::{Server, order};
-use inspect::text::shown;
 use statefile::SHARED;
 
-use super::archive::Backups;
-use super::archive::{TAKE_OVER, has_other_writer, take_over};
-use super::directory::{Directory, PATHS};
-use super::files;
+use super::archive::{Backups, HISTORIES, TAKE_OVER, has_other_writer, take_over};
+use super::directory::Directory;
 use super::layout::{Layout, check_release, check_writes, is_stopped, leads, survey};
 use super::options::Request;
 use super::plan::{carry_out, ensure, joined};
 use super::record::Record;
-use super::room;
-use super::shell::Shell;
+use super::shards::{self, Lost};
+use super::{files, room};
 use crate::error::{Error, Result};
 use crate::screen::say;
 use crate::upgrade::operation::Operation;
 use crate::wait::Seen;
 
-const STOP: &str = "stop all members";
-const START: &str = "start all members, and wait until the group is whole";
+const LATEST: &str = "latest";
 const AGAIN: &str = "To discard the present data and restore again, give a time that is one millisecond earlier";
 
-pub fn run(request: &Request, typed: &str, backups: Backups) -> Result<()> {
+struct Restore<'a> {
+    request: &'a Request,
+    backups: Backups,
+    record: Record,
+    /// The argument of `--to-time`, in UTC unless it is `latest`. `None` for the lost shards.
+    time: Option<String>,
+    /// The founders come first.
+    servers: Vec<Address>,
+    directories: Vec<Directory<'a>>,
+    /// How many of the servers, from the first, get new files.
+    replaced: usize,
+}
+
+/// What only a new plan has read.
+struct Readings {
+    servers: Vec<Server>,
+    lost: Option<Lost>,
+}
+
+/// Without a time, it restores the lost shards of a cluster.
+pub fn run(request: &Request, typed: Option<&str>, backups: Backups) -> Result<()> {
     let shell = request.shell.as_ref().ok_or_else(|| Error::Usage("restore needs --shell; see --help".to_owned()))?;
+    let time = typed.map(|typed| fixed_time(request, typed, backups)).transpose()?;
+    let name = format!("restore-{}", time.as_ref().map_or("lost-shards".to_owned(), |it| it.replace(['-', ':'], "")));
+    let mut record = Record::open(request, &name)?;
+    if record.is_at("done") {
+        let restored = record.fields.get("time").or(time.as_deref()).unwrap_or_default();
+        let is_ours = |id: String| record.fields.text("lineage").split(' ').any(|it| it == id);
+        if survey(request)?.data().filter_map(lineage).any(is_ours) {
+            return say(&format!("The restore to {restored} has already finished. Nothing was changed."));
+        }
+        let is_repeatable = typed == Some(LATEST);
+        ensure!(
+            is_repeatable,
+            "a restore to {restored} has finished before, but no server continues its data. {AGAIN}"
+        );
+    }
+    let replaced = |record: &Record| if time.is_some() { record.addresses("servers").len() } else { founders(record) };
+    if record.is_at("done")
+        || record.is_at("prepared") && !has_begun(request, &Directory::all(shell, &record, &name), replaced(&record))?
+        || time.is_none() && !record.is_new() && shards::are_lost(request)?
+    {
+        record.reset(request);
+    }
+    let readings = record.is_new().then(|| describe(request, &mut record, time.is_none(), backups)).transpose()?;
+    let lost = readings.as_ref().and_then(|it| it.lost.as_ref());
+    if lost.is_some_and(|lost| lost.slots.is_empty()) {
+        return say("No shard is lost. Nothing was changed.");
+    }
+    let (servers, directories) = (record.addresses("servers"), Directory::all(shell, &record, &name));
+    let replaced = replaced(&record);
+    let is_sound = founders(&record) <= servers.len() && (record.fields.number("donor") as usize) < servers.len();
+    ensure!(is_sound, "{} is damaged", record.path.display());
+    Restore { request, backups, record, time, servers, directories, replaced }.carry_out(&name, readings)
+}
+
+impl Restore<'_> {
+    fn carry_out(mut self, name: &str, readings: Option<Readings>) -> Result<()> {
+        let is_exchanged = self.check(readings.as_ref())?;
+        let (url, standbys) = (self.record.fields.text("archive").to_owned(), self.record.addresses("standbys"));
+        let founders = joined(&self.servers[..founders(&self.record)], ", ");
+        let time = self.time.as_deref().filter(|it| *it != LATEST).unwrap_or("the latest archived time");
+        let (what, who, noun, then) = match (&self.time, self.is_cluster()) {
+            (None, _) => {
+                ("the lost shards of ", &*founders, "blank node", "forget the lost nodes, and attach the replicas")
+            }
+            (_, true) => ("", "all nodes", "node", "and attach the replicas"),
+            (_, false) => ("", "all members", "member", "and wait until the group is whole"),
+        };
+        let prepare = format!("restore {what}{url} to {time}, and copy the data to {founders}");
+        let (stop, start) = (format!("stop {who}"), format!("start {who}, {then}"));
+        let exchange = format!("move each {noun}'s files to {name}/former in its directory");
+        let resync = format!("replace the data of {}", joined(&standbys, ", "));
+        let titles = [&prepare, &stop, &exchange, &start, TAKE_OVER, &resync];
+        let first = if is_exchanged { 3 } else { usize::from(readings.is_none()) };
+        let note = match self.time {
+            _ if is_exchanged => String::new(),
+            Some(_) => format!("This discards all writes since {time}. Users and settings stay.\n"),
+            None => "The other shards keep serving. Writes that were not archived are lost.\n".to_owned(),
+        };
+        let (titles, servers) = (&titles[first..6 - usize::from(standbys.is_empty())], self.servers.clone());
+        carry_out(self.request, &servers, titles, &note, |operation| {
+            if let Some(readings) = &readings {
+                operation.step(&prepare, |it| self.prepare(it, readings))?;
+                self.record.save("prepared")?;
+            }
+            if !is_exchanged {
+                operation.step(&stop, |it| self.stop(it))?;
+                operation.step(&exchange, |_| self.exchange())?;
+            }
+            self.record.save("exchanged")?;
+            let primary = operation.step(&start, |it| self.start(it))?;
+            operation.step(TAKE_OVER, |it| self.take_archive(it))?;
+            if let Some(primary) = primary.filter(|_| !standbys.is_empty()) {
+                operation.fleet = self.request.fleet(&[&servers[..], &standbys].concat());
+                operation.step(&resync, |it| {
+                    (0..standbys.len()).try_for_each(|at| attach(it, servers.len() + at, &servers[primary]))?;
+                    it.settle()
+                })?;
+            }
+            self.finish(operation)
+        })
+    }
+
+    fn is_cluster(&self) -> bool {
+        self.record.fields.get("layout").is_some()
+    }
+
+    /// The indexes of the servers of each restored shard, beginning with its founder.
+    fn shards(&self) -> Vec<Vec<usize>> {
+        let lines = if self.is_cluster() { shards::lines(&self.record) } else { vec![self.servers.clone()] };
+        let shard = |founder: &Address| {
+            let line = lines.iter().filter(|line| line.contains(founder)).flatten();
+            line.filter_map(|address| self.servers.iter().position(|it| it == address)).collect()
+        };
+        self.servers[..founders(&self.record)].iter().map(shard).collect()
+    }
+
+    /// Fails if the directories do not allow this restore. Returns whether their files are exchanged already.
+    fn check(&self, readings: Option<&Readings>) -> Result<bool> {
+        let directories = &self.directories[..self.replaced];
+        for (server @ Server { address, .. }, directory) in readings.iter().flat_map(|it| &it.servers).zip(directories)
+        {
+            ensure!(
+                directory.belongs_to(server)?,
+                "--shell does not lead to the directory of {address}, or may not write it"
+            );
+            let work = &directory.work;
+            ensure!(
+                !directory.is_exchanged()?,
+                "{work} on {address} shows an earlier restore. To discard the writes since, move it away on each server"
+            );
+            directory.rehearse()?;
+        }
+        if readings.is_some() {
+            return Ok(false);
+        }
+        let marks = directories.iter().map(Directory::is_exchanged).collect::<Result<Vec<_>>>()?;
+        let is_exchanged = self.record.is_at("exchanged") || !marks.contains(&false);
+        // After the exchange, the others get the data from the founders.
+        let needed = if is_exchanged { founders(&self.record) } else { self.replaced };
+        let remedy = match self.time.as_deref() {
+            Some(time) if time != LATEST => AGAIN.to_owned(),
+            _ => format!("To begin again, remove {}", self.record.path.display()),
+        };
+        for (address, directory) in self.servers.iter().zip(directories).take(needed) {
+            ensure!(
+                directory.is_valid()?,
+                "this restore cannot resume: {address} has lost its files, or was restored to another time. {remedy}"
+            );
+        }
+        Ok(is_exchanged)
+    }
+
+    fn prepare(&mut self, operation: &mut Operation, Readings { servers, lost }: &Readings) -> Result<()> {
+        // If the archive lacks the time, the restore fails.
+        let is_primary = |at: &usize| servers[*at].myself().map_or(*at == 0, |node| !node.slots.is_empty());
+        let primaries = (0..servers.len()).filter(is_primary);
+        let flushed = Vec::from_iter(primaries.map(|at| operation.fleet.ask(at, &["ARCHIVE", "FLUSH"]).is_ok()));
+        self.record
+            .fields
+            .set("writer", if flushed.contains(&true) && !flushed.contains(&false) { "yes" } else { "no" });
+
+        let local = self.request.records.join("restored");
+        let _ = fs::remove_dir_all(&local);
+        DirBuilder::new().mode(0o700).create(&local).map_err(Error::file(&local))?;
+        let (url, time) = (self.record.fields.text("archive"), self.time.as_deref().filter(|it| *it != LATEST));
+        let addresses = Vec::from_iter(servers[..founders(&self.record)].iter().filter_map(shards::bus_address));
+        let time = match lost {
+            Some(lost) => lost.restore(url, &addresses, &local, self.backups),
+            None => (self.backups.restore)(url, time, &addresses, &local),
+        };
+        let time = time.map_err(|why| Error::Check(format!("{}\nNo server was changed.", why.trim_end())))?;
+        let restored = if self.is_cluster() { shards::restored(&local) } else { vec![local.clone()] };
+        self.record.fields.set("time", time);
+        self.record.fields.set("founders", restored.len());
+
+        let directories = &self.directories[..self.replaced];
+        // The copy of an interrupted run takes up room.
+        directories.iter().try_for_each(Directory::clean_up)?;
+        let snapshots = restored.iter().map(|it| it.join("dump.rdb"));
+        room::check(&Vec::from_iter(snapshots.zip(self.shards())), servers, &self.directories)?;
+        for (at, directory) in directories.iter().enumerate() {
+            directory.prepare(self.record.fields.text("list"), restored.get(at).map(PathBuf::as_path))?;
+        }
+        fs::remove_dir_all(&local).map_err(Error::file(&local))
+    }
+
+    fn stop(&self, operation: &mut Operation) -> Result<()> {
+        let (servers, mut order) = (operation.fleet.read_all().servers, Vec::from_iter((0..self.replaced).rev()));
+        // The primaries are last, which avoids failovers.
+        order.sort_by_key(|at| !servers[*at].is_replica());
+        order.into_iter().try_for_each(|at| {
+            operation.fleet.service(at, "stop", operation.within)?;
+            operation.wait("waiting for the stop", |fleet| match is_stopped(&fleet.read(at)) {
+                true => Ok(Seen::Is(())),
+                false => Ok(Seen::NotYet(format!("the port of {} is not closed", fleet.names[at]))),
+            })
+        })
+    }
+
+    fn exchange(&self) -> Result<()> {
+        let (directories, donor) = (&self.directories[..self.replaced], self.record.fields.number("donor") as usize);
+        // The leadership may have moved since the plan. Of equal versions, the last one is chosen.
+        let sources = (0..self.replaced).rev().filter(|at| *at != donor).chain([donor]);
+        let shared = sources.map(|at| self.directories[at].shared_state()).collect::<Result<Vec<_>>>()?;
+        let shared = Vec::from_iter(shared.into_iter().flatten());
+        let related = shared.iter().filter(|it| shared.last().is_some_and(|donor| donor.origin == it.origin));
+        let newest = related.max_by_key(|it| it.number);
+        for directory in directories {
+            directory.unmark()?;
+            newest.iter().try_for_each(|it| directory.add(SHARED.name, it.file.clone()))?;
+        }
+        // The founders are last: with `durability-min-copies 1`, they would need no replica to take writes.
+        directories.iter().rev().try_for_each(Directory::exchange)
+    }
+
+    /// Returns the primary of a group.
+    fn start(&self, operation: &mut Operation) -> Result<Option<usize>> {
+        let is_former = |id: &str| self.record.fields.text("history").split(' ').any(|it| it == id);
+        let check = |is_former: bool, address: &Address| {
+            ensure!(!is_former, "{address} continues the former data. Was it stopped, and has it stayed so?");
+            Ok(())
+        };
+        for (at, directory) in self.directories[..self.replaced].iter().enumerate() {
+            if is_stopped(&operation.fleet.read(at)) {
+                operation.fleet.service(at, "start", operation.within)?;
+            }
+            let server = operation.read(at)?;
+            directory.check_paths(&server)?;
+            check(server.myself().is_some_and(|node| is_former(node.id.as_str())), &server.address)?;
+        }
+        if self.is_cluster() {
+            return shards::attach(self.request, operation, self.joined_lines()).map(|()| None);
+        }
+        let primary = operation.settle()?.leader(0);
+        let Server { address, info, .. } = operation.read(primary)?;
+        check(HISTORIES.iter().any(|name| is_former(info.text(name))), &address).map(|()| Some(primary))
+    }
+
+    /// Lines for which the archive has no shard stay blank. They would write to it, even in a rehearsal.
+    fn joined_lines(&self) -> Vec<Vec<Address>> {
+        let mut lines = shards::lines(&self.record);
+        if self.time.is_some() {
+            lines.truncate(founders(&self.record).max(cluster_admin::apply::MIN_SHARDS));
+        }
+        lines
+    }
+
+    fn take_archive(&self, operation: &mut Operation) -> Result<()> {
+        let (url, shards) = (self.record.fields.text("archive"), self.shards());
+        if self.record.fields.is("writer", "yes") || !has_other_writer(operation, &shards, url, self.backups)? {
+            return shards.iter().try_for_each(|shard| take_over(operation, shard));
+        }
+        let (kind, place) = if self.is_cluster() { ("cluster", "each primary") } else { ("group", "the primary") };
+        say(&format!(
+            "Warning: another server still writes {url}, and keeps it. This {kind}'s writes are not backed up. Give it its \
+             own archive-url, or stop that server and run ARCHIVE TAKEOVER on {place}."
+        ))
+    }
+
+    /// Checks the result, and describes it.
+    fn finish(mut self, operation: &mut Operation) -> Result<String> {
+        self.directories[..self.replaced].iter().try_for_each(Directory::clean_up)?;
+        let servers = self.shards().concat().into_iter().map(|at| operation.read(at)).collect::<Result<Vec<_>>>()?;
+        servers.iter().filter(|it| !it.is_replica()).try_for_each(check_writes)?;
+        let time = self.record.fields.get("time").or(self.time.as_deref()).unwrap_or_default().to_owned();
+        if self.time.is_none() {
+            return self
+                .record
+                .remove()
+                .map(|()| format!("The lost shards are back, with their writes before {time}."));
+        }
+        self.record.fields.set("lineage", Vec::from_iter(servers.iter().filter_map(lineage)).join(" "));
+        self.record.save("done")?;
+        let work = &self.directories[0].work;
+        if !self.is_cluster() {
+            return Ok(format!("The group is back at {time}. Its former data are in {work} on each member."));
+        }
+        let (shards, lines) = (founders(&self.record), shards::lines(&self.record).len());
+        let more = format!(" It had {shards} shards then; `rubellite cluster` spreads its slots over all {lines}.");
+        let more = if shards < lines { &more } else { "" };
+        Ok(format!(
+            "The cluster is back at {time}. Its former data are in {work} on each node. Restart its proxies.{more}"
+        ))
+    }
+}
+
+/// A record of 0.7.0 is about a group.
+fn founders(record: &Record) -> usize {
+    record.fields.number("founders").max(1) as usize
+}
+
+/// The argument of `--to-time` in the one spelling by which a rerun finds its record.
+fn fixed_time(request: &Request, typed: &str, backups: Backups) -> Result<String> {
+    if typed == LATEST {
+        return Ok(LATEST.to_owned());
+    }
     let time = (backups.past_time)(typed).map_err(Error::Usage)?;
     if request.apply && !is_absolute(typed) {
         let why = "a rerun on another day or in another time zone must mean the same restore";
         return Err(Error::Usage(format!("with --apply, write --to-time {time}: {why}")));
     }
-    let name = format!("restore-{}", time.replace(['-', ':'], ""));
-    let mut record = Record::open(request, &name)?;
-    if record.is_at("done") {
-        let is_restored = survey(request)?.data().filter_map(lineage).any(|it| record.fields.is("lineage", &it));
-        ensure!(is_restored, "a restore to {time} has finished before, but no member continues its data. {AGAIN}");
-        return say(&format!("The restore to {time} has already finished. Nothing was changed."));
-    }
-    if record.is_at("prepared") && !has_begun(request, &record, &directories(shell, &record, &name))? {
-        record.reset(request);
-    }
-    let readings = if record.is_new() { describe(request, &mut record)? } else { Vec::new() };
-    let (members, standbys) = (record.addresses("servers"), record.addresses("standbys"));
-    ensure!(!members.is_empty(), "{} is damaged", record.path.display());
-    let directories = directories(shell, &record, &name);
-    for (Server { address, info, .. }, directory) in readings.iter().zip(&directories) {
-        ensure!(
-            directory.belongs_to(info)?,
-            "--shell does not lead to the directory of {address}, or may not write it"
-        );
-        let work = &directory.work;
-        ensure!(
-            !directory.is_exchanged()?,
-            "{work} on {address} shows an earlier restore to {time}. To discard the writes since, move it away on each member"
-        );
-        directory.rehearse()?;
-    }
-    let marks = directories.iter().map(Directory::is_exchanged).collect::<Result<Vec<_>>>()?;
-    let is_exchanged = record.is_at("exchanged") || !marks.contains(&false);
-    if !record.is_new() {
-        // After the exchange, the others get the data from the first.
-        let needed = if is_exchanged { 1 } else { members.len() };
-        for (address, directory) in members.iter().zip(&directories).take(needed) {
-            ensure!(
-                directory.is_valid()?,
-                "this restore cannot resume: {address} has lost its files, or was restored to another time. {AGAIN}"
-            );
-        }
-    }
-
-    let url = record.fields.text("archive").to_owned();
-    let prepare = format!("restore {url} to {time}, and copy the data to {}", members[0]);
-    let exchange = format!("move each member's files to {name}/former in its directory");
-    let resync = format!("replace the data of {}", joined(&standbys, ", "));
-    let titles = [prepare.as_str(), STOP, &exchange, START, TAKE_OVER, &resync];
-    let first = if is_exchanged { 3 } else { usize::from(!record.is_new()) };
-    let note = format!("This discards all writes since {time}. Users and settings stay.\n");
-    let note = if is_exchanged { "" } else { &note };
-    carry_out(request, &members, &titles[first..6 - usize::from(standbys.is_empty())], note, |operation| {
-        if record.is_new() {
-            operation.step(&prepare, |it| {
-                // If the archive lacks the time, the restore fails.
-                let is_writer = it.fleet.ask(0, &["ARCHIVE", "FLUSH"]).is_ok();
-                record.fields.set("writer", if is_writer { "yes" } else { "no" });
-                let local = request.records.join("restored");
-                let _ = fs::remove_dir_all(&local);
-                DirBuilder::new().mode(0o700).create(&local).map_err(Error::file(&local))?;
-                (backups.restore)(&url, &time, &local)
-                    .map_err(|why| Error::Check(format!("{}\nNo server was changed.", why.trim_end())))?;
-                // The copy of an interrupted run takes up room.
-                directories.iter().try_for_each(Directory::clean_up)?;
-                room::check(&local.join("dump.rdb"), &readings, &directories)?;
-                for (at, directory) in directories.iter().enumerate() {
-                    directory.prepare(record.fields.text("list"), (at == 0).then_some(local.as_path()))?;
-                }
-                fs::remove_dir_all(&local).map_err(Error::file(&local))
-            })?;
-            record.save("prepared")?;
-        }
-        if !is_exchanged {
-            // The leader is last, which avoids a failover.
-            operation.step(STOP, |it| (0..members.len()).rev().try_for_each(|at| stop(it, at)))?;
-            operation.step(&exchange, |_| exchange_files(&directories))?;
-        }
-        record.save("exchanged")?;
-        let primary = operation.step(START, |it| start(it, &directories, &record))?;
-        operation.step(TAKE_OVER, |it| {
-            if record.fields.is("writer", "yes") || !has_other_writer(it, primary, &url, backups)? {
-                return take_over(it, primary);
-            }
-            say(&shown(&format!(
-                "Warning: another server still writes {url}, and keeps it. This group's writes are not backed up. Give it \
-                 its own archive-url, or stop that server and run ARCHIVE TAKEOVER on {}.",
-                members[primary]
-            )))
-        })?;
-        if !standbys.is_empty() {
-            operation.fleet = request.fleet(&[&members[..], &standbys].concat());
-            operation.step(&resync, |it| {
-                (0..standbys.len()).try_for_each(|at| attach(it, members.len() + at, &members[primary]))?;
-                it.settle()
-            })?;
-        }
-        directories.iter().try_for_each(Directory::clean_up)?;
-        let restored = operation.read(primary)?;
-        check_writes(&restored)?;
-        record.fields.set("lineage", lineage(&restored).unwrap_or_default());
-        record.save("done")?;
-        Ok(format!("The group is back at {time}. Its former data are in {} on each member.", directories[0].work))
-    })
+    Ok(time)
 }
 
-fn directories<'a>(shell: &'a Shell, record: &Record, name: &str) -> Vec<Directory<'a>> {
-    let paths = |at: usize| PATHS.map(|name| record.fields.text(&format!("{name}{at}")).to_owned());
-    let members = record.addresses("servers").into_iter().enumerate();
-    members.map(|(at, address)| Directory::new(shell, address, paths(at), name)).collect()
+/// Whether a valid time is a Unix time, or has a date and an offset.
+fn is_absolute(time: &str) -> bool {
+    let has_offset = |(date, clock): (&str, &str)| date.contains('-') && clock.contains(['Z', 'z', '+', '-']);
+    time.split_once(':').is_none_or(has_offset)
 }
 
-/// Whether a prepared restore has a member that is stopped, or whose files have begun to move.
-fn has_begun(request: &Request, record: &Record, directories: &[Directory<'_>]) -> Result<bool> {
-    let picture = request.fleet(&record.addresses("servers")).read_all();
+/// Whether a prepared restore has a server that is stopped, or whose files have begun to move.
+fn has_begun(request: &Request, directories: &[Directory<'_>], replaced: usize) -> Result<bool> {
+    let picture = request.fleet(&Vec::from_iter(directories.iter().take(replaced).map(|it| it.at.clone()))).read_all();
     let listed = picture.listed();
     for (server, directory) in picture.servers.iter().zip(directories) {
         let is_replaced = !listed.is_empty() && !listed.contains(&server.address);
@@ -163,77 +362,47 @@ fn has_begun(request: &Request, record: &Record, directories: &[Directory<'_>]) 
     Ok(false)
 }
 
-/// The ID that a member's group got when it was founded. Failovers and new members keep it.
+/// An ID that the next restore changes: that of a cluster node, or the one that a member's group got when it was founded.
 fn lineage(server: &Server) -> Option<String> {
-    Fields::of_words(server.info.text("group_report"), ',').get("lineage").map(str::to_owned)
+    let of_group = || Fields::of_words(server.info.text("group_report"), ',').get("lineage").map(str::to_owned);
+    server.myself().map(|node| node.id.to_string()).or_else(of_group)
 }
 
-/// Whether a valid time is a Unix time, or has a date and an offset.
-fn is_absolute(time: &str) -> bool {
-    let has_offset = |(date, clock): (&str, &str)| date.contains('-') && clock.contains(['Z', 'z', '+', '-']);
-    time.split_once(':').is_none_or(has_offset)
-}
-
-/// Notes what a rerun needs while the servers are stopped. Returns the members, beginning with the leader.
-fn describe(request: &Request, record: &mut Record) -> Result<Vec<Server>> {
+/// Notes what a rerun needs while the servers are stopped.
+fn describe(request: &Request, record: &mut Record, only_lost: bool, backups: Backups) -> Result<Readings> {
     let layout = Layout::read(request)?;
+    ensure!(layout.is_cluster || !only_lost, "--lost-shards is for a cluster. For a group, give --to-time latest");
+    let (servers, lost) = match layout.is_cluster {
+        true => shards::describe(request, &layout, record, only_lost, backups)?,
+        false => (describe_group(request, &layout, record)?, None),
+    };
+    for (at, server) in servers.iter().enumerate() {
+        Directory::describe(record, at, server)?;
+        check_release(server)?;
+        if lost.as_ref().is_none_or(|lost| at < lost.shards.len()) {
+            files::check_restart(request, server)?;
+        }
+    }
+    record.set_addresses("servers", &Vec::from_iter(servers.iter().map(|server| server.address.clone())));
+    Ok(Readings { servers, lost })
+}
+
+/// Returns the members, beginning with the leader.
+fn describe_group(request: &Request, layout: &Layout, record: &mut Record) -> Result<Vec<Server>> {
     let mut servers = layout.require(request, &layout.all())?;
     servers.truncate(layout.members.len());
     servers.sort_by_key(|server| !leads(server));
-    for (at, server) in servers.iter().enumerate() {
+    for server in &servers {
         let is_member = server.is_member() && server.info.is("group_name", &layout.name);
         ensure!(is_member, "{} is listed, but is no member of {}", server.address, layout.name);
-        ensure!(server.config.get("dir").is_some(), "{} refuses CONFIG GET", server.address);
-        check_release(server)?;
-        files::check_restart(request, server)?;
-        PATHS.iter().for_each(|name| record.fields.set(&format!("{name}{at}"), server.config.text(name)));
     }
     let Server { address, info, .. } = &servers[0];
     ensure!(!info.text("archive_url").is_empty(), "{address} has no archive-url");
     record.fields.set("archive", info.text("archive_url"));
     record.fields.set("history", info.text("master_replid"));
     record.fields.set("list", format!("{} {}", layout.name, joined(&layout.members, " ")));
-    record.set_addresses("servers", &Vec::from_iter(servers.iter().map(|server| server.address.clone())));
     record.set_addresses("standbys", &layout.all()[servers.len()..]);
     Ok(servers)
-}
-
-fn stop(operation: &mut Operation, at: usize) -> Result<()> {
-    operation.fleet.service(at, "stop", operation.within)?;
-    operation.wait("waiting for the stop", |fleet| match is_stopped(&fleet.read(at)) {
-        true => Ok(Seen::Is(())),
-        false => Ok(Seen::NotYet(format!("the port of {} is not closed", fleet.names[at]))),
-    })
-}
-
-fn exchange_files(directories: &[Directory<'_>]) -> Result<()> {
-    // The leadership may have moved since the plan. Of equal versions, the last one is chosen.
-    let shared = directories.iter().rev().map(Directory::shared_state).collect::<Result<Vec<_>>>()?;
-    let shared = Vec::from_iter(shared.into_iter().flatten());
-    let related = shared.iter().filter(|it| shared.last().is_some_and(|leader| leader.origin == it.origin));
-    let newest = related.max_by_key(|it| it.number);
-    for directory in directories {
-        directory.unmark()?;
-        newest.iter().try_for_each(|it| directory.add(SHARED.name, it.file.clone()))?;
-    }
-    directories.iter().try_for_each(Directory::exchange)
-}
-
-/// Returns the primary.
-fn start(operation: &mut Operation, directories: &[Directory<'_>], record: &Record) -> Result<usize> {
-    for (at, directory) in directories.iter().enumerate() {
-        if is_stopped(&operation.fleet.read(at)) {
-            operation.fleet.service(at, "start", operation.within)?;
-        }
-        let Server { address, config, .. } = operation.read(at)?;
-        let has_paths = PATHS.iter().zip(&directory.paths).all(|(name, path)| config.is(name, path));
-        ensure!(has_paths, "{address} has started with other files than {}", directory.paths.join(", "));
-    }
-    let primary = operation.settle()?.leader(0);
-    let Server { address, info, .. } = operation.read(primary)?;
-    let is_former = ["master_replid", "master_replid2"].iter().any(|id| info.is(id, record.fields.text("history")));
-    ensure!(!is_former, "{address} continues the former data. Was it stopped, and has it stayed so?");
-    Ok(primary)
 }
 
 /// A standby refuses a group that was founded again, until `REPLICAOF` overrules that.

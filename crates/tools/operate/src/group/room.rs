@@ -1,10 +1,11 @@
-//! Whether a restored snapshot fits on the members' disks and into their memory.
+//! Whether the restored snapshots fit on the servers' disks and into their memory.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use inspect::picture::Server;
+use inspect::picture::{Server, order};
 use inspect::text::bytes;
 use rdb::decode::Options;
 use rdb::{Decoder, Event};
@@ -14,25 +15,31 @@ use super::plan::ensure;
 use crate::error::{Error, Result};
 use crate::screen::say;
 
-/// Fails if a disk is too small, and warns of a `maxmemory` that is too low. The first member is the founder.
-pub fn check(snapshot: &Path, members: &[Server], directories: &[Directory<'_>]) -> Result<()> {
-    let (file_size, memory) = sizes(snapshot).map_err(Error::file(snapshot))?;
-    for (at, (Server { address, info, .. }, directory)) in members.iter().zip(directories).enumerate() {
-        // The founder writes the base of its AOF beside the snapshot.
-        let needed = if at == 0 && info.is("aof_enabled", "1") { 2 * file_size } else { file_size };
-        let free = directory.free_bytes()?;
-        let [needed_text, free_text] = [needed, free].map(|it| bytes(it as i64));
-        ensure!(
-            free >= needed,
-            "the restored data need {needed_text} beside the former data, but the disk of {address} has {free_text} \
-             free. No server was changed"
-        );
+/// Fails if a disk is too small, and warns of a `maxmemory` that is too low. Each snapshot comes with the indexes of the
+/// servers that will hold it, beginning with the founder.
+pub fn check(shards: &[(PathBuf, Vec<usize>)], servers: &[Server], directories: &[Directory<'_>]) -> Result<()> {
+    // Several nodes may share a disk.
+    let (mut disks, mut excess) = (BTreeMap::<_, u64>::new(), None);
+    for (snapshot, shard) in shards {
+        let (file_size, memory) = sizes(snapshot).map_err(Error::file(snapshot))?;
+        for &at in shard {
+            let (Server { address, info, .. }, (disk, free)) = (&servers[at], directories[at].free_bytes()?);
+            let needed = disks.entry((order(address).0, disk)).or_default();
+            // The founder writes the base of its AOF beside the snapshot.
+            *needed += if at == shard[0] && info.is("aof_enabled", "1") { 2 * file_size } else { file_size };
+            let [needed_text, free_text] = [*needed, free].map(|it| bytes(it as i64));
+            ensure!(
+                free >= *needed,
+                "the restored data need {needed_text} beside the former data, but the disk of {address} has {free_text} \
+                 free. No server was changed"
+            );
+        }
+        let limits = shard.iter().map(|at| servers[*at].info.number("maxmemory"));
+        excess = excess.max(limits.filter(|limit| (1..memory).contains(limit)).min().map(|limit| [memory, limit]));
     }
-    let limits = members.iter().map(|it| it.info.number("maxmemory"));
-    let Some(limit) = limits.filter(|limit| (1..memory).contains(limit)).min() else { return Ok(()) };
-    let [memory, limit] = [memory, limit].map(|it| bytes(it as i64));
+    let Some([memory, limit]) = excess.map(|sizes| sizes.map(|it| bytes(it as i64))) else { return Ok(()) };
     say(&format!(
-        "Warning: the restored data take about {memory}, and maxmemory is {limit}. The group will evict keys or refuse \
+        "Warning: the restored data take about {memory} on a server whose maxmemory is {limit}. It will evict keys or refuse \
          writes."
     ))
 }

@@ -22,7 +22,6 @@ use crate::screen::say;
 use crate::upgrade::operation::Operation;
 use crate::wait::Seen;
 
-const TOO_MANY: &str = "99";
 const FENCE: &str = "make the group refuse writes";
 const PROMOTION: [&str; 3] = ["REPLICAOF", "NO", "ONE"];
 
@@ -39,6 +38,7 @@ pub fn run(request: &Request, is_group_lost: bool) -> Result<()> {
         standby.is_replica() || record.is_at("promoting"),
         "{address} is no replica, and this task has not promoted it"
     );
+    picture.data().try_for_each(hand_over::check_no_cut_over)?;
     files::check(request, standby, "replicaof")?;
     // The group that must have stayed fenced when the standby opens.
     let mut members = if is_group_lost { Vec::new() } else { record.addresses("members") };
@@ -84,7 +84,7 @@ pub fn run(request: &Request, is_group_lost: bool) -> Result<()> {
             // A file that cannot be written shows before the group is fenced.
             operation.send(0, &["CONFIG", "REWRITE"])?;
         }
-        let mut hand_over = HandOver::new(&request.access, address, &members, TOO_MANY);
+        let mut hand_over = HandOver::new(&request.access, address, &members);
         record.set_addresses("members", &members);
         if is_planned {
             hand_over.guard(operation, |hand_over, operation| {
@@ -104,7 +104,7 @@ pub fn run(request: &Request, is_group_lost: bool) -> Result<()> {
             files::save(request, it, 0, "replicaof", "")?;
             if !members.is_empty() {
                 let advice = "To open it all the same, stop the group and add --group-is-lost";
-                let is_fenced = hand_over.has_stayed_fenced(record.fields.number("version"), it);
+                let is_fenced = HandOver::has_stayed_fenced(record.fields.number("version"), it);
                 ensure!(
                     is_fenced.map_err(|why| Error::Check(format!("{why}. {address} is promoted. {advice}")))?,
                     "the group's shared settings have changed since {address} caught up, so it may lack writes. Make it \
@@ -117,7 +117,7 @@ pub fn run(request: &Request, is_group_lost: bool) -> Result<()> {
             open(request, it)
         })?;
         if has_archive {
-            operation.step(TAKE_OVER, |it| take_over(it, 0))?;
+            operation.step(TAKE_OVER, |it| take_over(it, &[0]))?;
         }
         check_writes(&operation.read(0)?)?;
         record.save("done").map(|()| result)

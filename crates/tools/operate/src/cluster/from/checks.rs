@@ -10,11 +10,11 @@ use inspect::probe::{Depth, Probe};
 use inspect::text::bytes;
 use proxy::dry_run::DryRun;
 
-use super::state::FENCE;
+use super::rules;
 use crate::cluster::sizes::estimate;
 use crate::cluster::traffic::{Sample, Sampling};
 use crate::error::{Error, Result};
-use crate::fence::{MAX_LAG, MIN_REPLICAS};
+use crate::fence::{MIN_REPLICAS, WriteLimit};
 use crate::finding::Finding;
 use crate::link::Link;
 use crate::{renames, settings};
@@ -40,8 +40,17 @@ pub fn run(
         let sample = Sample::take(Link::open(access, primary)?, dry_run, &group, sampling, &mut findings)?;
         last_database = last_database.max(sample.databases.last().copied());
     }
-    let needed = group.config.number(MIN_REPLICAS) % FENCE;
-    if group.config.number(MAX_LAG) > 0 && lines.iter().any(|line| line.len() as u64 <= needed) {
+    findings.extend(rules::between_slots(&mut Link::open(access, primary)?)?);
+    let standbys = group.info.text("group_standbys");
+    if !standbys.is_empty() {
+        findings.push(Finding::warning(
+            format!("the group has standbys: {standbys}"),
+            "they stay with the group, and get no write after the cut-over",
+            "stop them with the former members, and put nodes of each shard at their site",
+        ));
+    }
+    let needed = WriteLimit::of(&group.config).before_cut_over().needed();
+    if lines.iter().any(|line| line.len() as u64 <= needed) {
         let what = format!("the group has {MIN_REPLICAS} {needed}");
         findings.push(Finding::blocker(what, "a shard with fewer replicas would take no writes", "lower it first"));
     }

@@ -16,7 +16,7 @@
 use cluster_admin::planner::Member;
 
 use super::state::{Reading, State};
-use crate::fence::{LastWrite, VERSION};
+use crate::fence::{Fence, LastWrite, VERSION, WriteLimit};
 
 /// How many bytes a copy may lag when the pause begins.
 const MAX_LAG_BYTES: u64 = 4 << 20;
@@ -124,6 +124,10 @@ fn blank(state: &State) -> Action<'_> {
 
 fn primary(state: &State) -> Result<&Member, Action<'_>> {
     match state.primary() {
+        Some(it) if WriteLimit::of(it.info()).fence() == Some(Fence::Switch) => Err(Action::Blocked(format!(
+            "`rubellite group switch` has fenced {}, so a standby may take the group's writes; see `rubellite doctor`",
+            it.name
+        ))),
         Some(it) if it.has_list() || it.is_fenced() => Ok(it),
         Some(Member { name, .. }) => Err(Action::Blocked(format!(
             "{name} is no member of a group. For a single server, use `rubellite adopt --shards`"

@@ -9,6 +9,7 @@
 mod checks;
 mod decide;
 mod read;
+mod rules;
 mod run;
 mod state;
 #[cfg(test)]

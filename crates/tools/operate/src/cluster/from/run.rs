@@ -13,12 +13,12 @@ use inspect::text::shown;
 use super::checks;
 use super::decide::{Action, is_promoted, next};
 use super::read::read;
-use super::state::{FENCE, Reading, State};
+use super::state::{Reading, State};
 use crate::cluster::network::Connections;
 use crate::cluster::options::Request;
 use crate::cluster::run as ordinary;
 use crate::error::{Error, Result};
-use crate::fence::{LastWrite, MAX_LAG, MIN_REPLICAS};
+use crate::fence::{Fence, LastWrite, MAX_STALL, WriteLimit};
 use crate::finding::{Finding, blocking};
 use crate::interrupt::Interrupt;
 use crate::link::Link;
@@ -26,8 +26,6 @@ use crate::screen::{self, Screen, say};
 
 const POLL: Duration = Duration::from_millis(200);
 const POLL_PAUSED: Duration = Duration::from_millis(20);
-/// A group that is not dissolved after this time takes writes again.
-const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 const PAUSED: &str = "a cut-over was interrupted, and writes are paused";
 const PLAN: &str = "\
@@ -134,17 +132,17 @@ impl Move<'_> {
             }
             let state = read(network, &mut self.members, self.layout);
             let pause = fenced_at.unwrap_or(start).elapsed();
-            let is_overdue = pause > MAX_PAUSE.min(within / 2) || interrupt.came() || given_up.is_some();
+            let is_overdue = pause > MAX_STALL.min(within / 2) || interrupt.came() || given_up.is_some();
             let gives_up = is_overdue && state.fenced_leader().is_some();
             let action = next(&state, self.request.from.cuts_over && !gives_up, &mut last_write);
             (is_paused, is_opening, is_done) =
                 (state.is_paused(), matches!(action, Action::Open(_)), action == Action::Balance);
             if let Some(why) = given_up.as_ref().filter(|_| state.primary().is_some_and(|it| !it.is_fenced())) {
                 return Err(failure(&format!("the group takes writes again: {why}")));
-            } else if interrupt.came() && (!is_paused || pause > 2 * MAX_PAUSE) {
+            } else if interrupt.came() && (!is_paused || pause > 2 * MAX_STALL) {
                 return Err(if is_paused { failure(PAUSED) } else { Error::Interrupted });
             }
-            let mut urgency = is_paused.then_some(if pause < MAX_PAUSE { POLL_PAUSED } else { POLL });
+            let mut urgency = is_paused.then_some(if pause < MAX_STALL { POLL_PAUSED } else { POLL });
             match &action {
                 Action::Begin { .. } | Action::Fence(_) | Action::Ready if !self.is_checked => {
                     self.check(&state)?;
@@ -172,11 +170,8 @@ impl Move<'_> {
     /// The commands of an action.
     fn step(&self, network: &mut Connections, action: Action<'_>) -> Result<Next> {
         let replicate = |host: &str, port: &str| command(&["CLUSTER", "REPLICATE", "STANDALONE", host, port]);
-        let set = |it: &Member, fence: u64, more: &[&str]| {
-            let lag = Some(it.info().text(MAX_LAG)).filter(|lag| *lag != "0").unwrap_or("10");
-            let count = (it.min_replicas() % FENCE + fence).to_string();
-            vec![command(&[&["CONFIG", "SET", MIN_REPLICAS, &count, MAX_LAG, lag], more].concat())]
-        };
+        let limit = |it: &Member| WriteLimit::of(it.info());
+        let (fence, lift) = (|it| limit(it).with(Fence::CutOver).command(), |it| limit(it).before_cut_over().command());
         let (server, message, commands) = match action {
             Action::Begin { first, primary } | Action::Repoint { first, primary } => {
                 let (host, port) = order(&address(primary));
@@ -184,12 +179,15 @@ impl Move<'_> {
                 let commands = slots.into_iter().chain([replicate(&host, &port.to_string())]).collect();
                 (first, format!("making {} follow {}", first.name, primary.name), commands)
             }
-            Action::Fence(it) => (it, "making the group refuse writes".to_owned(), set(it, FENCE, &[])),
-            Action::Lift(it, _) => (it, "letting the group take writes again".to_owned(), set(it, 0, &[])),
+            Action::Fence(it) => (it, "making the group refuse writes".to_owned(), vec![command(&fence(it))]),
+            Action::Lift(it, _) => (it, "letting the group take writes again".to_owned(), vec![command(&lift(it))]),
             // It repeats the fence, which another run may have lifted.
-            Action::Dissolve(it) => (it, "dissolving the group".to_owned(), set(it, FENCE, &["group", ""])),
+            Action::Dissolve(it) => {
+                let words = [&fence(it)[..], &["group", ""].map(str::to_owned)].concat();
+                (it, "dissolving the group".to_owned(), vec![command(&words)])
+            }
             Action::Promote(it) => (it, format!("promoting {}", it.name), vec![replicate("NO", "ONE")]),
-            Action::Open(it) => (it, "letting the cluster take writes".to_owned(), set(it, 0, &[])),
+            Action::Open(it) => (it, "letting the cluster take writes".to_owned(), vec![command(&lift(it))]),
             Action::Join(why) => return Ok(self.join(network)?.map_or(Next::Wait(why), Next::Step)),
             Action::Repair => {
                 return Ok(match block_on(apply::read(network, self.layout)).next(self.request.may_remove) {

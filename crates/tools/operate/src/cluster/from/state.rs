@@ -3,10 +3,7 @@
 use cluster_admin::planner::{Member, Report};
 use discovery::Fields;
 
-use crate::fence::{MAX_LAG, MIN_REPLICAS};
-
-/// The fence adds this to `min-replicas-to-write`, so that any run can recognise it and restore the former value.
-pub const FENCE: u64 = 9_000_000;
+use crate::fence::{Fence, WriteLimit};
 
 pub struct State {
     /// The members, or the former members that are still known.
@@ -31,13 +28,8 @@ pub trait Reading {
         !self.info().text("group").is_empty()
     }
 
-    /// The `min-replicas-to-write` that is in effect.
-    fn min_replicas(&self) -> u64 {
-        if self.info().number(MAX_LAG) == 0 { 0 } else { self.info().number(MIN_REPLICAS) }
-    }
-
     fn is_fenced(&self) -> bool {
-        self.min_replicas() >= FENCE
+        WriteLimit::of(self.info()).fence() == Some(Fence::CutOver)
     }
 
     /// The server outside the cluster that this node replicates.

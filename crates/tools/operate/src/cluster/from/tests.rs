@@ -4,7 +4,7 @@ use cluster_admin::planner::Member;
 use discovery::Fields;
 
 use super::decide::{Action, next};
-use super::state::{FENCE, State, server};
+use super::state::{State, server};
 use crate::fence::LastWrite;
 
 /// The first three hosts are the group, and the next three the first shard.
@@ -91,7 +91,7 @@ impl Model {
              slave_repl_offset:{offset}\nshared_config_version:{version}\nmin-replicas-max-lag:10\ndb0:keys={writes}",
             id.min(1)
         ));
-        info.set("min-replicas-to-write", if is_fenced { FENCE } else { 0 });
+        info.set("min-replicas-to-write", if is_fenced { 9_000_000 } else { 0 });
         info.set("role", if upstream.is_some() { "slave" } else { "master" });
         info.set("master_link_status", if upstream.is_some_and(|it| self.down[it] == 0) { "up" } else { "down" });
         let (peers, has_roster) =
