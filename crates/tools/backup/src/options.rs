@@ -54,7 +54,7 @@ pub const RESTORE_FLAGS: Flags = &[
         "--to-time",
         "<time>",
         "Restore the writes made before this time: 2026-03-01T14:05:00Z, a local '2026-03-01 14:05:00' or 14:05, Unix \
-         seconds or milliseconds, or a time as the server's log or date shows it."
+         seconds or milliseconds, a time as the server's log or date shows it, or latest."
     ),
     flag!("--to-offset", "<offset>", "Restore the writes up to this replication offset. For one shard only."),
     flag!("--history", "<id>", "Follow this replication ID, even after a replica has replaced its primary."),
@@ -94,6 +94,7 @@ impl Options {
         let mut texts = |flag| Vec::from_iter(arguments.values(flag).iter().map(|value| text(bytes(value))));
         let point = match (&texts("--to-time")[..], &texts("--to-offset")[..]) {
             ([], []) => None,
+            ([at], []) if at == "latest" => None,
             ([at], []) => Some(Point::Time(time(at)?)),
             ([], [offset]) => Some(Point::Offset(offset.parse().map_err(|_| format!("invalid offset {offset:?}"))?)),
             _ => return Err("give only one --to-time or --to-offset".to_owned()),

@@ -100,12 +100,18 @@ impl Servers {
 
     fn next(&mut self, layout: &str) -> Next {
         let address = |port: &str| format!("10.0.0.{}:{port} ", port.parse::<u16>().unwrap() % 3);
-        let lines = layout.trim_end_matches(" --remove").split('/').map(|line| match line {
+        let (layout, flag) = layout.split_once(" --").unwrap_or((layout, ""));
+        let lines = layout.split('/').map(|line| match line {
             "balance manual" => format!("{line}\n"),
             _ => String::from_iter(line.split(' ').map(address)) + "\n",
         });
         let parsed = Layout::parse(String::from_iter(lines).as_bytes()).unwrap();
-        block_on(read(self, &parsed)).next(layout.ends_with("--remove"))
+        let survey = block_on(read(self, &parsed));
+        match flag {
+            "lost-shards" => survey.lost_shards_refusal().unwrap_or(Next::Wait(format!("{}", survey.lost_slots()))),
+            "restored" => survey.next_after_restore(),
+            _ => survey.next(flag == "remove"),
+        }
     }
 
     /// A step is written as its commands, in brackets.
@@ -230,7 +236,49 @@ fn a_lost_shard_is_not_replaced() {
         .failed(&[7, 8, 9])
         .expect(layout, "7, 8, 9 may return")
         .with(&[7, 8, 9], |it| it.flag = ",noaddr")
-        .expect(layout, "were wiped (blank now: 10, 11, 12)");
+        .expect(layout, "were wiped (blank now: 10, 11, 12). To do without")
+        .with(&[1, 4], |it| it.info = "archive_url:file:///a")
+        .expect(layout, "rubellite restore --lost-shards");
+}
+
+#[test]
+fn a_shard_is_restored_only_if_no_copy_can_answer() {
+    let layout = "1 2 3/4 5 6/10 11 12 --lost-shards";
+    Servers::blank().expect(layout, "no listed node has slots");
+    Servers::formed()
+        .failed(&[7, 8])
+        .expect(layout, "the layout lacks: 9.")
+        .with(&[9], |it| it.is_down = true)
+        .expect(layout, "9 does not answer, but its peers")
+        .failed(&[9])
+        .expect(layout, "[10923-16383]")
+        .with(&[7, 8, 9], |it| it.is_forgotten = true)
+        .expect(layout, "[10923-16383]")
+        .failed(&[6])
+        .expect(layout, "BadInput, 6 does not answer");
+}
+
+#[test]
+fn a_restored_shard_joins_after_the_lost_one_is_forgotten_and_leads_before_it_has_replicas() {
+    let layout = "balance manual/1 2 3/4 5 6/10 11 12 --restored";
+    let restored = || Servers::formed().with(&[10], |it| it.slots = "10923-16383");
+    restored().failed(&[7, 8]).expect(layout, "has slots that were restored to 10");
+    let met = |servers: Servers| (10..=12).fold(servers, |all, port| all.with(&[port], |it| it.shard = port));
+    let forgotten = restored()
+        .failed(&[7, 8, 9])
+        .expect(layout, "[1 FORGET 7, ")
+        .with(&[7, 8, 9], |it| it.is_forgotten = true)
+        .expect(layout, "[10 MEET");
+    met(forgotten)
+        .with(&[10], |it| it.info = "durability_member:0")
+        .expect(layout, "Wait(10 does not lead")
+        .with(&[10], |it| it.info = "durability_member:0\ndurability_reason:not-a-member")
+        .expect(layout, "[10 DURABILITY FORCE]")
+        .with(&[10], |it| it.info = "")
+        .expect(layout, "[11 REPLICATE 10, 12 REPLICATE 10]")
+        .replicas(10, &[11, 12])
+        .with(&[10], |it| it.slots = "")
+        .expect(layout, "no node has the data of the slots [10923-16383]");
 }
 
 #[test]

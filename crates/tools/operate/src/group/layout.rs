@@ -30,15 +30,19 @@ pub fn survey(request: &Request) -> Result<Picture> {
     Ok(Surveyor::new(&request.access, DEPTH).survey(&[request.access.server.address()]).allow_unreachable()?)
 }
 
+pub fn check_login(request: &Request, picture: &Picture) -> Result<()> {
+    let is_member_user = request.access.server.user.as_deref() == Some(b"_member");
+    let is_open = !picture.data().any(Server::has_member_password);
+    ensure!(is_member_user || is_open, "this task needs --user _member, with the member-password");
+    Ok(())
+}
+
 impl Layout {
     /// For a task that changes the group.
     pub fn read(request: &Request) -> Result<Layout> {
         let layout = Layout::of(survey(request)?)?;
         layout.check_kind(request)?;
-        let is_member_user = request.access.server.user.as_deref() == Some(b"_member");
-        let is_open = !layout.picture.data().any(Server::has_member_password);
-        ensure!(is_member_user || is_open, "this task needs --user _member, with the member-password");
-        Ok(layout)
+        check_login(request, &layout.picture).map(|()| layout)
     }
 
     pub fn of(picture: Picture) -> Result<Layout> {

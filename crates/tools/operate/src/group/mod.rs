@@ -51,7 +51,7 @@ pub fn main(name: &str, arguments: Arguments, backups: Backups) -> Result<()> {
         Task::Restart => restart::run(&request),
         Task::Replace { old, new } => replace::run(&request, &old, &new),
         Task::RotatePassword { file } => rotate::run(request, &file),
-        Task::Restore { time } => restore::run(&request, time.as_deref().unwrap_or_default(), backups),
+        Task::Restore { time } => restore::run(&request, time.as_deref(), backups),
         Task::Switch { is_group_lost } => switch::run(&request, is_group_lost),
         Task::Forget { standby } => forget::run(&request, &standby),
     }

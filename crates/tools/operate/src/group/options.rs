@@ -111,7 +111,7 @@ const OWN: Flags = &[
     flag!(
         "--to-time",
         "<time>",
-        "restore: keep the writes before this time: Unix seconds, or with a date and an offset."
+        "restore: keep the writes before this time: Unix seconds, with a date and an offset, or latest."
     ),
     flag!("--group-is-lost", "switch: do without the group, and the writes that the standby lacks."),
     flag!("--standby", "<host:port>", "forget: the standby that is gone."),

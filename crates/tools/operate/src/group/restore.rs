@@ -23,7 +23,7 @@ use statefile::SHARED;
 
 use super::archive::{Backups, HISTORIES, TAKE_OVER, has_other_writer, take_over};
 use super::directory::Directory;
-use super::layout::{Layout, check_release, check_writes, is_stopped, leads, survey};
+use super::layout::{Layout, check_login, check_release, check_writes, is_stopped, leads, survey};
 use super::options::Request;
 use super::plan::{carry_out, ensure, joined};
 use super::record::Record;
@@ -370,11 +370,16 @@ fn lineage(server: &Server) -> Option<String> {
 
 /// Notes what a rerun needs while the servers are stopped.
 fn describe(request: &Request, record: &mut Record, only_lost: bool, backups: Backups) -> Result<Readings> {
-    let layout = Layout::read(request)?;
-    ensure!(layout.is_cluster || !only_lost, "--lost-shards is for a cluster. For a group, give --to-time latest");
-    let (servers, lost) = match layout.is_cluster {
-        true => shards::describe(request, &layout, record, only_lost, backups)?,
-        false => (describe_group(request, &layout, record)?, None),
+    let picture = survey(request)?;
+    check_login(request, &picture)?;
+    // The node may be blank, and so know no other.
+    let (servers, lost) = match picture.data().find(|it| it.info.get("cluster_name").is_some()) {
+        Some(node) => shards::describe(request, node, record, only_lost, backups)?,
+        None => {
+            let layout = Layout::of(picture)?;
+            ensure!(!only_lost, "--lost-shards is for a cluster. For a group, give --to-time latest");
+            (describe_group(request, &layout, record)?, None)
+        }
     };
     for (at, server) in servers.iter().enumerate() {
         Directory::describe(record, at, server)?;

@@ -6,13 +6,12 @@ use std::path::{Path, PathBuf};
 use client::Address;
 use cluster_admin::apply::{self, Survey};
 use cluster_admin::execute::block_on;
-use cluster_admin::layout::Layout as Lines;
+use cluster_admin::layout::Layout;
 use cluster_admin::planner::{Member, Next};
 use cluster_admin::{Node, SlotSet};
 use inspect::picture::{Server, order};
 
 use super::archive::Backups;
-use super::layout::Layout;
 use super::options::Request;
 use super::plan::{ensure, joined};
 use super::record::Record;
@@ -30,7 +29,7 @@ pub struct Lost {
     epoch: u64,
 }
 
-fn load(request: &Request) -> Result<Lines> {
+fn load(request: &Request) -> Result<Layout> {
     let usage = || Error::Usage("the restore of a cluster needs its layout: give --layout; see --help".to_owned());
     crate::cluster::load(request.shards.as_ref().ok_or_else(usage)?)
 }
@@ -49,7 +48,7 @@ pub fn are_lost(request: &Request) -> Result<bool> {
 /// Checks and records the layout. Returns its nodes, beginning with the founders.
 pub fn describe(
     request: &Request,
-    named: &Layout,
+    named: &Server,
     record: &mut Record,
     only_lost: bool,
     backups: Backups,
@@ -59,8 +58,7 @@ pub fn describe(
     let within = request.within.min(TIMEOUT);
     let survey = block_on(apply::converge(&mut network, &layout, within, |it| refusal(it).unwrap_or(Next::Done)))?;
     let is_listed = |node: &Node| survey.listed().any(|it| it.id() == Some(&node.id));
-    let is_named = named.picture.data().find_map(Server::myself).is_some_and(is_listed);
-    ensure!(is_named, "{} is not in the layout", request.access.server.address());
+    ensure!(named.myself().is_some_and(is_listed), "{} is not in the layout", named.address);
     // A blank node may have another archive-url, and users of its own.
     let donor = survey.listed().min_by_key(|it| it.slots() == 0).expect("a layout is not empty");
     let url = donor.report.info.text("archive_url");
@@ -84,7 +82,10 @@ pub fn describe(
     }
     let others = lines.iter().flatten().filter(|it| !founders.contains(it));
     let addresses = Vec::from_iter(founders.iter().chain(others).cloned());
-    let servers = named.require(request, &addresses)?;
+    let servers = request.fleet(&addresses).read_all().servers;
+    for server in &servers {
+        ensure!(server.myself().is_some(), "{} is unreachable: {}", server.address, server.silence());
+    }
     let ids = servers.iter().filter_map(Server::myself).map(|node| node.id.as_str());
     record.fields.set("archive", url);
     record.fields.set("history", Vec::from_iter(ids).join(" "));
@@ -157,11 +158,11 @@ fn lone_node(shard: &str, address: &str, slots: &SlotSet, epoch: u64) -> String 
 
 /// Joins the founders and their replicas, and returns when these lines are in sync and serve. It moves no slot.
 pub fn attach(request: &Request, operation: &mut Operation, lines: Vec<Vec<Address>>) -> Result<()> {
-    let (layout, within) = (Lines { is_balance_manual: true, ..Lines::of(lines) }, operation.within);
+    let (layout, within) = (Layout { is_balance_manual: true, ..Layout::of(lines) }, operation.within);
     let decide = |survey: &Survey| {
         let next = if operation.interrupt().came() { Next::Done } else { survey.next_after_restore() };
         match &next {
-            Next::Step(step) => operation.screen.progress(&step.message),
+            Next::Step(step) => operation.screen.switch(&step.message),
             Next::Wait(state) => operation.screen.progress(state),
             Next::Blocked(..) | Next::Done => (),
         }

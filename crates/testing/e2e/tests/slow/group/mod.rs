@@ -2,6 +2,7 @@
 
 mod catch_up;
 mod clients;
+mod cluster_restore;
 mod deployment;
 mod full_disks;
 mod guide;

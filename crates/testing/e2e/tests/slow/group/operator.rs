@@ -1,4 +1,4 @@
-//! A group with a standby and an archive, on which `rubellite group` is killed and run again.
+//! A group with a standby, or a named cluster, with an archive. Their tasks are killed and run again.
 //!
 //! The commands of `--service` and `--shell` report to the test and wait for it, so a kill can hit each of their calls.
 
@@ -26,6 +26,7 @@ pub struct Operator {
     /// Of the calls for one server in one step, the first is hit, and then every so many.
     pub stride: usize,
     stopped: BTreeSet<usize>,
+    is_cluster: bool,
     archive: PathBuf,
     home: TempDir,
 }
@@ -35,18 +36,52 @@ impl Operator {
         Operator::with_archive(None)
     }
 
-    /// Another group with the same `archive-url`.
+    /// Another deployment with the same `archive-url`.
     pub fn start_twin(&self) -> Operator {
-        Operator::with_archive(Some(self.archive.clone()))
+        let archive = Some(self.archive.clone());
+        if self.is_cluster { Operator::prepare(9, archive).form_cluster() } else { Operator::with_archive(archive) }
+    }
+
+    /// Nine nodes. Each three are a line of the layout.
+    pub fn start_cluster() -> Operator {
+        Operator::prepare(9, None).form_cluster()
+    }
+
+    fn form_cluster(mut self) -> Operator {
+        self.is_cluster = true;
+        (0..9).for_each(|at| self.boot(at, "cluster shop"));
+        self.write_layout(&[0, 3, 6]);
+        Output::of(self.tool("cluster shop.shards --apply")).success();
+        self
+    }
+
+    /// Starts three blank nodes, and returns the index of the first.
+    pub fn add_line(&mut self) -> usize {
+        for _ in 0..3 {
+            self.servers.push(Server::prepare_member_file("main.conf", ""));
+            self.boot(self.servers.len() - 1, "cluster shop");
+        }
+        self.servers.len() - 3
+    }
+
+    /// Each line is given by the index of its first node.
+    pub fn write_layout(&self, lines: &[usize]) {
+        let line = |first: &usize| Vec::from_iter((*first..first + 3).map(|at| self.address(at))).join(" ") + "\n";
+        fs::write(self.file("shop.shards"), String::from_iter(lines.iter().map(line))).unwrap();
+    }
+
+    fn prepare(count: usize, archive: Option<PathBuf>) -> Operator {
+        let servers = (0..count).map(|_| Server::prepare_member_file("main.conf", "")).collect();
+        let home = tempfile::tempdir().unwrap();
+        let archive = archive.unwrap_or_else(|| home.path().join("archive"));
+        let it = Operator { servers, stride: 1, stopped: BTreeSet::new(), is_cluster: false, archive, home };
+        assert!(Command::new("mkfifo").arg(it.file("gate")).status().unwrap().success());
+        fs::write(it.file("password"), format!("{NEW}\n")).unwrap();
+        it
     }
 
     fn with_archive(archive: Option<PathBuf>) -> Operator {
-        let servers = (0..4).map(|_| Server::prepare_member_file("main.conf", "")).collect();
-        let home = tempfile::tempdir().unwrap();
-        let archive = archive.unwrap_or_else(|| home.path().join("archive"));
-        let mut it = Operator { servers, stride: 1, stopped: BTreeSet::new(), archive, home };
-        assert!(Command::new("mkfifo").arg(it.file("gate")).status().unwrap().success());
-        fs::write(it.file("password"), format!("{NEW}\n")).unwrap();
+        let mut it = Operator::prepare(4, archive);
         let list = it.list();
         (0..STANDBY).for_each(|at| it.boot(at, &format!("group {list}")));
         it.run("wait", 0, "").success();
@@ -93,13 +128,21 @@ impl Operator {
         e2e::wait::until_some("a primary", || (0..self.servers.len()).find(leads))
     }
 
-    /// The group ports, for the default user.
+    pub fn running(&self) -> impl Iterator<Item = &Server> {
+        (0..self.servers.len()).filter(|at| !self.stopped.contains(at)).map(|at| &self.servers[at])
+    }
+
+    /// The group ports or the nodes, for the default user.
     pub fn endpoint(&self) -> Endpoint {
+        if self.is_cluster {
+            return Endpoint::servers(self.running());
+        }
         Endpoint::ports(Discovery::Servers, self.servers[..STANDBY].iter().map(|it| members::front(it).port()))
     }
 
     pub fn load(&self, name: &str) -> Load {
-        let job = Job { pause: std::time::Duration::from_millis(20), ..Job::append(keys(name, 3)) };
+        let keys = keys(name, if self.is_cluster { 12 } else { 3 });
+        let job = Job { pause: std::time::Duration::from_millis(20), ..Job::append(keys) };
         Load::start(self.endpoint(), [job])
     }
 
@@ -123,14 +166,19 @@ impl Operator {
         command
     }
 
+    fn task(&self, task: &str, at: usize, options: &str) -> Command {
+        let (program, layout) = if self.is_cluster { ("", "--layout shop.shards") } else { ("group", "") };
+        self.tool(&format!("{program} {task} {} {layout} {options}", self.address(at)))
+    }
+
     pub fn run(&self, task: &str, at: usize, options: &str) -> Output {
-        Output::of(self.tool(&format!("group {task} {} {options}", self.address(at))))
+        Output::of(self.task(task, at, options))
     }
 
     /// Carries out a task that stops and starts servers, and returns its output.
     pub fn complete(&mut self, task: &str, at: usize, options: &str) -> String {
         let (output, writer) = std::io::pipe().unwrap();
-        let mut command = self.tool(&format!("group {task} {} {options} --apply --shell sh", self.address(at)));
+        let mut command = self.task(task, at, &format!("{options} --apply --shell sh"));
         command.args(["--service", SERVICE]).stderr(writer.try_clone().unwrap()).stdout(writer);
         let (mut child, mut text) = (command.spawn().unwrap(), String::new());
         drop(command);
@@ -154,7 +202,7 @@ impl Operator {
         let mut passed = BTreeSet::new();
         loop {
             let (output, writer) = std::io::pipe().unwrap();
-            let mut command = self.tool(&format!("group {task} {} {options} --apply --within 120", self.address(at)));
+            let mut command = self.task(task, at, &format!("{options} --apply --within 120"));
             command.args(["--service", SERVICE, "--shell", SHELL]).process_group(0);
             let mut child = command.stderr(writer.try_clone().unwrap()).stdout(writer).spawn().unwrap();
             drop(command);

@@ -101,6 +101,10 @@ fn a_failed_switch_lifts_only_its_own_fence() {
     assert!(text.contains("interrupted\nThe group accepts writes again"), "{text}");
     primary.connect().expect("SET key value", "OK");
 
+    primary.connect().expect("CONFIG SET min-replicas-to-write 9000001", "OK");
+    assert_fails(group.run("switch", STANDBY, "--apply --shell sh"), 1, "cluster --from` has fenced");
+    primary.connect().expect("CONFIG SET min-replicas-to-write 1", "OK");
+
     // The fence of a killed run stays.
     let standby = &group.servers[STANDBY];
     standby.connect().expect("CLIENT PAUSE 600000 WRITE", "OK");

@@ -156,6 +156,20 @@ fn a_restore_that_another_has_replaced_reports_no_success() {
     assert_fails(rerun(&first), 1, "was restored to another time");
 }
 
+#[test]
+fn a_restore_to_the_latest_time_takes_effect_once() {
+    let mut group = Operator::start();
+    wait::until("the archive", || !group.servers[group.primary()].run("ARCHIVE FLUSH").is_error());
+    let mut first = group.load("first");
+    first.finish();
+    assert!(group.complete("restore", 0, "--to-time latest").contains("The group is back at 20"));
+    let mut second = group.load("second");
+    assert!(group.complete("restore", 1, "--to-time latest").contains("already finished"));
+    second.finish();
+    first.verify_at(&group.endpoint());
+    assert_fails(group.run("restore", 0, "--to-time latest --shell sh --dir elsewhere"), 1, "shows an earlier restore");
+}
+
 pub fn work_directory(server: &Server) -> Option<std::path::PathBuf> {
     let mut entries = fs::read_dir(server.folder()).unwrap().flatten();
     entries.find(|it| it.file_name().to_string_lossy().starts_with("restore-")).map(|it| it.path())

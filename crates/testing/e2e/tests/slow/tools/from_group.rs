@@ -68,6 +68,13 @@ fn a_group_becomes_a_cluster_although_its_primary_and_the_first_node_crash() {
     scene.expect(0, &[], 1, "cluster-databases 4");
     other_database.expect("FLUSHDB", "OK");
     scene.expect(0, &[], 0, "takes no writes");
+    other_database.expect("SELECT 0", "OK");
+    for [source, destination] in [["a", "b"], ["{c}", "{c}:sum"]] {
+        [source, destination].iter().for_each(|key| other_database.expect(&format!("TS.CREATE {key}"), "OK"));
+        other_database.expect(&format!("TS.CREATERULE {source} {destination} AGGREGATION sum 10"), "OK");
+    }
+    scene.expect(0, &["--cut-over"], 1, "1 compaction rule between slots, such as from a to b");
+    other_database.expect("TS.DELETERULE a b", "OK");
     scene.nodes[0].kill_and_restart();
     scene.nodes[0].wait_for_sync();
     assert!(scene.group.servers[former].read("INFO replication").text().contains(",port=0,"), "it is no standby");

@@ -245,3 +245,15 @@ fn a_promoted_cluster_does_not_vouch_for_an_unknown_address() {
         assert_eq!(next(&state, true, &mut LastWrite::default()) == Action::Balance, is_known);
     }
 }
+
+#[test]
+fn a_group_that_a_switch_has_fenced_is_refused() {
+    let mut model = Model::new();
+    for reached in ["Begin", "Ready"] {
+        let mut state = model.state();
+        state.group.iter_mut().for_each(|it| it.report.info.set("min-replicas-to-write", 99));
+        let action = next(&state, true, &mut LastWrite::default());
+        assert!(matches!(&action, Action::Blocked(why) if why.contains("group switch")), "{action:?}");
+        model.run_until(false, reached);
+    }
+}
