@@ -373,7 +373,8 @@ fn describe(request: &Request, record: &mut Record, only_lost: bool, backups: Ba
     let picture = survey(request)?;
     check_login(request, &picture)?;
     // The node may be blank, and so know no other.
-    let (servers, lost) = match picture.data().find(|it| it.info.get("cluster_name").is_some()) {
+    let node = picture.data().find(|it| it.info.get("cluster_name").is_some());
+    let (servers, lost) = match node {
         Some(node) => shards::describe(request, node, record, only_lost, backups)?,
         None => {
             let layout = Layout::of(picture)?;
