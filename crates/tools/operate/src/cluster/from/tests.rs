@@ -4,7 +4,7 @@ use cluster_admin::planner::Member;
 use discovery::Fields;
 
 use super::decide::{Action, next};
-use super::state::{FENCE, State, server};
+use super::state::{State, server};
 use crate::fence::LastWrite;
 
 /// The first three hosts are the group, and the next three the first shard.
@@ -91,7 +91,7 @@ impl Model {
              slave_repl_offset:{offset}\nshared_config_version:{version}\nmin-replicas-max-lag:10\ndb0:keys={writes}",
             id.min(1)
         ));
-        info.set("min-replicas-to-write", if is_fenced { FENCE } else { 0 });
+        info.set("min-replicas-to-write", if is_fenced { 9_000_000 } else { 0 });
         info.set("role", if upstream.is_some() { "slave" } else { "master" });
         info.set("master_link_status", if upstream.is_some_and(|it| self.down[it] == 0) { "up" } else { "down" });
         let (peers, has_roster) =
@@ -243,5 +243,17 @@ fn a_promoted_cluster_does_not_vouch_for_an_unknown_address() {
     for (name, is_known) in [("0", true), ("typo", false)] {
         let state = State { group: vec![server(name, Fields::default())], ..model.state() };
         assert_eq!(next(&state, true, &mut LastWrite::default()) == Action::Balance, is_known);
+    }
+}
+
+#[test]
+fn a_group_that_a_switch_has_fenced_is_refused() {
+    let mut model = Model::new();
+    for reached in ["Begin", "Ready"] {
+        let mut state = model.state();
+        state.group.iter_mut().for_each(|it| it.report.info.set("min-replicas-to-write", 99));
+        let action = next(&state, true, &mut LastWrite::default());
+        assert!(matches!(&action, Action::Blocked(why) if why.contains("group switch")), "{action:?}");
+        model.run_until(false, reached);
     }
 }
