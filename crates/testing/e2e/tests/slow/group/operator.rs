@@ -167,7 +167,8 @@ impl Operator {
     }
 
     fn task(&self, task: &str, at: usize, options: &str) -> Command {
-        let (program, layout) = if self.is_cluster { ("", "--layout shop.shards") } else { ("group", "") };
+        let program = if self.is_cluster { "" } else { "group" };
+        let layout = if self.is_cluster && task == "restore" { "--layout shop.shards" } else { "" };
         self.tool(&format!("{program} {task} {} {layout} {options}", self.address(at)))
     }
 

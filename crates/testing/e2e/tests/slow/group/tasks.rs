@@ -65,7 +65,15 @@ fn the_replacement_of_the_primary_and_of_a_dead_member_resumes() {
 
 #[test]
 fn a_rotation_resumes_and_survives_restarts() {
-    let mut group = Operator::start();
+    rotate_and_restart(Operator::start());
+}
+
+#[test]
+fn the_rotation_of_a_cluster_resumes_and_survives_restarts() {
+    rotate_and_restart(Operator::start_cluster());
+}
+
+fn rotate_and_restart(mut group: Operator) {
     group.stride = AROUND_WRITES;
     let mut load = group.load("key");
     let steps = group.kill_at_each_step(("rotate-password", 0, "--new-password-file password"), |group, step, _| {
@@ -82,7 +90,9 @@ fn a_rotation_resumes_and_survives_restarts() {
         assert!(accepts(server, NEW) && !accepts(server, OLD));
         server.set_member_password(NEW);
     }
-    group.servers[STANDBY].wait_for_sync();
+    let mut status = group.tool(&format!("status {}", group.address(STANDBY)));
+    status.env("REDISCLI_AUTH", NEW);
+    wait::until("all servers to be in sync", || status.output().unwrap().status.success());
     load.finish();
 }
 
