@@ -30,7 +30,8 @@ tls:
   certCAFilename: ca.crt
 
 persistence:
-  size: 8Gi
+  # By default four times maxmemory, and at least 8Gi. An existing release keeps its size.
+  size: ""
   storageClass: ""
 
 archive:
@@ -49,22 +50,29 @@ commonConfiguration: ""
 resources:
   requests: {cpu: 100m}
   limits: {memory: 1Gi}
-maxmemoryPercent: 75
+# By default what leaves room for a busy member: 50 at 1Gi, and 75 from 6Gi.
+maxmemoryPercent: null
 
 service: {type: ClusterIP, port: 6379, annotations: {}}
 pdb: {create: true}
+networkPolicy: {enabled: false, clients: [], metricsClients: []}
 podAntiAffinityPreset: soft
+affinity: {}
 podSecurityContext:
   fsGroup: 999
   fsGroupChangePolicy: OnRootMismatch
   runAsNonRoot: true
   seccompProfile: {type: RuntimeDefault}
+commonLabels: {}
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 serviceAccountName: ""
+extraEnvVars: []
+extraVolumes: []
+extraVolumeMounts: []
 terminationGracePeriodSeconds: 120
 preStopSeconds: 5
 skipUpgradeChecks: false

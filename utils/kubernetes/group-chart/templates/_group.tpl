@@ -2,8 +2,12 @@
 {{ .Values.fullnameOverride | default (contains .Chart.Name .Release.Name | ternary .Release.Name (print .Release.Name "-" .Chart.Name)) }}
 {{- end }}
 
-{{- define "rubellite.labels" -}}
+{{- define "rubellite.selector" -}}
 {{ dict "app.kubernetes.io/name" .Chart.Name "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/component" "member" | toJson }}
+{{- end }}
+
+{{- define "rubellite.labels" -}}
+{{ merge (include "rubellite.selector" . | fromJson) (.Values.commonLabels | default dict) | toJson }}
 {{- end }}
 
 {{- define "rubellite.metadata" -}}
@@ -62,4 +66,15 @@ archive-url {{ trimSuffix "/" $url._0 }}/{{ $path }}{{ with $url._1 }}?{{ . }}{{
 archive-restore-on-start {{ if .restoreOnStart }}yes{{ else }}no{{ end }}
 {{- end }}{{ end }}
 {{ .Values.commonConfiguration }}
+{{- end }}
+
+{{- /* A rollout waits for its first new pod, which cannot become ready while the old ones keep the group down. */}}
+{{- define "rubellite.isDown" }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "rubellite.name" .) }}
+  {{- if le (int64 .status.readyReplicas) (div $.Values.replicaCount 2) }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{- define "rubellite.deletePods" -}}
+kubectl -n {{ .Release.Namespace }} delete pods{{ range until (int .Values.replicaCount) }} {{ include "rubellite.name" $ }}-{{ . }}{{ end }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- /* Refusals that need a reason, several values, or the cluster's state. `lookup` finds nothing under `helm template`. */}}
+{{- /* Refusals of values that need a reason, or several values. cluster-checks.yaml has those that depend on the cluster. */}}
 {{- $name := include "rubellite.name" . }}
 {{- if not (regexMatch "^[a-z][a-z0-9-]{0,51}$" $name) }}
   {{- fail (printf "The name %s must start with a letter and have at most 52 lowercase letters, digits and hyphens. Set fullnameOverride" $name) }}
@@ -14,20 +14,12 @@
 {{- end }}
 
 {{- $auth := .Values.auth }}
-{{- $secret := and $auth.existingSecret (lookup "v1" "Secret" .Release.Namespace $auth.existingSecret) }}
-{{- if and $secret (eq $auth.existingSecret $name) }}
-  {{- if eq .Release.Name (dig "annotations" "meta.helm.sh/release-name" "" $secret.metadata) }}
-    {{- fail (printf "Helm would delete the Secret %s, which this release has created. Copy it to another name for auth.existingSecret" $name) }}
-  {{- end }}
-{{- end }}
 {{- $keys := list "member-password" }}
 {{- range $user, $it := include "rubellite.users" . | fromJson }}
   {{- if and $auth.existingSecret (or $it.password $it.previousPassword $auth.memberPassword) }}
     {{- fail "With auth.existingSecret, all passwords come from that Secret. Remove those in the values" }}
   {{- else if not (or $auth.existingSecret $it.password) }}
     {{- fail (printf "Set auth.%spassword or auth.existingSecret" (eq $user "default" | ternary "" (printf "aclUsers.%s." $user))) }}
-  {{- else if and $secret (not (dig "data" $it.passwordKey "" $secret)) }}
-    {{- fail (printf "The Secret %s has no password under the key %s" $auth.existingSecret $it.passwordKey) }}
   {{- else if has $it.passwordKey $keys }}
     {{- fail (printf "Two users have the key %s. Set another passwordKey" $it.passwordKey) }}
   {{- else if regexMatch `(?i)(^| )["']?([<>#!]|(nopass|resetpass|reset)\b)` $it.permissions }}
@@ -60,38 +52,24 @@
   {{- end }}
 {{- end }}
 
-{{- $identity := include "rubellite.identity" . }}
-{{- $labels := include "rubellite.labels" . | fromJson }}
-{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
-  {{- $found := dig "annotations" "rubellite.io/group" "" .metadata }}
-  {{- $own := .metadata.labels | default dict }}
-  {{- $isOfRelease := deepEqual $own (merge (dict) $labels $own) }}
-  {{- if and $found (ne $found $identity) (or $isOfRelease (regexMatch (printf "^data-%s-[0-9]$" $name) .metadata.name)) }}
-    {{- fail (cat "The volume" .metadata.name "belongs to" $found "but the values describe" (print $identity ".")
-      "Another replicaCount, name or clusterDomain could lose its data. Restore those values, or install another release") }}
+{{- $variables := list "CONFIGURATION" "USERS" "PASSWORD_KEY" "MEMBERS" "DOMAIN" "INSTALLED_DOMAIN" "POD_NAME" "MEMORY_LIMIT"
+  "MAXMEMORY_PERCENT" "FORMER_MAXMEMORY_PERCENT" "TLS_FLAGS" "HOST" "REDISCLI_AUTH" }}
+{{- range .Values.extraEnvVars }}
+  {{- if has .name $variables }}
+    {{- fail (printf "extraEnvVars must not set %s, which the chart's scripts use" .name) }}
   {{- end }}
 {{- end }}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-  {{- range .spec.volumeClaimTemplates }}
-    {{- $tls := toString (not (empty $.Values.tls.enabled)) }}
-    {{- if ne $tls (dig "annotations" "rubellite.io/tls" $tls .metadata) }}
-      {{- fail "tls.enabled cannot change in an upgrade: old and new pods could not reach each other. Uninstall, which keeps the volumes, and install again" }}
-    {{- end }}
+{{- $volumes := list }}
+{{- range .Values.extraVolumes }}
+  {{- if has .name (list "data" "scripts" "auth" "tls") }}
+    {{- fail (printf "The chart has its own volume %s. Use another name in extraVolumes" .name) }}
   {{- end }}
-  {{- if not $.Values.skipUpgradeChecks }}
-    {{- range compact (list $auth.existingSecret $.Values.tls.existingSecret $.Values.archive.existingSecret) }}
-      {{- if not (lookup "v1" "Secret" $.Release.Namespace .) }}
-        {{- fail (printf "The Secret %s does not exist, so no new pod could start. Create it first, or set skipUpgradeChecks" .) }}
-      {{- end }}
-    {{- end }}
-    {{- /* A rollout begins with the last pod, whatever the state of the others and the disruption budget. */}}
-    {{- $last := printf "%s-%d" $name (sub .spec.replicas 1) }}
-    {{- if eq (int64 .status.readyReplicas) (div .spec.replicas 2 | add1) }}
-      {{- range dig "status" "conditions" list (lookup "v1" "Pod" $.Release.Namespace $last) }}
-        {{- if and (eq .type "Ready") (eq .status "True") }}
-          {{- fail (printf "A member is not ready, so restarting %s would stop the group. Repair that member first, or set skipUpgradeChecks" $last) }}
-        {{- end }}
-      {{- end }}
-    {{- end }}
+  {{- $volumes = append $volumes .name }}
+{{- end }}
+{{- range .Values.extraVolumeMounts }}
+  {{- if not (has .name $volumes) }}
+    {{- fail (printf "extraVolumeMounts names the volume %s, which extraVolumes lacks" .name) }}
+  {{- else if regexMatch "^/(data|dev/shm|etc/rubellite/(scripts|auth|tls))(/|$)" (clean .mountPath) }}
+    {{- fail (printf "extraVolumeMounts must not cover %s, which the chart manages" .mountPath) }}
   {{- end }}
 {{- end }}

@@ -5,5 +5,5 @@ metadata: {{- include "rubellite.metadata" . | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{ include "rubellite.labels" . }}
+    matchLabels: {{ include "rubellite.selector" . }}
 {{- end }}

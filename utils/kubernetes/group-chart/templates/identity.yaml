@@ -1,4 +1,4 @@
-{{- /* Its name ignores fullnameOverride, so the API server refuses a rename where checks.yaml cannot see the cluster. */}}
+{{- /* Its name ignores fullnameOverride, so the API server refuses a rename where cluster-checks.yaml cannot see the cluster. */}}
 apiVersion: v1
 kind: ConfigMap
 metadata:

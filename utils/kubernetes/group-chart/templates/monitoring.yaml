@@ -4,10 +4,10 @@ kind: PodMonitor
 metadata:
   name: {{ include "rubellite.name" . | quote }}
   namespace: {{ quote .Release.Namespace }}
-  labels: {{ toJson .Values.metrics.podMonitor.labels }}
+  labels: {{ merge (dict) (.Values.metrics.podMonitor.labels | default dict) (.Values.commonLabels | default dict) | toJson }}
 spec:
   selector:
-    matchLabels: {{ include "rubellite.labels" . }}
+    matchLabels: {{ include "rubellite.selector" . }}
   podMetricsEndpoints:
     - port: metrics
       # The labels that the alert rules and the dashboard expect.

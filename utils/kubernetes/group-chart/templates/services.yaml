@@ -4,7 +4,7 @@ metadata: {{- include "rubellite.metadata" . | nindent 2 }}
   annotations: {{ toJson .Values.service.annotations }}
 spec:
   type: {{ .Values.service.type }}
-  selector: {{ include "rubellite.labels" . }}
+  selector: {{ include "rubellite.selector" . }}
   ports:
     - {name: redis, port: {{ .Values.service.port }}, targetPort: group}
 ---
@@ -18,7 +18,7 @@ spec:
   clusterIP: None
   # A member becomes ready only after the others have reached it.
   publishNotReadyAddresses: true
-  selector: {{ include "rubellite.labels" . }}
+  selector: {{ include "rubellite.selector" . }}
   ports:
     - {name: member, port: 6379}
     - {name: group, port: 16379}

@@ -1,68 +1,13 @@
 """The scenarios of the group's chart. Each installs its own release, and needs no operator."""
 
-import base64
 import json
 import ssl
 import subprocess
 import time
-from typing import Any
 
 import s3
-from kube import IMAGE, NEXT_IMAGE, WORK, Failed, exclusive, kubectl, run, until
-from release import CHART, Release, image, refused, release
-
-
-def chart_template() -> None:
-    def render(**values: object) -> str:
-        return run("helm", "template", "db", CHART, "-f-", stdin=json.dumps({"image": image(IMAGE), "auth": {"password": "hunter2"}, **values}))
-
-    plain, encoded = render(), base64.b64encode(b"hunter2").decode()
-    assert plain == render() and "hunter2" not in plain
-    (secret,) = (part for part in plain.split("\n---") if "\nkind: Secret" in part)
-    assert secret.split("\ndata:")[1].split() == ['"password":', f'"{encoded}"']
-    values: dict[str, Any] = {
-        "auth": {"existingSecret": "auth", "aclUsers": {name: {"permissions": "+get ~*"} for name in "abcdef"}},
-        "tls": {"enabled": True, "existingSecret": "tls"},
-        "archive": {"url": "s3://backups", "existingSecret": "s3"},
-        "metrics": {"enabled": True, "podMonitor": {"enabled": True}},
-        "podAntiAffinityPreset": "hard",
-        "replicaCount": 5,
-    }
-    full = render(**values)
-    assert full == render(**values)
-    kinds = {line[6:] for line in full.splitlines() if line.startswith("kind: ")}
-    assert kinds == {"ConfigMap", "PodDisruptionBudget", "PodMonitor", "Service", "StatefulSet"}
-    assert '"r:20270102"' in render(image={"repository": "r", "tag": 20270102})
-    bad: list[tuple[dict[str, Any], str]] = [
-        ({"auth": {}}, "Set auth.password or auth.existingSecret"),
-        ({"auth": {"pasword": "x"}}, "pasword"),
-        ({"auth": {"password": "x", "existingSecret": "x"}}, "all passwords come from that Secret"),
-        ({"auth": {"password": "x", "aclUsers": {"app": {"permissions": "+get"}}}}, "Set auth.aclUsers.app.password"),
-        ({"auth": {"existingSecret": "x", "aclUsers": {"app": {"permissions": "+get nopass"}}}}, "must not set or remove passwords"),
-        ({"auth": {"existingSecret": "x", "aclUsers": {"password": {"permissions": "+get"}}}}, "Two users"),
-        ({"auth": {"existingSecret": "x", "aclUsers": {"_member": {"permissions": "+get"}}}}, "_member"),
-        ({"image": {}}, "Set image.repository"),
-        ({"replicas": 3}, "replicas"),
-        ({"replicaCount": 2}, "replicaCount"),
-        ({"maxmemoryPercent": 100}, "maxmemoryPercent"),
-        ({"resources": {"limits": {"memory": "512m"}}}, "memory"),
-        ({"persistence": {"size": "0Gi"}}, "size"),
-        ({"fullnameOverride": "x" * 53}, "at most 52"),
-        ({"tls": {"enabled": True}}, "tls.existingSecret"),
-        ({"archive": {"url": "file:///data"}}, "url"),
-        ({"commonConfiguration": "hz 20\n AppendOnly no"}, "must not set AppendOnly"),
-        ({"commonConfiguration": "maxmemory 8gb"}, "maxmemory follows"),
-        ({"commonConfiguration": "durability-min-copies 3"}, "below replicaCount"),
-        ({"commonConfiguration": 'rename-command CONFIG ""'}, "instead of renaming"),
-        ({"auth": {"existingSecret": "x", "aclUsers": {"app": {"permissions": "+get (+@all ~x)"}}}}, "A selector"),
-        ({"auth": {"existingSecret": "x", "aclUsers": {"app": {"permissions": "+get", "passwordKey": "password.previous"}}}}, "reserved"),
-        ({"archive": {"url": "s3://backups", "path": "../other"}}, "path"),
-        ({"resources": {"limits": {"memory": "1M"}}}, "memory"),
-        ({"preStopSeconds": 110}, "hand over"),
-    ]
-    for values, reason in bad:
-        with refused(reason):
-            render(**values)
+from kube import IMAGE, NEXT_IMAGE, RELEASED_IMAGE, WORK, Failed, exclusive, kubectl, run, until
+from release import CHART, MISSING_IMAGE, Release, image, refused, release
 
 
 def install_spread(db: Release) -> None:
@@ -73,34 +18,86 @@ def install_spread(db: Release) -> None:
 
 
 def chart_rollout() -> None:
-    def check(name: str, megabytes: int) -> None:
+    def check(name: str, maxmemory: int) -> None:
         assert {pod["spec"]["containers"][0]["image"] for pod in db.pods().values()} == {name}
-        assert db.connect()("CONFIG", "GET", "maxmemory")[1] == str(megabytes << 20)
+        assert db.maxmemory() == {maxmemory}
 
     with release("rollout") as db:
         install_spread(db)
         with db.writing("upgrade"):
-            db.apply(image=image(NEXT_IMAGE), resources={"limits": {"memory": "512Mi"}})
-        check(NEXT_IMAGE, 384)
+            db.apply(image=image(NEXT_IMAGE), resources={"limits": {"memory": "1Gi"}})
+        check(NEXT_IMAGE, 512 << 20)
         with db.writing("rollback"):
             db.helm("rollback")
-        check(IMAGE, 192)
+        check(IMAGE, (256 << 20) // 5)
+
+
+def chart_upgrade() -> None:
+    """From the last release, whose defaults gave these values 3Gi of maxmemory, volumes of 8Gi, and the cluster's default class."""
+
+    def check() -> None:
+        assert db.maxmemory() == {3 << 30} and db.claim_template() == template
+        assert db.connect()("ACL", "GETUSER", "app") == user and db.accepting("app", "app-1") == 3
+
+    with release("upgrade") as db:
+        db.chart = WORK / "released/utils/kubernetes/group-chart"
+        db.values |= {"image": image(RELEASED_IMAGE), "resources": {"requests": {"memory": "64Mi"}, "limits": {"memory": "4Gi"}}}
+        quoted = r"""~a\* '~b"\*' "~c\\*\"\x41" +@read "(+set ~d:*)" ~e"""
+        db.values["auth"]["aclUsers"] = {"app": {"permissions": quoted, "password": "app-1"}}
+        manifests = [run("helm", "template", "db", chart, "-f-", stdin=json.dumps(db.values)) for chart in (db.chart, CHART)]
+        assert all("{storage: 8Gi}" in text for text in manifests)
+        db.apply(**{"global": {"storageClass": "other"}})
+        template, user = db.claim_template(), db.connect()("ACL", "GETUSER", "app")
+        db.chart = CHART
+        db.helm("upgrade", str(CHART), "--reuse-values", "--dry-run=server")
+        with db.writing("upgrading the chart alone"):
+            assert "can fill up" in db.submit()
+        check()
+        with db.writing("upgrading the image"):
+            db.apply(image=image(IMAGE))
+        with db.writing("losing a volume"):
+            db.kubectl("delete", "pvc/data-db-1", "pod/db-1", "--wait=false")
+        check()
+        with db.writing("rolling back to the last release"):
+            db.helm("rollback", "1")
+        check()
+
+
+def chart_corrected() -> None:
+    with release("corrected") as db:
+        assert "delete pods" not in db.submit(image=MISSING_IMAGE)
+        db.wait_for_missing_image()
+        db.repair_as_advised(db.submit())
+        assert "delete pods" not in db.submit()
+
+
+def chart_volumes() -> None:
+    with release("volumes") as db:
+        db.apply(resources={"requests": {"memory": "64Mi"}, "limits": {"memory": "16Gi"}})
+        assert db.maxmemory() == {12 << 30} and db.claim_template()["resources"]["requests"] == {"storage": "48Gi"}
+        before, secret = db.processes(), db.objects("secrets")["db"]["data"]
+        for persistence, reason in ({"size": "64Gi"}, "--cascade=orphan"), ({"storageClass": "other"}, "storageClass cannot change"):
+            with refused(reason):
+                db.submit(persistence=persistence, auth={"password": "second"})
+        assert db.objects("secrets")["db"]["data"] == secret
+        with db.writing("growing the volumes"):
+            for claim in db.objects("persistentvolumeclaims"):
+                db.kubectl("patch", "pvc", claim, "-p", "spec: {resources: {requests: {storage: 64.5Gi}}}")
+            db.kubectl("delete", "statefulset/db", "--cascade=orphan")
+            db.apply()
+            db.apply(persistence={"size": "64.5Gi"})
+        assert db.processes() == before and db.claim_template()["resources"]["requests"] == {"storage": "66048Mi"}
 
 
 def chart_second_restart() -> None:
-    """A rollback during a rollout deletes the last pod while another is away. Here a quota keeps that one away."""
+    """A rollback during a rollout deletes the last pod while another is away."""
     with release("second-restart") as db:
         db.apply()
-        with db.writing("deleting a pod of a bare majority") as flows:
-            db.kubectl("create", "quota", "full", "--hard=pods=0")
-            until("the quota", lambda: db.kubectl("get", "quota/full", "-ojsonpath={.status.hard}"))
+        with db.writing("deleting a pod of a bare majority") as flows, db.no_new_pods():
             db.kubectl("delete", "pod/db-1")
             db.kubectl("delete", "pod/db-2", "--wait=false")
             until("the pod to wait", lambda: "needs this pod" in db.kubectl("logs", "db-2"), 60)
             flows()
-            db.kubectl("delete", "quota/full")
-            # Ends the controller's backoff.
-            db.kubectl("annotate", "statefulset/db", "quota=deleted")
 
 
 def chart_bad_input() -> None:
@@ -180,6 +177,56 @@ def chart_passwords() -> None:
         with db.writing("rolling the passwords back"):
             db.helm("rollback")
         assert db.accepting("default", first) == db.accepting("app", "app-2") == db.accepting("_member", "member-2") == 3
+
+
+def chart_followed_secret() -> None:
+    """No upgrade follows these changes, as under Argo CD or an operator for Secrets."""
+    with release("followed") as db:
+        db.put_secret("auth", {"password": db.login, "app": "app-1"})
+        db.apply(auth={"existingSecret": "auth", "aclUsers": {"app": {"permissions": "~app:* +@read"}}})
+        before = db.processes()
+        with db.writing("changes of the Secret"):
+            db.put_secret("auth", {"app": "app-2"})
+            for pod in db.pods():
+                until("a report", lambda pod=pod: "no password under the key password" in db.kubectl("logs", pod), 120)
+            assert db.accepting("default", db.login) == db.accepting("app", "app-1") == 3
+            db.put_secret("auth", {"password": db.login, "app": "app-2"})
+            until("the new password", lambda: db.accepting("app", "app-2") == 3, 120)
+            assert not db.accepting("app", "app-1")
+            db.put_secret("auth", {"password": db.login})
+            until("the user's removal", lambda: not db.accepting("app", "app-2"), 120)
+            db.cli("db-0", "ACL", "SETUSER", "other", "off")
+            db.put_secret("auth", {"password": db.login, "app": "app-1"})
+            until("a report", lambda: "CONFIG UNSHARE users" in db.kubectl("logs", "db-0"), 120)
+            db.cli("db-0", "CONFIG", "UNSHARE", "users")
+            until("the first password", lambda: db.accepting("app", "app-1") == 3, 120)
+        assert db.processes() == before
+
+
+def chart_interrupted_rotation() -> None:
+    """A wrapper of redis-cli stops the script of db-2 right after the server has retired the old member password."""
+    wrapper = """#!/bin/sh
+        case "$POD_NAME $*" in "db-2 "*"-x CONFIG SET member-password") ;; *) exec /bin/redis-cli "$@" ;; esac
+        words=$(cat)
+        printf %s "$words" | /bin/redis-cli "$@"
+        [ "$words" != member-2 ] || { echo "Interrupted" >/proc/1/fd/1; sleep 86400; }"""
+    with release("interrupted") as db:
+        db.kubectl("create", "configmap", "wrapper", f"--from-literal=redis-cli={wrapper}")
+        db.put_secret("auth", {"password": db.login, "member-password": "member-1"})
+        db.apply(
+            auth={"existingSecret": "auth"},
+            extraEnvVars=[{"name": "PATH", "value": "/wrapper:/bin"}],
+            extraVolumes=[{"name": "wrapper", "configMap": {"name": "wrapper", "defaultMode": 0o555}}],
+            extraVolumeMounts=[{"name": "wrapper", "mountPath": "/wrapper"}],
+        )
+        with db.writing("a rollback in the middle of a rotation"):
+            db.put_secret("auth", {"password": db.login, "member-password": "member-2"})
+            until("the interruption", lambda: "Interrupted" in db.kubectl("logs", "db-2"), 120)
+            db.put_secret("auth", {"password": db.login, "member-password": "member-1"})
+            db.kubectl("delete", "pod/db-2")
+            until("the pod to start", lambda: db.info("db-2").get("group_state") == "member", 120)
+        until("the revocation", lambda: not db.accepting("_member", "member-2"), 120)
+        assert db.accepting("_member", "member-1") == 3
 
 
 @exclusive
@@ -323,12 +370,16 @@ def chart_slow_load() -> None:
 
 
 ALL = [
-    chart_template,
     chart_rollout,
+    chart_upgrade,
+    chart_corrected,
+    chart_volumes,
     chart_second_restart,
     chart_bad_input,
     chart_rendered,
     chart_passwords,
+    chart_followed_secret,
+    chart_interrupted_rotation,
     chart_drain,
     chart_dead_node,
     chart_lost_volume,

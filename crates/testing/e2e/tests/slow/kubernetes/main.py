@@ -16,6 +16,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import chart
+import chart_dependency
+import chart_values
 import data
 import durable
 import manual
@@ -127,12 +129,12 @@ def load_image(server: Path, operator: Path | None, *tags: str) -> None:
 
 
 def main() -> None:
-    alone = {it.__name__: it for it in [*chart.ALL, *durable.ALL, *manual.ALL, *operation.ALL, *data.ALL]}
+    alone = {it.__name__: it for it in [*chart.ALL, *chart_dependency.ALL, *chart_values.ALL, *durable.ALL, *manual.ALL, *operation.ALL, *data.ALL]}
     paired = {it.__name__: it for it in scenarios.ALL}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binaries", nargs=2, metavar=("SERVER", "OPERATOR"), help="build and load the image first")
     parser.add_argument("--server", type=Path, help="the same without the operator, which the chart_ scenarios do not need")
-    parser.add_argument("--released", metavar="DIRECTORY", help="the last release, built in its target/debug, for the scenario upgrade")
+    parser.add_argument("--released", metavar="DIRECTORY", help="the last release, built in its target/debug, for upgrade and chart_upgrade")
     parser.add_argument("--topology", choices=["sentinel", "cluster"])
     parser.add_argument("--jobs", type=int, default=3, help="how many scenarios share the cluster, besides chart_slow_load, which only waits")
     parser.add_argument("names", nargs="*", default=[*alone, *paired], help=" ".join([*alone, *paired]))
@@ -143,7 +145,8 @@ def main() -> None:
     os.environ["BUSYBOX"] = f"{os.environ['KUBE_TOOLS']}/bin/busybox"
     if options.released:
         link("released", options.released)
-        load_image(WORK / "released/target/debug/rubellite", WORK / "released/target/debug/rubellite-operator", RELEASED_IMAGE)
+        built = WORK / "released/target/debug"
+        load_image(built / "rubellite", None if options.server else built / "rubellite-operator", RELEASED_IMAGE)
     if options.server:
         link("server", options.server)
         load_image(options.server, None, IMAGE, NEXT_IMAGE)

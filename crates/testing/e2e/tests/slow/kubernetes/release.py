@@ -2,12 +2,14 @@
 
 import contextlib
 import json
+import re
 import secrets
 import subprocess
 import threading
 import time
 from collections.abc import Iterator
-from typing import Any
+from pathlib import Path
+from typing import Any, TypeVar
 
 from deployment import Deployment
 from kube import IMAGE, ROOT, Failed, get, kubectl, restricted_namespace, run, until
@@ -19,6 +21,9 @@ CHART = ROOT / "utils/kubernetes/group-chart"
 def image(name: str) -> dict[str, str]:
     repository, tag = name.split(":")
     return {"repository": repository, "tag": tag}
+
+
+MISSING_IMAGE = image(f"{IMAGE}-typo") | {"pullPolicy": "Never"}
 
 
 @contextlib.contextmanager
@@ -35,6 +40,7 @@ class Release(Deployment):
     def __init__(self, namespace: str, name: str) -> None:
         super().__init__(namespace, threading.Barrier(1), name)
         self.namespace, self.login = namespace, secrets.token_hex(8)
+        self.chart: Path = CHART
         # No scenario disturbs node-1, so several can run at once.
         self.values: dict[str, Any] = {
             "fullnameOverride": name,
@@ -44,11 +50,12 @@ class Release(Deployment):
             "resources": {"requests": {"cpu": "10m"}, "limits": {"memory": "256Mi"}},
         }
 
-    def helm(self, command: str, *words: str, stdin: str = "") -> None:
-        run("helm", "-n", self.namespace, command, self.name, *words, stdin=stdin)
+    def helm(self, command: str, *words: str, stdin: str = "") -> str:
+        return run("helm", "-n", self.namespace, command, self.name, *words, stdin=stdin)
 
-    def submit(self, **values: object) -> None:
-        self.helm("upgrade", str(CHART), "--install", "-f-", stdin=json.dumps(self.values | values))
+    def submit(self, **values: object) -> str:
+        """Returns the notes."""
+        return self.helm("upgrade", str(self.chart), "--install", "-f-", stdin=json.dumps(self.values | values))
 
     def apply(self, **values: object) -> None:
         start = time.monotonic()
@@ -92,6 +99,31 @@ class Release(Deployment):
 
         until(f"{self.name} to settle", is_whole)
 
+    def maxmemory(self) -> set[int]:
+        return {int(self.connect(pod)("CONFIG", "GET", "maxmemory")[1]) for pod in self.pods()}
+
+    def claim_template(self) -> Any:
+        return get(f"/apis/apps/v1/namespaces/{self.namespace}/statefulsets/{self.name}")["spec"]["volumeClaimTemplates"][0]["spec"]
+
+    @contextlib.contextmanager
+    def no_new_pods(self) -> Iterator[None]:
+        """A quota keeps deleted pods away."""
+        self.kubectl("create", "quota", "full", "--hard=pods=0")
+        until("the quota", lambda: self.kubectl("get", "quota/full", "-ojsonpath={.status.hard}"))
+        yield
+        self.kubectl("delete", "quota/full")
+        # Ends the controller's backoff.
+        self.kubectl("annotate", f"statefulset/{self.name}", "quota=deleted")
+
+    def repair_as_advised(self, advice: str) -> None:
+        """Runs the command that Helm has printed for a group that is down."""
+        (command,) = re.findall(r"kubectl -n \S+ delete pods[ a-z0-9-]+", advice)
+        run(*command.split())
+        self.settle()
+
+    def wait_for_missing_image(self) -> None:
+        until("three pods without an image", lambda: json.dumps(self.pods()).count('"reason": "ErrImageNeverPull"') == 3)
+
     def accepting(self, user: str, password: str) -> int:
         """The number of members that accept a login."""
         count = 0
@@ -104,10 +136,13 @@ class Release(Deployment):
         return count
 
 
+R = TypeVar("R", bound=Release)
+
+
 @contextlib.contextmanager
-def release(prefix: str) -> Iterator[Release]:
+def release(prefix: str, kind: type[R] = Release) -> Iterator[R]:
     """A release that is not yet installed, in a new namespace."""
-    db = Release(f"{prefix}-{secrets.token_hex(2)}", "db")
+    db = kind(f"{prefix}-{secrets.token_hex(2)}", "db")
     restricted_namespace(db.namespace)
     try:
         yield db
