@@ -10,11 +10,12 @@ from kube import IMAGE, run
 from release import CHART, image, refused
 
 BASE = {"image": image(IMAGE), "auth": {"password": "hunter2"}}
-SELECTOR = {"app.kubernetes.io/name": "rubellite", "app.kubernetes.io/instance": "db", "app.kubernetes.io/component": "member"}
+SELECTOR = {"app.kubernetes.io/name": "rubellite", "app.kubernetes.io/instance": "values", "app.kubernetes.io/component": "member"}
 
 
 def render(**values: object) -> str:
-    return run("helm", "template", "db", CHART, "-f-", stdin=json.dumps(BASE | values))
+    """The release's name differs from that of the guide, which runs in the same namespace."""
+    return run("helm", "template", "values", CHART, "-f-", stdin=json.dumps(BASE | values))
 
 
 def objects(**values: object) -> dict[str, Any]:
