@@ -21,7 +21,7 @@ pub fn between_slots(link: &mut Link) -> Result<Option<Finding>> {
             let commands = Vec::from_iter(keys.iter().map(|key| vec![b"TS.INFO".as_slice(), key]));
             for (key, series) in keys.iter().zip(link.pipeline(&commands)?) {
                 // A key that is gone by now has another error.
-                if let Some(refusal) = series.as_error().filter(|it| !it.starts_with(b"ERR TSDB")) {
+                if let Some(refusal) = series.as_error().filter(|it| !String::from_utf8_lossy(it).contains("TSDB:")) {
                     return Err(link.refused(&["TS.INFO"], refusal));
                 }
                 let source = series.field("sourceKey").and_then(Value::as_bytes);
