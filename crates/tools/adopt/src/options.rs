@@ -149,6 +149,7 @@ pub fn read(mut arguments: Arguments) -> Result<Request, String> {
     let growth = read_growth(&mut arguments, verb)?;
     let folder = arguments.path("--dir")?.unwrap_or_else(|| FOLDER.into());
     let base_port = arguments.number("--base-port", 1..=u16::MAX)?.unwrap_or(BASE_PORT);
+    arguments.reads_profile = false;
     let access = Access::from_arguments(&mut arguments, Duration::from_secs(10))?;
     Ok(Request { verb, access, folder, base_port, apply, stops_old, force, drops_socket, growth })
 }

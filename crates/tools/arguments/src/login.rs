@@ -62,9 +62,13 @@ impl Arguments {
         let is_given = server.password.is_some();
         let variable = ["REDISCLI_AUTH", "VALKEYCLI_AUTH"].into_iter().find_map(std::env::var_os);
         server.password = server.password.or(variable.map(OsStringExt::into_vec));
-        Profile::from_environment()?.inspect(|profile| profile.complete(&mut server));
+        self.profile()?.inspect(|profile| profile.complete(&mut server));
         server.prepare()?;
         Ok((server, is_given))
+    }
+
+    pub fn profile(&self) -> Result<Option<Profile>, String> {
+        if self.reads_profile { Profile::from_environment() } else { Ok(None) }
     }
 
     pub fn sentinel_login(&mut self) -> SentinelLogin {

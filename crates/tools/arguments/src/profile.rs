@@ -34,6 +34,8 @@ pub struct Profile {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     Silent,
+    /// It belongs to a deployment with another name.
+    Foreign,
     /// It refuses the login, is empty, or has been removed.
     Answers,
     Member,
@@ -143,8 +145,8 @@ impl Profile {
         let mut best = (Rank::Silent, &addresses[0]);
         'search: for batch in addresses.chunks(PROBES_AT_ONCE).filter(|_| addresses.len() > 1) {
             let start = |address: &Address| {
-                let (server, address) = (server.clone(), address.clone());
-                std::thread::Builder::new().spawn(move || rank(&server, &address)).ok()
+                let (server, address, name) = (server.clone(), address.clone(), self.name());
+                std::thread::Builder::new().spawn(move || rank(&server, &address, name)).ok()
             };
             for (probe, address) in Vec::from_iter(batch.iter().map(start)).into_iter().zip(batch) {
                 let rank = probe.and_then(|probe| probe.join().ok().flatten()).unwrap_or(Rank::Silent);
@@ -153,6 +155,13 @@ impl Profile {
                     break 'search;
                 }
             }
+        }
+        if best.0 == Rank::Foreign {
+            let name = self.name().unwrap_or_default();
+            return Err(format!(
+                "{VARIABLE} describes {name}, but {} belongs to a deployment with another name",
+                best.1
+            ));
         }
         if let Address::Tcp { host, port } = best.1 {
             (server.host, server.port) = (host.clone(), *port);
@@ -181,13 +190,15 @@ impl Profile {
     }
 }
 
-fn rank(server: &Server, address: &Address) -> Option<Rank> {
+fn rank(server: &Server, address: &Address, name: Option<String>) -> Option<Rank> {
     let timeout = Some(PROBE_TIMEOUT);
     let options = Options { connect_timeout: timeout, read_timeout: timeout, ..Options::new(server.security.clone()) };
     let mut client = Client::connect(address, &options).ok()?;
     server.log_in(&mut client).ok()?;
     let info = Fields::of_info(&client.call(&["INFO", "all"]).ok()?);
+    let found = info.get("group_name").or(info.get("cluster_name")).filter(|it| !it.is_empty());
     Some(match info.text("durability_state") {
+        _ if found.is_some() && found != name.as_deref() => Rank::Foreign,
         _ if info.is("group_state", "removed") || info.is("cluster_node_state", "removed") => Rank::Answers,
         "leading" if info.kind() == Some(Kind::Primary) && info.readiness().is_ok() => Rank::Primary,
         _ if info.number("durability_version") > 0 => Rank::Member,

@@ -18,6 +18,8 @@ pub struct Arguments {
     pub operands: VecDeque<OsString>,
     /// What the flags of [`crate::login`] say.
     pub server: Server,
+    /// A tool whose server is not one of ours clears this.
+    pub reads_profile: bool,
     values: BTreeMap<&'static str, Vec<OsString>>,
     declared: &'static [Flags],
     /// The error for a missing operand.
@@ -32,7 +34,8 @@ impl AsMut<Server> for Arguments {
 
 impl Arguments {
     pub(crate) fn new(declared: &'static [Flags], expected: String) -> Arguments {
-        Arguments { operands: VecDeque::new(), server: Server::default(), values: BTreeMap::new(), declared, expected }
+        let (operands, server, values) = Default::default();
+        Arguments { operands, server, reads_profile: true, values, declared, expected }
     }
 
     pub(crate) fn find(&self, name: &str) -> Option<&'static Flag<Arguments>> {

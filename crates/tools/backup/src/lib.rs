@@ -33,8 +33,8 @@ use node::server::Server;
 
 use self::job::Job;
 use self::live::Writer;
-pub use self::options::RESTORE_FLAGS;
 use self::options::Options;
+pub use self::options::RESTORE_FLAGS;
 use self::output::{complain, failed, say};
 
 /// Builds an empty server without threads or sockets, which can hold this base and saves to `dump`. A cluster node

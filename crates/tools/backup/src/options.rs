@@ -46,7 +46,11 @@ pub struct Options {
 /// A URI's login applies in its place among the flags, so a later `-a` overrides it.
 fn take_target(arguments: &mut Arguments, words: &[OsString]) -> Result<usize, String> {
     let taken = arguments.store("--into", "<server>", words)?;
-    arguments.server.take_place(bytes(&words[0])).map(|()| taken)
+    // It stays unset, so that an address from another flag can be refused.
+    let is_named = arguments.server.is_named;
+    arguments.server.take_place(bytes(&words[0]))?;
+    arguments.server.is_named = is_named;
+    Ok(taken)
 }
 
 pub const RESTORE_FLAGS: Flags = &[
@@ -135,6 +139,7 @@ impl Options {
             ),
             (!is_live && (*replaces || *is_dry_run), "--replace and --dry-run need --into"),
             (is_live && !options.addresses.is_empty(), "--address cannot be used with --into"),
+            (arguments.server.is_named, "-h, -p, -s and -u are for a restore without a URL; see --help"),
             (arguments.server.db != 0, "--into takes no database: keys return to their own, which --db selects"),
             (
                 options.drops_ttls && options.extends_ttls(),

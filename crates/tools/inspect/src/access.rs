@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arguments::login::SentinelLogin;
-use arguments::profile::Profile;
 use arguments::{Arguments, Login, Server};
 use client::{Address, Client, Error, Options};
 use resp::error::common::is_unknown_command;
@@ -125,7 +124,7 @@ impl Access {
     pub fn from_arguments(arguments: &mut Arguments, patience: Duration) -> Result<Access, String> {
         arguments.take_server()?;
         let mut access = Access::from_login(arguments, patience)?;
-        Profile::from_environment()?.map_or(Ok(()), |profile| profile.choose(&mut access.server))?;
+        arguments.profile()?.map_or(Ok(()), |profile| profile.choose(&mut access.server))?;
         Ok(access)
     }
 

@@ -33,7 +33,8 @@ impl Record {
             text => Fields::of_lines(&text.map_err(Error::file(&path))?),
         };
         let (mut record, named) = (Record { path, fields, _lock: lock }, request.access.server.address());
-        let is_ours = [record.addresses("named"), record.addresses("servers")].concat().contains(&named);
+        let known = [record.addresses("named"), record.addresses("servers")].concat();
+        let is_ours = known.iter().any(|it| *it == named || request.listed.contains(it));
         let path = record.path.display();
         ensure!(record.is_new() || is_ours, "{path} is about other servers. Name one of those, or another --dir");
         if record.is_new() {

@@ -40,8 +40,9 @@ pub fn run(request: &Request) -> Result<()> {
             Ok(roll) => return roll.carry_out(request, record),
             // The server that an interrupted run has restarted last may still be stopping, loading or joining.
             Err(Error::Unhealthy { .. }) => {}
-            Err(Error::Survey(_) | Error::Check(_) | Error::Connect { .. } | Error::Connection { .. }) if !has_hook => {
-            }
+            Err(Error::Survey(_) | Error::Connect { .. } | Error::Connection { .. }) if !has_hook => {}
+            // With `--apply`, the checks are repeated after the wait.
+            Err(Error::Check(_)) if !has_hook && request.apply => {}
             Err(error) => return Err(error),
         }
     }

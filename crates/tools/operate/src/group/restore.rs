@@ -65,10 +65,12 @@ pub fn run(request: &Request, typed: Option<&str>, backups: Backups) -> Result<(
     if record.is_at("done") {
         let restored = record.fields.get("time").or(time.as_deref()).unwrap_or_default();
         let is_ours = |id: String| record.fields.text("lineage").split(' ').any(|it| it == id);
-        if survey(request)?.data().filter_map(lineage).any(is_ours) {
+        let (picture, is_repeatable) = (survey(request)?, typed == Some(LATEST));
+        // After a later loss of data, `latest` asks for another restore.
+        let is_intact = !is_repeatable || picture.data().all(|it| it.is_replica() || it.readiness().is_ok());
+        if is_intact && picture.data().filter_map(lineage).any(is_ours) {
             return say(&format!("The restore to {restored} has already finished. Nothing was changed."));
         }
-        let is_repeatable = typed == Some(LATEST);
         ensure!(
             is_repeatable,
             "a restore to {restored} has finished before, but no server continues its data. {AGAIN}"
@@ -98,7 +100,9 @@ impl Restore<'_> {
         let is_exchanged = self.check(readings.as_ref())?;
         let (url, standbys) = (self.record.fields.text("archive").to_owned(), self.record.addresses("standbys"));
         let founders = joined(&self.servers[..founders(&self.record)], ", ");
-        let time = self.time.as_deref().filter(|it| *it != LATEST).unwrap_or("the latest archived time");
+        // A rerun keeps the snapshot that it has prepared.
+        let time = self.time.as_deref().filter(|it| *it != LATEST).or(self.record.fields.get("time"));
+        let time = time.unwrap_or("the latest archived time");
         let (what, who, noun, then) = match (&self.time, self.is_cluster()) {
             (None, _) => {
                 ("the lost shards of ", &*founders, "blank node", "forget the lost nodes, and attach the replicas")

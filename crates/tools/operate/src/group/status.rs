@@ -58,7 +58,11 @@ fn check(server: &Server) -> Result<()> {
     if server.is_member() || server.is_in_cluster() {
         check_directory(server)?;
     }
-    if server.holds_data() && !server.is_replica() { check_writes(server) } else { Ok(()) }
+    if !server.holds_data() || server.is_replica() {
+        return Ok(());
+    }
+    ensure!(!info.is("serving_write_error", "OOM"), "{address} has reached maxmemory, and refuses writes with OOM");
+    check_writes(server)
 }
 
 /// A cluster's nodes know each other by IP address, and the operator knows them by name.

@@ -57,7 +57,10 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
             {
                 told.file.arguments(item).next().is_none()
             }
-            _ => servers[at].shares(item) || !can_read && !may_have_changed(&servers[at], item),
+            _ => {
+                let is_argument = servers[at].info.text("config_arguments").split(',').any(|it| it == item);
+                servers[at].shares(item) || (is_argument || !can_read) && !may_have_changed(&servers[at], item)
+            }
         };
         let ignored = Vec::from_iter(servers[at].info.text("config_ignored").split(','));
         let unsaved = unsaved(&told, &ignored, is_kept).join(", ");

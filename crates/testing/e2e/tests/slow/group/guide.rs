@@ -68,7 +68,8 @@ fn the_guide_runs_as_it_is_printed() {
     // The lowest address is the first primary. A failover shows that the Sentinels have the new password too.
     deployment.lose("db1", Loss::Silent);
     deployment.run("eventually app db2 SET failover survived; test $(rubellite cli ROLE | head -1) = master");
-    deployment.run("status=0; rubellite status >shown || status=$?; test $status = 1; grep 'db1:6379.*unreachable' shown");
+    deployment
+        .run("status=0; rubellite status >shown || status=$?; test $status = 1; grep 'db1:6379.*unreachable' shown");
     deployment.bring_back("db1");
 
     deployment.lose("db3", Loss::Silent);

@@ -37,6 +37,9 @@ fn status_and_cli_work_while_any_member_is_down() {
         group.set_running(at, true);
         run(&group, "group wait").success();
     }
+    run(&group, "cli CONFIG SET maxmemory 1").success();
+    e2e::wait::until("the refusal", || run(&group, "status").stdout.contains("refuses writes with OOM"));
+    run(&group, "cli CONFIG SET maxmemory 0").success();
     run(&group, "cli CONFIG SET min-replicas-to-write 99").success();
     let status = run(&group, "status");
     assert!(status.stdout.contains("refuses writes"), "{}", status.stdout);
@@ -54,6 +57,13 @@ fn an_address_or_a_directory_outranks_the_profile() {
     assert_fails(run(&group, "group switch --apply"), 2, "needs HOST:PORT");
     assert_fails(run(&group, "restore --to-time 1 --match x --apply"), 1, "--match needs the URL");
     assert_fails(run(&group, "restore file:///none out --apply"), 1, "--apply is for a restore without a URL");
+    let (into, member) = (other.address(), group.servers[0].port());
+    assert_fails(run(&group, &format!("restore file:///none --into {into} -p {member}")), 1, "without a URL");
+
+    let text = fs::read_to_string(group.file("main.conf")).unwrap();
+    let name = format!("group {} ", group.servers[0].info("group_name"));
+    fs::write(group.file("main.conf"), text.replace(&name, "group staging ")).unwrap();
+    assert_fails(run(&group, "restart --apply"), 2, "a deployment with another name");
 }
 
 #[test]
