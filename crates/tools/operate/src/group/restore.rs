@@ -30,8 +30,10 @@ use super::record::Record;
 use super::shards::{self, Lost};
 use super::{files, room};
 use crate::error::{Error, Result};
+use crate::link::Link;
 use crate::screen::say;
 use crate::upgrade::operation::Operation;
+use crate::upgrade::preflight;
 use crate::wait::Seen;
 
 const LATEST: &str = "latest";
@@ -391,6 +393,7 @@ fn describe(request: &Request, record: &mut Record, only_lost: bool, backups: Ba
         check_release(server)?;
         if lost.as_ref().is_none_or(|lost| at < lost.shards.len()) {
             files::check_restart(request, server)?;
+            preflight::check_configuration(&mut Link::open(&request.access, &server.address)?, server)?;
         }
     }
     record.set_addresses("servers", &Vec::from_iter(servers.iter().map(|server| server.address.clone())));

@@ -95,6 +95,19 @@ fn refused_files(link: &mut Link, name: &str, server: &Server, ours: &Release) -
     Ok(is_certain.then(|| cannot_restart(name, &report)))
 }
 
+/// Before a task that replaces a server's state files, which may be damaged. It also passes if no check is possible.
+pub fn check_configuration(link: &mut Link, server: &Server) -> Result<()> {
+    let report = Fields::of_reply(&link.try_ask(&CHECK)?);
+    let has_run = !report.text("rubellite_version").is_empty() && !server.info.text("config_file").is_empty();
+    let is_in_state = ["Group: ", "Cluster: ", "Shared configuration: ", "the users, the cluster"]
+        .iter()
+        .any(|start| report.text("reason").starts_with(start));
+    if has_run && !report.is("result", "ok") && !is_in_state {
+        return Err(cannot_restart(&server.address.to_string(), &report));
+    }
+    Ok(())
+}
+
 fn cannot_restart(name: &str, report: &Fields) -> Error {
     Error::Check(shown(&format!("{name} cannot restart: {}", report.text("reason"))))
 }

@@ -183,6 +183,18 @@ fn a_restore_plans_anew_and_keeps_the_owner_of_the_files() {
 }
 
 #[test]
+fn a_restore_stops_no_member_if_one_could_not_start_again() {
+    let group = Operator::start();
+    let (options, file) = (backed_up(&group), group.servers[1].file("main.conf"));
+    fs::write(&file, fs::read_to_string(&file).unwrap() + "logfile /no/such/directory/log\n").unwrap();
+    assert_fails(
+        group.run("restore", 0, &format!("{options} --apply --shell sh --service false")),
+        1,
+        "cannot restart",
+    );
+}
+
+#[test]
 fn a_restore_stops_no_member_if_it_cannot_exchange_the_files() {
     require::root();
     let group = Operator::start();
