@@ -41,9 +41,17 @@ fn refill(cluster: &mut Operator, lines: &[usize]) {
 
 /// A node may redirect or refuse, but not deny a key.
 fn assert_none_is_missing(cluster: &Operator, name: &str) {
-    let leaders = cluster.running().filter(|it| it.info("durability_state") == "leading");
-    for (node, key) in leaders.flat_map(|node| keys(name, 12).into_iter().map(move |key| (node, key))) {
-        assert_ne!(node.run(&format!("EXISTS {key}")).to_string(), "(integer) 0", "{key}");
+    for node in cluster.running().filter(|it| it.info("durability_state") == "leading") {
+        // Until it has a replica, its reads wait for a commit.
+        if node.info("durability_copies") == "1" {
+            let nodes = node.run("CLUSTER NODES").text();
+            let has_slots = nodes.lines().any(|line| line.contains("myself") && !line.ends_with("connected"));
+            assert!(!has_slots || node.run("INFO keyspace").text().contains("db0:"), "{nodes}");
+            continue;
+        }
+        for key in keys(name, 12) {
+            assert_ne!(node.run(&format!("EXISTS {key}")).to_string(), "(integer) 0", "{key}");
+        }
     }
 }
 

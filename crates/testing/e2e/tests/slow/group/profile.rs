@@ -53,7 +53,7 @@ fn an_address_or_a_directory_outranks_the_profile() {
     other.connect().expect("GET key", "\"elsewhere\"");
     assert_eq!(run(&group, "cli EXISTS key").success(), "0\n");
     assert_fails(run(&group, "status --dir none"), 1, "none");
-    assert_fails(run(&group, "upgrade --dir none --apply"), 2, "none");
+    assert_fails(run(&group, "upgrade --dir none --apply"), 1, "none");
     assert_fails(run(&group, "group switch --apply"), 2, "needs HOST:PORT");
     assert_fails(run(&group, "restore --to-time 1 --match x --apply"), 1, "--match needs the URL");
     assert_fails(run(&group, "restore file:///none out --apply"), 1, "--apply is for a restore without a URL");
