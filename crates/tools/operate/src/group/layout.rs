@@ -12,6 +12,7 @@ use super::plan::{WAIT, ensure};
 use crate::error::Result;
 use crate::screen::say;
 use crate::upgrade::fleet::{DEPTH, address_of};
+use crate::upgrade::members::lost_node;
 
 pub struct Layout {
     /// The named server comes first.
@@ -42,6 +43,11 @@ impl Layout {
     pub fn read(request: &Request) -> Result<Layout> {
         let layout = Layout::of(survey(request)?)?;
         layout.check_kind(request)?;
+        let is_complete = request.listed.len() <= layout.members.len() && lost_node(&layout.picture).is_none();
+        ensure!(
+            is_complete || !layout.is_cluster,
+            "a node is blank, or not in the cluster. Run `rubellite cluster` first"
+        );
         check_login(request, &layout.picture).map(|()| layout)
     }
 

@@ -17,6 +17,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 
 use client::Address;
+use cluster_admin::health::uncovered;
 use discovery::Fields;
 use inspect::picture::{Server, order};
 use statefile::SHARED;
@@ -69,7 +70,9 @@ pub fn run(request: &Request, typed: Option<&str>, backups: Backups) -> Result<(
         let is_ours = |id: String| record.fields.text("lineage").split(' ').any(|it| it == id);
         let (picture, is_repeatable) = (survey(request)?, typed == Some(LATEST));
         // After a later loss of data, `latest` asks for another restore.
-        let is_intact = !is_repeatable || picture.data().all(|it| it.is_replica() || it.readiness().is_ok());
+        let has_all_slots =
+            picture.cluster().is_none() || uncovered(picture.data().filter_map(Server::myself)).is_empty();
+        let is_intact = !is_repeatable || has_all_slots;
         if is_intact && picture.data().filter_map(lineage).any(is_ours) {
             return say(&format!("The restore to {restored} has already finished. Nothing was changed."));
         }

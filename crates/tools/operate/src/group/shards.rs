@@ -65,6 +65,10 @@ pub fn describe(
     for Member { name, report, .. } in survey.listed() {
         ensure!(!url.is_empty(), "{} has no archive-url", donor.name);
         ensure!(report.info.is("archive_url", url), "{name} has another archive-url than {}", donor.name);
+        // The archive may be that of another cluster with the same slots.
+        let is_failing =
+            only_lost && report.nodes.len() > 1 && matches!(report.info.text("archive_state"), "failing" | "fenced");
+        ensure!(!is_failing, "{name} cannot write {url}, so that may not be this cluster's backup. See ARCHIVE STATUS");
     }
 
     let mut lines = Vec::from_iter(layout.lines.into_iter().map(|line| line.addresses));

@@ -62,6 +62,7 @@ fn check(server: &Server) -> Result<()> {
         return Ok(());
     }
     ensure!(!info.is("serving_write_error", "OOM"), "{address} has reached maxmemory, and refuses writes with OOM");
+    ensure!(["", "none"].contains(&info.text("paused_actions")), "{address} has paused its clients");
     check_writes(server)
 }
 

@@ -59,6 +59,7 @@ pub fn read(names: &[String], picture: &Picture, outdated: &Outdated) -> Result<
     let (open, gaps) = (open_slots(nodes()), uncovered(nodes()));
     problems.extend((!open.is_empty()).then(|| format!("slots are migrating: {open}")));
     problems.extend((nodes().next().is_some() && !gaps.is_empty()).then(|| format!("no node serves the slots {gaps}")));
+    problems.extend(lost_node(picture).map(|it| format!("a blank server has the address of the node {}", it.id)));
     if !problems.is_empty() {
         return Err(problems);
     }
@@ -73,6 +74,12 @@ pub fn read(names: &[String], picture: &Picture, outdated: &Outdated) -> Result<
         };
     }
     Ok(members)
+}
+
+/// A node of a named cluster that was wiped. No survey finds it, and its shard lacks a copy until it is refilled.
+pub fn lost_node(picture: &Picture) -> Option<&Node> {
+    let views = picture.data().filter(|it| it.info.get("cluster_name").is_some());
+    views.flat_map(|it| &it.nodes).find(|node| node.has_flag("noaddr"))
 }
 
 /// The first reason against a step that a server gives, as a clause after its name.

@@ -166,3 +166,19 @@ fn blank_nodes_get_the_latest_data_and_a_rehearsal_leaves_the_archive_alone() {
     [kept, load].iter().for_each(|load| load.verify_at(&production.endpoint()));
     flush(&production);
 }
+
+#[test]
+fn no_task_overlooks_a_blank_node_or_takes_a_shard_of_another_cluster() {
+    let mut first = Operator::start_cluster();
+    flush(&first);
+    (0..9).for_each(|at| first.set_running(at, false));
+    let mut second = first.start_twin();
+    let primary = second.servers[..3].iter().position(|it| it.info("role") == "master").unwrap();
+    second.servers[primary].wait_for_info("archive_state", "failing");
+    refill(&mut second, &[6]);
+    wait::until("the peers to notice", || second.servers[0].run("CLUSTER NODES").text().matches("noaddr").count() == 3);
+    assert_fails(second.run("restart", 0, "--apply"), 1, "a node is blank");
+    assert_fails(second.run("rotate-password", 0, "--new-password-file password --apply"), 1, "a node is blank");
+    let restore = second.run("restore", 0, &format!("--lost-shards {NO_SERVICE}"));
+    assert_fails(restore, 1, "may not be this cluster's backup");
+}
