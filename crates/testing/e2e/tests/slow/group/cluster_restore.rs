@@ -42,8 +42,8 @@ fn refill(cluster: &mut Operator, lines: &[usize]) {
 /// A node may redirect or refuse, but not deny a key.
 fn assert_none_is_missing(cluster: &Operator, name: &str) {
     for node in cluster.running().filter(|it| it.info("durability_state") == "leading") {
-        // Until it has a replica, its reads wait for a commit.
-        if node.info("durability_copies") == "1" {
+        // Without its replicas or witnesses, its reads wait for a commit.
+        if cluster.running().count() < cluster.servers.len() || node.info("durability_copies") != "3" {
             let nodes = node.run("CLUSTER NODES").text();
             let has_slots = nodes.lines().any(|line| line.contains("myself") && !line.ends_with("connected"));
             assert!(!has_slots || node.run("INFO keyspace").text().contains("db0:"), "{nodes}");
