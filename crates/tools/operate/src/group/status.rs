@@ -61,7 +61,9 @@ fn check(server: &Server) -> Result<()> {
     if !server.holds_data() || server.is_replica() {
         return Ok(());
     }
-    ensure!(!info.is("serving_write_error", "OOM"), "{address} has reached maxmemory, and refuses writes with OOM");
+    let counted = info.number("used_memory").saturating_sub(info.number("mem_not_counted_for_evict"));
+    let is_full = (1..counted).contains(&info.number("maxmemory")) && info.is("maxmemory_policy", "noeviction");
+    ensure!(!is_full, "{address} has reached maxmemory, and refuses writes with OOM");
     ensure!(["", "none"].contains(&info.text("paused_actions")), "{address} has paused its clients");
     check_writes(server)
 }
