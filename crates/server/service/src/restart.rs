@@ -9,10 +9,9 @@ use node::life::shutdown::Wish;
 use node::run::admission::login;
 use node::run::call::{Call, Done};
 use node::server::Server;
-use resp::Error;
+use resp::error::server::{NO_RESTART, cannot_restart};
 use resp::reply::Reply;
 
-const NO_CHECKER: Error = Error::fixed("ERR This server cannot restart itself");
 const UNSAVED: &str =
     "the data are neither saved nor replicated. Turn on the AOF or save points, or use SHUTDOWN RESTART SAVE";
 const UNSOUND_AOF: &str = "the AOF lacks some of the data. See INFO persistence";
@@ -39,12 +38,8 @@ pub struct Report {
 
 impl Report {
     pub(crate) fn require(&self) -> Done {
-        if self.result == "ok" { Ok(()) } else { Err(refusal(&self.reason)) }
+        if self.result == "ok" { Ok(()) } else { Err(cannot_restart(&self.reason)) }
     }
-}
-
-pub(crate) fn refusal(reason: &str) -> Error {
-    Error::foreign(format!("ERR The server cannot restart: {}", reason.replace(char::is_control, " ")).as_bytes())
 }
 
 /// Runs the check for a command, which is parked meanwhile and then called again.
@@ -52,7 +47,7 @@ pub(crate) fn check(call: &mut Call<'_, '_>, answer: impl FnOnce(Report, &mut Re
     let (server, control) = (call.executor.server, call.executor.control());
     // A restart undoes unsaved revocations.
     login::check_admin(server, &control, call.client)?;
-    let checker = server.features.get::<Checker>().ok_or(NO_CHECKER)?.0.clone();
+    let checker = server.features.get::<Checker>().ok_or(NO_RESTART)?.0.clone();
     call.run_task(|task| async move {
         let report = task.task().compute(true, move || checker(&control)).await;
         let mut reply = task.task().reply();

@@ -170,7 +170,7 @@ fn check_and_restart(call: &mut Call<'_, '_>, asked: Wish) -> Done {
     };
     // After a failover, the data are replicated.
     match restart::data_at_risk(server, &control, wish).filter(|_| !shutdown::fails_over(server, &control, wish)) {
-        Some(why) => return Err(restart::refusal(why)),
+        Some(why) => return Err(error::server::cannot_restart(why)),
         None => request(call, wish),
     }
     Ok(())

@@ -53,7 +53,7 @@ impl Findings {
         let report = Fields::of_reply(&reply);
         let found = Release::of_check(&report);
         match reply.as_error() {
-            Some(error) if error.starts_with(b"ERR unknown") => {
+            Some(error) if resp::error::common::is_unknown_command(error) => {
                 self.need_hook
                     .push(format!("{name} runs {}, and lacks CONFIG CHECK", shown(&Release::of(server).to_string())));
             }
