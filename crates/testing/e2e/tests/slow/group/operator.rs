@@ -135,7 +135,7 @@ impl Operator {
     /// The group ports or the nodes, for the default user.
     pub fn endpoint(&self) -> Endpoint {
         if self.is_cluster {
-            return Endpoint::servers(self.running());
+            return Endpoint::ports(Discovery::Servers, self.running().map(Server::port));
         }
         Endpoint::ports(Discovery::Servers, self.servers[..STANDBY].iter().map(|it| members::front(it).port()))
     }
