@@ -63,12 +63,9 @@ pub fn run(request: &Request, ours: Release, open_directory: OpenDirectory) -> R
 fn table(names: &[String], picture: &Picture) -> String {
     let rows = names.iter().zip(&picture.servers).map(|(name, server)| {
         let release = if server.info.is_empty() { server.silence() } else { Release::of(server).to_string() };
-        [name.clone(), server.role().to_owned(), release]
+        [format!("  {name}"), server.role().to_owned(), release]
     });
-    let rows: Vec<[String; 3]> = rows.collect();
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let (name, role) = (width(0), width(1));
-    rows.iter().map(|row| format!("  {:name$}  {:role$}  {}\n", row[0], row[1], row[2])).collect()
+    screen::table(&Vec::from_iter(rows))
 }
 
 fn plan(members: &Members, steps: &[Step], homes: &[usize]) -> String {
