@@ -25,12 +25,23 @@ def regions(page: str) -> dict[str, str]:
     return dict(REGION.findall(page))
 
 
-def figures(page: str, region: str, row: str, measure: str) -> tuple[float, float]:
-    """Our figure and the peer's, from one cell."""
+def cells(page: str, region: str, row: str, measure: str) -> tuple[str, str]:
+    """The cell with both figures, and the next one, which has their ratio."""
     for table in re.findall(r"(?:^\|.*\n)+", regions(page).get(region, ""), re.M):
         header, _, *body = ([cell.strip() for cell in line.split("|")[1:-1]] for line in table.splitlines())
-        for cells in body:
-            if cells[0] == row and measure in header:
-                ours, peer = cells[header.index(measure)].replace(",", "").split(" / ")
-                return float(ours), float(peer)
+        for line in body:
+            if line[0] == row and measure in header:
+                column = header.index(measure)
+                return line[column], line[column + 1]
     sys.exit(f"the region `{region}` of {PAGE.name} has no row `{row}` with `{measure}`")
+
+
+def figures(page: str, region: str, row: str, measure: str) -> tuple[float, float]:
+    """Our figure and the peer's, from one cell."""
+    ours, peer = cells(page, region, row, measure)[0].replace(",", "").split(" / ")
+    return float(ours), float(peer)
+
+
+def is_noisy(page: str, region: str, row: str, measure: str) -> bool:
+    """Whether the page withholds the ratio of these figures because of their noise."""
+    return cells(page, region, row, measure)[1] == "noisy"

@@ -4,6 +4,7 @@
   benches/readme.py
 
 The README gets one table of measured figures, one sentence on where Rubellite is slower, and the chart.
+Figures that the page marks as noisy are left out.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ import re
 import sys
 import textwrap
 
-from page import PAGE, figures, regions, replace_region
+from page import PAGE, figures, is_noisy, regions, replace_region
 from server import ROOT
 from table import RATE, rounded
 
@@ -21,7 +22,7 @@ README = ROOT / "README.md"
 LINK = PAGE.relative_to(ROOT)
 # Each row of the README's table, with the region, row and measure that it has on the page.
 TABLE = {
-    "Cache with pipelining, commands per second": ("apps", "cache", RATE.name),
+    "Cache with pipelining, server pinned to one core, commands per second": ("apps-per-core", "cache", RATE.name),
     "Cache without pipelining, commands per second": ("apps-unpipelined", "cache", RATE.name),
     "Memory for that cache of a million keys, MB": ("apps", "cache", "Memory, MB"),
     "Server CPU per BullMQ job, µs": ("libraries", "BullMQ", "Server CPU per job, µs"),
@@ -49,7 +50,8 @@ def introduction(conditions: str) -> str:
 
 
 def table(page: str) -> str:
-    rows = (f"| {label} | {' | '.join(map(rounded, figures(page, *cell)))} |" for label, cell in TABLE.items())
+    steady = {label: figures(page, *cell) for label, cell in TABLE.items() if not is_noisy(page, *cell)}
+    rows = (f"| {label} | {rounded(ours)} | {rounded(peer)} |" for label, (ours, peer) in steady.items())
     return "\n".join(["| Measure | Rubellite | Peer |", "|---|--:|--:|", *rows])
 
 
@@ -57,7 +59,7 @@ def slower(page: str) -> str:
     losses: list[str] = []
     for label, (region, row, baseline) in SLOWER.items():
         ours, peer = figures(page, region, row, RATE.name)
-        if ours < peer:
+        if ours < peer and not is_noisy(page, region, row, RATE.name):
             unit = "" if losses else " commands per second"
             losses.append(f"{label} ({rounded(ours)}{unit} against {rounded(peer)} {baseline})")
     if len(losses) > 1:

@@ -60,6 +60,16 @@ class Readme(unittest.TestCase):
         )
         self.assertEqual(sentence(GET=1200), "")
 
+    def test_noisy_figures_are_left_out(self) -> None:
+        measured = table("Workload", {"GET": 900})
+        with contextlib.redirect_stdout(io.StringIO()):
+            measured.add("SET", [[[500, 1]], [[1000, 2]], [[2000, 2]]])
+        page = page_with(apps=[measured])
+        with mock.patch("readme.TABLE", {row: ("apps", row, RATE.name) for row in ("GET", "SET")}):
+            self.assertEqual(readme.table(page).splitlines()[2:], ["| GET | 900 | 1,000 |"])
+        with mock.patch("readme.SLOWER", {"for SET": ("apps", "SET", "directly")}):
+            self.assertEqual(readme.slower(page), "")
+
     def test_a_missing_row_is_an_error(self) -> None:
         page = page_with(apps=[table("Workload", {"renamed": 1})])
         self.assertRaisesRegex(SystemExit, "`apps` .* no row `cache`", readme.section, page)
