@@ -6,11 +6,26 @@ use command::Row;
 
 use super::{code_list, header, row, sections};
 
+/// The commands that only Rubellite has, or their containers. Their rows have a version of Valkey, for `COMMAND DOCS`.
+const OWN: &[&str] = &[
+    "acl|logins",
+    "archive",
+    "client|durability",
+    "cluster|aside",
+    "config|check",
+    "config|setlocal",
+    "config|unshare",
+    "durability",
+    "site",
+    "syncconfig",
+];
+
 const INTRODUCTION: &str = "\
 # Commands
 
 Every command, grouped as in `COMMAND DOCS`. They behave as in Redis and Valkey, except for the listed
-[differences](compatibility.md#commands). *Since* is the Redis or Valkey version that introduced the command.
+[differences](compatibility.md#commands). *Since* is the Redis or Valkey version that introduced the command, or
+\"Rubellite\" for a command that neither has.
 A command that is not in the ACL category `fast` is in `slow`. Most commands with subcommands also have `HELP`.
 `redis-cli help COMMAND` shows the syntax in a terminal, and the specs in `crates/data/commands/src`
 have examples for each data command.
@@ -56,5 +71,6 @@ fn line(command: &Row, common: &[&str]) -> String {
     }
     let complexity = command.complexity.unwrap_or_default().replace('*', "\\*");
     let own = categories(command).filter(|name| !common.contains(name)).collect::<Vec<_>>().join(", ");
-    row(&[&syntax, &description, &complexity, &own, command.since])
+    let is_own = OWN.contains(&command.parent().unwrap_or(command.fullname)) || OWN.contains(&command.fullname);
+    row(&[&syntax, &description, &complexity, &own, if is_own { "Rubellite" } else { command.since }])
 }

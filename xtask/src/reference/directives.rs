@@ -18,7 +18,7 @@ Defaults are shown as `CONFIG GET` returns them, with sizes in bytes. The
 | Scope | Between the nodes of a deployment |
 |---|---|
 | shared | It should be equal, and `rubellite doctor` reports a difference. \
-With `shared-config yes`, one `CONFIG SET` changes it on all |
+In a group, or with `shared-config yes`, one `CONFIG SET` changes it on all |
 | local | It should be equal too, but is always set on each node |
 | host | It may differ |
 
@@ -81,7 +81,9 @@ fn line(directive: &Directive) -> String {
             text += note;
         }
     }
-    let scope = match (flags.shared, flags.per_host) {
+    // `requirepass` has no flag, because it is shared as a part of the default user.
+    let is_shared = flags.shared || directive.names().any(|name| name == "requirepass");
+    let scope = match (is_shared, flags.per_host) {
         (true, _) => "shared",
         (_, true) => "host",
         _ => "local",
