@@ -16,9 +16,19 @@
 //! Costs: an append to the open block is one comparison and a copy, as with a `Vec`. Short replies never get beyond a small
 //! open block, which is used again and again; a block of `BLOCK` bytes is one that the allocator keeps at hand.
 
-use std::collections::VecDeque;
+mod block;
 
-use bytes::{Buf, Bytes};
+use std::borrow::Cow;
+use std::collections::VecDeque;
+use std::io::IoSlice;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use smallvec::SmallVec;
+
+use self::block::Block;
+pub use self::block::Packed;
 
 /// The first size of an open block: most clients never need more.
 const TINY: usize = 256;
@@ -34,16 +44,21 @@ const MOST: usize = 1024 * 1024;
 const LEAST_LINK: usize = 512;
 /// An idle chain keeps room for this many blocks in its queue.
 const KEPT_BLOCKS: usize = 128;
+/// One write takes at most this many blocks.
+const SLICES: usize = 64;
+/// It ends when this many bytes have been unpacked for it, because what the socket does not take is unpacked again later.
+const MOST_UNPACKED: usize = 128 * 1024;
 
 /// See the head of this file.
 #[derive(Clone, Debug, Default)]
 pub struct Chain {
-    full: VecDeque<Bytes>,
+    full: VecDeque<Block>,
     /// How many bytes there are in full blocks.
     before: usize,
     open: Vec<u8>,
     /// How many bytes were linked since there were none: at least as many as of those are still here.
     linked: usize,
+    saving: usize,
     /// What was sent last needed a whole block: so will what comes, which need not grow to it first.
     is_busy: bool,
 }
@@ -67,11 +82,17 @@ impl Chain {
         self.len().saturating_sub(self.linked)
     }
 
+    /// How many of its bytes take no memory, because their strings are still packed.
+    #[inline]
+    pub fn saving(&self) -> usize {
+        self.saving
+    }
+
     /// The memory that an empty chain keeps for its next bytes, beyond the least.
     #[inline]
     pub fn spare(&self) -> usize {
         if self.is_empty() {
-            self.open.capacity().saturating_sub(TINY) + self.full.capacity() * size_of::<Bytes>()
+            self.open.capacity().saturating_sub(TINY) + self.full.capacity() * size_of::<Block>()
         } else {
             0
         }
@@ -107,22 +128,28 @@ impl Chain {
         if bytes.len() < LEAST_LINK {
             self.put(&bytes);
         } else {
-            self.close_before_link();
-            self.before += bytes.len();
             self.linked += bytes.len();
-            self.full.push_back(bytes);
+            self.push(Block::Plain(bytes));
         }
+    }
+
+    /// Appends a bulk string that is unpacked only when it is sent or copied.
+    pub(crate) fn link_packed(&mut self, string: Arc<dyn Packed>) {
+        self.push(Block::bulk(string));
     }
 
     /// Appends all of another chain.
     pub fn append(&mut self, mut other: Chain) {
-        for bytes in other.full.drain(..) {
-            self.link(bytes);
+        for block in other.full.drain(..) {
+            match block {
+                Block::Plain(bytes) => self.link(bytes),
+                packed => self.push(packed),
+            }
         }
         self.put(&other.open);
     }
 
-    /// The bytes from a position on, as far as they stand in one piece.
+    /// The bytes from a position on, as far as they stand in one piece. A packed string has none.
     #[inline]
     pub fn piece(&self, at: usize) -> &[u8] {
         match at.checked_sub(self.before) {
@@ -131,20 +158,31 @@ impl Chain {
         }
     }
 
-    /// The blocks, in order; none is empty.
-    pub fn pieces(&self) -> impl Iterator<Item = &[u8]> {
-        let open = (!self.open.is_empty()).then_some(&self.open[..]);
-        self.full.iter().map(|block| &block[..]).chain(open)
+    /// Offers the first blocks to `send`, with at most `most` bytes. Returns how many bytes were offered, and how many it took.
+    #[inline(never)]
+    pub fn offer(&self, most: usize, send: &mut dyn FnMut(&[IoSlice<'_>]) -> usize) -> (usize, usize) {
+        let (mut pieces, mut unpacked) = (SmallVec::<[Cow<'_, [u8]>; SLICES]>::new(), 0);
+        for piece in self.pieces(0..most).take(SLICES) {
+            unpacked += if let Cow::Owned(bytes) = &piece { bytes.len() } else { 0 };
+            pieces.push(piece);
+            if unpacked >= MOST_UNPACKED {
+                break;
+            }
+        }
+        let slices: SmallVec<[IoSlice<'_>; SLICES]> = pieces.iter().map(|piece| IoSlice::new(piece)).collect();
+        (slices.iter().map(|slice| slice.len()).sum(), send(&slices))
+    }
+
+    /// A copy of the bytes at these positions.
+    pub fn copy(&self, range: Range<usize>) -> Vec<u8> {
+        let mut copy = Vec::with_capacity(range.len());
+        self.pieces(range).for_each(|piece| copy.extend_from_slice(&piece));
+        copy
     }
 
     /// A copy of everything from a position on.
-    pub fn copy_from(&self, mut at: usize) -> Vec<u8> {
-        let mut copy = Vec::with_capacity(self.len().saturating_sub(at));
-        for piece in self.pieces() {
-            copy.extend_from_slice(piece.get(at..).unwrap_or_default());
-            at = at.saturating_sub(piece.len());
-        }
-        copy
+    pub fn copy_from(&self, at: usize) -> Vec<u8> {
+        self.copy(at..self.len())
     }
 
     /// Everything in one piece.
@@ -194,10 +232,33 @@ impl Chain {
             return splice(&mut self.open, at - self.before);
         }
         let (index, start) = self.block_of(at);
-        let mut block = Vec::from(std::mem::take(&mut self.full[index]));
+        self.saving -= self.full[index].saving();
+        let mut block = self.full[index].take();
         splice(&mut block, at - start);
         self.before = self.before + new.len() - old;
-        self.full[index] = block.into();
+        self.full[index] = Block::Plain(block.into());
+    }
+
+    /// The parts of the blocks that lie at these positions, in order. None is empty.
+    fn pieces(&self, range: Range<usize>) -> impl Iterator<Item = Cow<'_, [u8]>> {
+        let Range { start, end } = range;
+        let part = move |at: usize, len: usize| {
+            Some(start.saturating_sub(at)..end.saturating_sub(at).min(len)).filter(|part| !part.is_empty())
+        };
+        let full = self.full.iter().scan(0, |next, block| {
+            *next += block.len();
+            Some((*next - block.len(), block))
+        });
+        full.take_while(move |(at, _)| *at < end)
+            .filter_map(move |(at, block)| Some(block.read(part(at, block.len())?)))
+            .chain(part(self.before, self.open.len()).map(|part| Cow::Borrowed(&self.open[part])))
+    }
+
+    /// Appends a block that is not the chain's own.
+    fn push(&mut self, block: Block) {
+        self.close_before_link();
+        (self.before, self.saving) = (self.before + block.len(), self.saving + block.saving());
+        self.full.push_back(block);
     }
 
     /// The full block in which a position is, and where it begins.
@@ -214,19 +275,16 @@ impl Chain {
 
     #[cold]
     fn piece_before(&self, at: usize) -> &[u8] {
-        let (index, start) = self.block_of(at);
-        &self.full[index][at - start..]
+        let (index, start) = if at == 0 { (0, 0) } else { self.block_of(at) };
+        if let Block::Plain(bytes) = &self.full[index] { &bytes[at - start..] } else { &[] }
     }
 
     #[cold]
     fn cut_before(&mut self, at: usize) {
         self.open.clear();
         let (index, start) = self.block_of(at);
-        self.full.truncate(index + 1);
         self.full[index].truncate(at - start);
-        if at == start {
-            self.full.pop_back();
-        }
+        self.saving -= self.full.drain(index + usize::from(at > start)..).map(|block| block.saving()).sum::<usize>();
         self.before = at;
     }
 
@@ -239,12 +297,14 @@ impl Chain {
             first.advance(part);
             self.before -= part;
             n -= part;
-            if first.is_empty() {
+            if first.len() == 0 {
+                self.saving -= first.saving();
                 self.full.pop_front();
             }
         }
         if self.full.is_empty() {
             self.full.shrink_to(KEPT_BLOCKS);
+            self.linked = 0;
         }
         if n == self.open.len() && n > 0 {
             self.is_busy = n > SMALL;
@@ -253,7 +313,6 @@ impl Chain {
             } else {
                 self.open = Vec::new();
             }
-            self.linked = 0;
         } else if n > 0 {
             self.close();
             self.sent_slowly(n);
@@ -267,7 +326,7 @@ impl Chain {
             self.close();
         } else if !self.open.is_empty() {
             self.before += self.open.len();
-            self.full.push_back(Bytes::copy_from_slice(&self.open));
+            self.full.push_back(Block::Plain(Bytes::copy_from_slice(&self.open)));
             self.open.clear();
         }
     }
@@ -276,7 +335,7 @@ impl Chain {
     fn close(&mut self) {
         if !self.open.is_empty() {
             self.before += self.open.len();
-            self.full.push_back(std::mem::take(&mut self.open).into());
+            self.full.push_back(Block::Plain(std::mem::take(&mut self.open).into()));
         }
     }
 
@@ -340,8 +399,27 @@ mod tests {
 
     use super::*;
 
+    /// So many times one byte.
+    #[derive(Debug)]
+    struct Run(u8, usize);
+
+    impl Packed for Run {
+        fn unpacked_len(&self) -> usize {
+            self.1
+        }
+
+        fn packed_len(&self) -> usize {
+            2
+        }
+
+        fn unpack(&self, out: &mut Vec<u8>) {
+            out.resize(out.len() + self.1, self.0);
+        }
+    }
+
     #[derive(Clone, Debug)]
     enum Step {
+        Packed(usize),
         Put(usize),
         Room(usize),
         Link(usize),
@@ -356,6 +434,7 @@ mod tests {
             4 => len().prop_map(Step::Put),
             2 => (0usize..40_000).prop_map(Step::Room),
             1 => len().prop_map(Step::Link),
+            2 => len().prop_map(Step::Packed),
             1 => len().prop_map(Step::Cut),
             3 => len().prop_map(Step::Sent),
             1 => len().prop_map(Step::Replace),
@@ -374,6 +453,10 @@ mod tests {
                     Step::Put(n) => { chain.put(&bytes(n)); whole.extend(bytes(n)); }
                     Step::Room(n) => { chain.room(n).extend(bytes(n)); whole.extend(bytes(n)); }
                     Step::Link(n) => { chain.link(bytes(n).into()); whole.extend(bytes(n)); }
+                    Step::Packed(n) => {
+                        chain.link_packed(Arc::new(Run(mark as u8, n)));
+                        whole.extend([format!("${n}\r\n").as_bytes(), &bytes(n), b"\r\n"].concat());
+                    }
                     Step::Cut(at) => { let at = at.min(whole.len()); chain.cut(at); whole.truncate(at); }
                     Step::Sent(n) => { let n = n.min(whole.len()); chain.sent(n); whole.drain(..n); }
                     Step::Replace(at) => {
@@ -385,11 +468,20 @@ mod tests {
                     }
                 }
                 prop_assert_eq!(chain.len(), whole.len());
-                prop_assert!(chain.pieces().all(|piece| !piece.is_empty()));
+                prop_assert!(chain.pieces(0..usize::MAX).all(|piece| !piece.is_empty()));
                 prop_assert!(chain == whole[..]);
+                prop_assert_eq!(chain.saving(), chain.full.iter().map(Block::saving).sum::<usize>());
                 let middle = whole.len() / 2;
                 prop_assert!(whole[middle..].starts_with(chain.piece(middle)));
-                prop_assert_eq!(chain.piece(middle).is_empty(), middle == whole.len());
+                let is_plain = chain.full.iter().all(|block| matches!(block, Block::Plain(_)));
+                prop_assert!(!is_plain || chain.piece(middle).is_empty() == (middle == whole.len()));
+                prop_assert!(chain.copy(middle / 2..middle) == whole[middle / 2..middle]);
+                let mut sent = Vec::new();
+                let (offered, _) = chain.offer(middle, &mut |slices| {
+                    slices.iter().for_each(|slice| sent.extend_from_slice(slice));
+                    0
+                });
+                prop_assert!(sent == whole[..offered] && offered <= middle && (offered > 0 || middle == 0));
             }
         }
     }
@@ -403,9 +495,16 @@ mod tests {
         }
         assert!(room(&chain) <= chain.len() + LARGE_BLOCK);
         chain.put(&vec![8; 50_000_000]);
-        assert!(room(&chain) <= chain.len() + LARGE_BLOCK && chain.pieces().all(|piece| piece.len() <= MOST));
+        assert!(room(&chain) <= chain.len() + LARGE_BLOCK && chain.full.iter().all(|block| block.len() <= MOST));
         chain.sent(chain.len());
         assert_eq!(room(&chain), 0);
+    }
+
+    #[test]
+    fn a_write_unpacks_only_the_first_strings() {
+        let mut chain = Chain::default();
+        (0..40).for_each(|_| chain.link_packed(Arc::new(Run(7, 60_000))));
+        assert_eq!(chain.offer(chain.len(), &mut |slices| slices.len()), (3 * 60_010, 3));
     }
 
     #[test]
@@ -416,9 +515,9 @@ mod tests {
             chain.link(value.clone());
             chain.put(b"\r\n");
         }
-        let linked = chain.pieces().filter(|piece| piece.as_ptr() == value.as_ptr()).count();
-        assert_eq!((linked, chain.pieces().count()), (10, 21));
-        assert!(chain.open.capacity() <= SMALL && chain.full.iter().map(Bytes::len).sum::<usize>() < 1_000_200);
+        let linked = chain.pieces(0..usize::MAX).filter(|piece| piece.as_ptr() == value.as_ptr()).count();
+        assert_eq!((linked, chain.pieces(0..usize::MAX).count()), (10, 21));
+        assert!(chain.open.capacity() <= SMALL && chain.full.iter().map(Block::len).sum::<usize>() < 1_000_200);
         chain.sent(100_009);
         assert!(chain.copy_from(0).starts_with(b"\r\n$100000\r\n"));
     }

@@ -19,9 +19,11 @@
 //! Costs: small integers, statuses and short bulks reserve once and are a few fixed-size stores; a
 //! deferred header of ten or more elements moves what stands in its block once.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
-use crate::chain::Chain;
+use crate::chain::{Chain, Packed};
 use crate::error::Error;
 use crate::{double, encode};
 
@@ -213,6 +215,15 @@ impl Reply {
         self.header(b'$', bytes.len());
         self.bytes.link(bytes.clone());
         self.bytes.put(b"\r\n");
+    }
+
+    /// A bulk that refers to a compressed string, and decompresses it when it is sent.
+    pub fn bulk_packed(&mut self, string: Arc<dyn Packed>) {
+        if self.is_strict && self.len() + string.unpacked_len() > self.limit {
+            self.is_cut = true;
+        } else {
+            self.bytes.link_packed(string);
+        }
     }
 
     /// A bulk whose text comes in two pieces, for values that are stored in two.

@@ -36,6 +36,9 @@ pub trait Heap {
     /// Calls `reallocate` if moving the allocation helps to empty a page, and returns whether it did. During the call, new
     /// allocations of this thread go to well used pages.
     fn relocate(&self, allocation: &Allocation, reallocate: &mut dyn FnMut()) -> bool;
+
+    /// Returns the free pages to the system now.
+    fn purge(&self) {}
 }
 
 /// Where a step continues. The default is the beginning.

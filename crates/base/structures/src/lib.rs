@@ -27,6 +27,7 @@
 //! - [`undo`]: the interface of structures that record their own changes for a rollback.
 //! - [`varint`]: numbers of variable length.
 //! - [`vector`]: dot products that are bit-identical on every platform.
+//! - [`zdict`]: trains a zstd dictionary in little memory.
 //!
 //! This crate is one of two that hold `unsafe` code. What it exports is safe, apart from the traits and constructors that say
 //! otherwise.
@@ -67,3 +68,4 @@ pub mod trim;
 pub mod undo;
 pub mod varint;
 pub mod vector;
+pub mod zdict;

@@ -293,17 +293,6 @@ impl Control {
         self.cluster.as_ref().is_some_and(|view| view.jobs().iter().any(|job| job.hold.is_some()))
     }
 
-    /// What the configuration and the server's state ask of compression.
-    pub(crate) fn compression_mode(&self) -> keyspace::compression::Mode {
-        use keyspace::compression::Mode;
-        match self.config.memory.value_compression {
-            false => Mode::Off,
-            true if self.loading => Mode::Loading,
-            true if self.cluster.iter().flat_map(|view| view.jobs()).any(|job| job.import.is_some()) => Mode::Importing,
-            true => Mode::On,
-        }
-    }
-
     /// Has accesses of keys counted as the configuration says.
     pub fn count_accesses(&self, engine: &engine::Engine) {
         let memory = &self.config.memory;

@@ -156,8 +156,6 @@ impl Server {
         control.is_harmless = commands.is_harmless;
         let engine = Engine::new(map, databases, executors + io_threads, clock);
         control.count_accesses(&engine);
-        engine.compression.set_mode(control.compression_mode());
-        engine.compression.set_memory(0, control.config.memory.maxmemory);
         let scripting = Arc::new(script::Engine::new(&Product {
             redis_version: COMPATIBLE_VERSION,
             valkey_version: COMPATIBLE_VALKEY,
@@ -205,6 +203,7 @@ impl Server {
         };
         server.clients.memory.configure(&config);
         server.stats.configure(&config);
+        server.configure_compression(&config);
         server
     }
 

@@ -308,17 +308,6 @@ impl Client {
         self.replies.sendable(self.out.len())
     }
 
-    /// Those bytes, in pieces.
-    #[inline]
-    pub fn sendable(&self) -> impl Iterator<Item = &[u8]> {
-        let mut left = self.sendable_len();
-        self.out.bytes.pieces().map_while(move |piece| {
-            let piece = &piece[..piece.len().min(left)];
-            left -= piece.len();
-            (!piece.is_empty()).then_some(piece)
-        })
-    }
-
     /// Records in its info how much of its input buffer is in use, in bytes.
     pub fn note_input(&self, used: usize, capacity: usize) {
         self.info.query_used.store(used as u64, Ordering::Relaxed);

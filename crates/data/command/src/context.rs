@@ -389,7 +389,7 @@ impl<'a> Context<'a, '_> {
         });
     }
 
-    /// Answers the string under a key, or null. A long one is not copied.
+    /// Answers the string under a key, or null. A long or compressed one is not copied.
     #[inline(always)]
     pub fn answer_string(&mut self, key: &Key<'_>) -> Result<bool, Error> {
         let Some(view) = self.space.find(key) else {
@@ -420,6 +420,7 @@ impl<'a> Context<'a, '_> {
 /// Out of line, so that reading a plain string does not pay for it.
 #[cold]
 #[inline(never)]
-fn answer_compressed(reply: &mut Reply, string: &value::compression::Compressed) {
-    reply.bulk(&string.bytes());
+fn answer_compressed(reply: &mut Reply, string: &std::sync::Arc<value::compression::Compressed>) {
+    string.note_read();
+    reply.bulk_packed(string.clone());
 }

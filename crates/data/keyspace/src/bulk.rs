@@ -5,7 +5,6 @@ use structures::entry::{Entry, Payload, PayloadMut};
 use structures::table::Probe;
 use value::{RawString, Value};
 
-use crate::compression::Mode;
 use crate::mutation::EMBED_MAX;
 use crate::rdb_features::RdbFeatures;
 use crate::timed::first_due;
@@ -16,7 +15,7 @@ const PREFETCHED: usize = 32;
 
 /// A key with its value that is not in a keyspace yet.
 pub struct NewEntry {
-    entry: Entry<Value>,
+    pub(crate) entry: Entry<Value>,
     hash: u64,
     db: DbIndex,
     access: u32,
@@ -134,11 +133,6 @@ impl Space<'_> {
         let selected = self.select(db);
         if let PayloadMut::Value(value) = entry.payload_mut() {
             self.share_names_of(&Key::hashed(&[], hash), value);
-        }
-        if let Some((_, shard)) = self.shards.first()
-            && shard.compression.mode() != Mode::Off
-        {
-            shard.compression.compress_loaded(&mut entry);
         }
         let key = Key::hashed(entry.key(), hash);
         let (expire, mut is_timed) = (entry.expire(), false);

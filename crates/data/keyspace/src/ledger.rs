@@ -151,6 +151,11 @@ impl Ledger {
         (now.epoch == mark.epoch && now.line == mark.line).then_some(now.level - mark.level)
     }
 
+    /// The bytes of the keyspace, with the growth that this thread has deferred.
+    pub(crate) fn keyspace_with_deferred(&self) -> u64 {
+        self.bytes(Account::Keyspace) + DEFERRED.get().unwrap_or(0) as u64
+    }
+
     /// The bytes of an account. O(threads).
     #[inline]
     pub fn bytes(&self, account: Account) -> u64 {

@@ -14,7 +14,7 @@ use structures::record::NameTable;
 use structures::table::{FoundMut, Probe};
 use value::{RawString, StringRef, Value};
 
-use crate::compression::{self, note_edit};
+use crate::compression::note_edit;
 use crate::feed::ChangeKind;
 use crate::rdb_features::RdbFeatures;
 use crate::shadow;
@@ -139,7 +139,7 @@ impl Space<'_> {
     pub fn set_string(&mut self, key: &Key<'_>, bytes: &[u8], expiry: Expiry) {
         let new = match number::parse_i64(bytes) {
             Some(n) => New::Int(n),
-            None if bytes.len() >= compression::MIN_LEN => return self.set_long(key, bytes, expiry),
+            None if bytes.len() > EMBED_MAX => return self.set_long(key, bytes, expiry),
             None => New::Bytes(bytes, false),
         };
         self.replace(key, new, expiry);
@@ -147,29 +147,20 @@ impl Space<'_> {
 
     #[inline(never)]
     fn set_long(&mut self, key: &Key<'_>, bytes: &[u8], expiry: Expiry) {
-        let new = match bytes.len() {
-            ..=EMBED_MAX => New::Bytes(bytes, false),
-            _ => New::Value(Value::Raw(RawString::from_bytes(bytes))),
-        };
-        self.replace(key, new, expiry);
-        self.compress_written(key, bytes.len());
+        self.replace(key, New::Value(Value::Raw(RawString::from_bytes(bytes))), expiry);
     }
 
     /// Stores a long string without copying it; whoever else refers to its bytes goes on seeing them.
     pub fn set_shared(&mut self, key: &Key<'_>, bytes: Bytes, expiry: Expiry) {
-        let len = bytes.len();
         self.replace(key, New::Value(Value::Raw(RawString::from_shared(bytes))), expiry);
-        self.compress_written(key, len);
     }
 
     /// Stores a grown string, reported as `raw` (APPEND, SETRANGE, SETBIT).
     pub fn set_raw(&mut self, key: &Key<'_>, raw: RawString, expiry: Expiry) {
-        let len = raw.len();
-        if len <= EMBED_MAX {
+        if raw.len() <= EMBED_MAX {
             self.replace(key, New::Bytes(&raw.bytes(), true), expiry);
         } else {
             self.replace(key, New::Value(Value::Raw(raw)), expiry);
-            self.compress_written(key, len);
         }
     }
 
@@ -210,24 +201,21 @@ impl Space<'_> {
                     let PayloadMut::Value(Value::Raw(raw)) = found.into_payload_mut() else {
                         return Err(error::common::WRONGTYPE);
                     };
-                    let expanded = raw.is_compressed().then(|| raw.len());
+                    let was_compressed = raw.is_compressed();
                     raw.save(parts);
                     let result = f(raw);
-                    if let Some(len) = expanded {
-                        self.note_expanded(key, len);
+                    if was_compressed {
+                        self.note_expanded(key);
                     }
                     return Ok(result);
                 }
             };
             let result = f(&mut grown);
             let entry = found.get_mut();
-            let len = grown.len();
-            if len <= EMBED_MAX {
+            if grown.len() <= EMBED_MAX {
                 entry.set_bytes(&grown.bytes(), true);
             } else {
                 entry.set_value(Value::Raw(grown));
-                drop(found);
-                self.compress_written(key, len);
             }
             return Ok(result);
         }
@@ -259,6 +247,7 @@ impl Space<'_> {
             return None;
         }
         access.note(&mut found);
+        note_edit(&mut found);
         match found.into_payload_mut() {
             PayloadMut::Value(Value::Raw(raw)) => {
                 raw.save(parts);

@@ -328,6 +328,8 @@ pub struct Space<'a> {
     pub detached: Vec<crate::Db>,
     /// What is needed to take this operation's changes back, if that may be asked for.
     pub undo: Option<Box<crate::Undo>>,
+    /// The bytes of compressed strings that this operation's edits have left plain.
+    pub(crate) expanded: u64,
 }
 
 impl Drop for Space<'_> {
@@ -380,6 +382,7 @@ impl<'a> Space<'a> {
             garbage: Vec::new(),
             detached: Vec::new(),
             undo: None,
+            expanded: 0,
         }
     }
 

@@ -13,8 +13,8 @@
 //!
 //! Invariant: a value that records is in the keyspace or in a step, so its log ends with this one.
 //!
-//! Costs: without an `Undo`, one comparison for each change. With one, a copy of each embedded string, listpack or intset that
-//! changes. All other values record their changes ([`Value::recorder`]), so the cost does not depend on their size.
+//! Costs: without an `Undo`, one comparison for each change. With one, a copy of each embedded or compressed string, listpack or
+//! intset that changes. All other values record their changes ([`Value::recorder`]), so the cost does not depend on their size.
 
 use hashbrown::HashTable;
 use structures::entry::{Entry, Payload, PayloadMut};
@@ -212,7 +212,9 @@ impl Space<'_> {
             }
             (Payload::Value(_), Extent::Part) => {
                 let PayloadMut::Value(value) = found.into_payload_mut() else { return elsewhere(false) };
-                if let Some(recorder) = value.recorder() {
+                // A string that records could not be compressed again after its edit.
+                let is_compressed = matches!(value, Value::Raw(raw) if raw.is_compressed()) && !value.is_recording();
+                if !is_compressed && let Some(recorder) = value.recorder() {
                     recorder.record(&undo.meter);
                     return elsewhere(true);
                 }

@@ -51,7 +51,8 @@ enum Storage {
     Lent(Arc<Buffer>),
     Shared(Box<Shared>),
     Recording(Box<Recording>),
-    Compressed(Box<Compressed>),
+    /// Replies refer to it until they are sent.
+    Compressed(Arc<Compressed>),
 }
 
 #[derive(Clone, Debug)]
@@ -87,7 +88,7 @@ impl Clone for RawString {
             Storage::Lent(buffer) => Self(Storage::Lent(buffer.clone())),
             Storage::Shared(bytes) => Self(Storage::Shared(bytes.clone())),
             Storage::Recording(log) => log.string.clone(),
-            Storage::Compressed(string) => Self(Storage::Compressed(string.clone())),
+            Storage::Compressed(string) => Self::from(string.duplicate()),
         }
     }
 }
@@ -235,13 +236,6 @@ impl RawString {
         matches!(self.string(), StringRef::Compressed(_))
     }
 
-    /// Frees the cached plain copy of a compressed string.
-    pub fn drop_cached(&mut self) {
-        if let Storage::Compressed(string) = &mut self.0 {
-            string.drop_cached();
-        }
-    }
-
     /// Brings the beginning towards the cache, if it is to be copied from there. A hint: nothing is read.
     #[inline]
     pub fn prefetch(&self) {
@@ -317,7 +311,7 @@ impl RawString {
 
 impl From<Compressed> for RawString {
     fn from(string: Compressed) -> Self {
-        Self(Storage::Compressed(Box::new(string)))
+        Self(Storage::Compressed(string.store()))
     }
 }
 
@@ -343,8 +337,9 @@ impl RawString {
             // Only the handle: the bytes have pages of their own, which a socket may still be reading.
             Storage::Shared(handle) => defrag.boxed(handle),
             Storage::Compressed(string) => {
-                defrag.boxed(string);
-                string.defrag(defrag);
+                if let Some(string) = defrag.arc(string) {
+                    string.defrag(defrag);
+                }
             }
             Storage::Lent(_) | Storage::Recording(_) => {}
         }

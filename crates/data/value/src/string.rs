@@ -1,6 +1,7 @@
 //! A string as commands read it, whatever its representation.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use crate::Item;
 use crate::compression::Compressed;
@@ -13,7 +14,7 @@ pub enum StringRef<'a> {
     /// These bytes.
     Bytes(&'a [u8]),
     /// Never an integer or a HyperLogLog.
-    Compressed(&'a Compressed),
+    Compressed(&'a Arc<Compressed>),
 }
 
 impl<'a> StringRef<'a> {
@@ -23,7 +24,7 @@ impl<'a> StringRef<'a> {
         match *self {
             Self::Int(value) => Cow::Owned(Item::Int(value).to_vec()),
             Self::Bytes(bytes) => Cow::Borrowed(bytes),
-            Self::Compressed(string) => string.bytes(),
+            Self::Compressed(string) => Cow::Owned(string.to_vec()),
         }
     }
 
@@ -35,7 +36,7 @@ impl<'a> StringRef<'a> {
             Self::Int(value) => Item::Int(value),
             Self::Bytes(bytes) => Item::Bytes(bytes),
             Self::Compressed(string) => {
-                plain = string.bytes();
+                plain = string.to_vec();
                 Item::Bytes(&plain)
             }
         })
@@ -47,11 +48,11 @@ impl<'a> StringRef<'a> {
         self.with_item(|item| item.with_bytes(f))
     }
 
-    /// The same for an `f` that reads only a part of them.
+    /// The same for a client's read, which counts as a use of a compressed string.
     #[inline]
     pub fn with_part<R>(&self, f: impl FnOnce(&[u8]) -> R) -> R {
         if let Self::Compressed(string) = self {
-            string.note_partial_read();
+            string.note_read();
         }
         self.with_bytes(f)
     }

@@ -13,7 +13,6 @@ use parking_lot::Mutex;
 use platform::links::{LinkError, LinkEvent, Network};
 use resp::chain::Chain;
 use runtime::dial::{Attempts, Next, Source};
-use runtime::reactor::MAX_SLICES;
 use runtime::{ConnInfo, Connections, Handler, Reenter, Verdict, clock, errno, resolve};
 use tls::Caller;
 
@@ -242,8 +241,7 @@ impl<D: Driver> Connections for LinkLoop<D> {
         let Some(link) = self.links.link_of(token) else { return true };
         let Some(Link { output, .. }) = self.links.links.get_mut(&link) else { return true };
         while !output.is_empty() {
-            let slices: Vec<IoSlice<'_>> = output.pieces().take(MAX_SLICES).map(IoSlice::new).collect();
-            let (offered, sent) = (slices.iter().map(|slice| slice.len()).sum(), send(&slices));
+            let (offered, sent) = output.offer(output.len(), send);
             output.sent(sent);
             self.driver.handle(link, LinkEvent::Sent(sent as u64));
             if sent < offered {

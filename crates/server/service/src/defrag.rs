@@ -3,10 +3,6 @@
 //! The control thread measures fragmentation once a second. Above both thresholds it starts a *pass* through all shards, which
 //! runs to its end unless `activedefrag` is turned off. A pass runs in slices of `active-defrag-cycle-us`, spaced so that they
 //! take the configured share of one CPU. A slice holds one shard at a time, and releases it as soon as a client waits for it.
-//!
-//! Compressing stored values leaves their pages partly empty. That starts passes too, whatever `activedefrag` is.
-
-use std::sync::atomic::Ordering::Relaxed;
 
 use config::Config;
 use engine::background::Background;
@@ -25,10 +21,6 @@ const CATCH_UP_NANOS: u64 = 2_000_000;
 
 /// How often a slice retries busy shards before it ends.
 const RETRIES: u32 = 4;
-
-/// After compression, a pass needs this much fragmentation, and takes this CPU percentage.
-const COMPACTION_BYTES: u64 = 1 << 20;
-const COMPACTION_EFFORT: u64 = 5;
 
 /// The state of active defragmentation, owned by the control thread.
 pub struct Defragmenter<'s> {
@@ -65,11 +57,6 @@ fn effort(config: &Config, fragmented: u64, used: u64) -> Option<u64> {
     Some(if percent >= upper { most } else { least + (most - least) * (percent - lower) / (upper - lower) })
 }
 
-/// The CPU percentage for the fragmentation that compression may have caused by freeing `freed` bytes.
-fn compaction_effort(freed: u64, fragmented: u64, used: u64) -> Option<u64> {
-    (freed.min(fragmented) >= COMPACTION_BYTES.max(used / 16)).then_some(COMPACTION_EFFORT)
-}
-
 impl<'s> Defragmenter<'s> {
     /// `me` is an executor of the calling thread.
     pub fn new(server: &'s Server, me: usize) -> Self {
@@ -87,18 +74,14 @@ impl<'s> Defragmenter<'s> {
         let server = self.server;
         let control = server.control.load();
         let config = &control.config;
-        let freed =
-            if config.memory.value_compression { server.engine.compression.freed_bytes.load(Relaxed) } else { 0 };
-        let is_enabled = config.memory.activedefrag || freed >= COMPACTION_BYTES;
-        let Some(heap) = server.host.defrag_heap().filter(|_| is_enabled && !control.loading) else {
+        let Some(heap) = server.host.defrag_heap().filter(|_| config.memory.activedefrag && !control.loading) else {
             return self.stop(0);
         };
         let now = server.engine.clock().nanos();
         if now >= self.next_measurement {
             self.next_measurement = now + MEASURE_NANOS;
             let (fragmented, used) = (heap.fragmented_bytes(), server.host.used_memory() as u64);
-            let configured = effort(config, fragmented, used).filter(|_| config.memory.activedefrag);
-            if let Some(effort) = configured.max(compaction_effort(freed, fragmented, used)) {
+            if let Some(effort) = effort(config, fragmented, used) {
                 let new = || Pass { began: now, counted: now, next_slice: now, ..Pass::default() };
                 let pass = self.pass.get_or_insert_with(new);
                 // A pass does not slow down as it succeeds.
@@ -130,9 +113,6 @@ impl<'s> Defragmenter<'s> {
         server.stats.defrag_pass_nanos.set(now - pass.began);
         server.stats.latency.note("active-defrag-cycle", now - began, server.engine.now());
         if pass.shard == server.engine.shards.count() {
-            // One pass rarely empties every page, so a few more may follow.
-            let freed = &server.engine.compression.freed_bytes;
-            freed.fetch_sub(freed.load(Relaxed) / 2, Relaxed);
             let pause = if pass.has_moved { 0 } else { BACKOFF_NANOS };
             self.stop(now + pause);
         }

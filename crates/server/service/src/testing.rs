@@ -442,7 +442,7 @@ impl<'s> Node<'s> {
                 self.worker(who.thread).rest(who.token);
                 return Some(bytes);
             }
-            let sent = client.sendable().collect::<Vec<_>>().concat();
+            let sent = client.out.bytes.copy(0..client.sendable_len());
             self.worker(who.thread).sent(who.token, sent.len());
             bytes.extend(sent);
             self.worker(who.thread).timeout(&mut NoTurn);

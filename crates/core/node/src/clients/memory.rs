@@ -92,7 +92,8 @@ fn counts(info: &ClientInfo) -> bool {
 impl ClientMemory {
     /// Counts what a client takes now. Returns whether clients may have to be evicted.
     pub(crate) fn weigh(&self, ledger: &Ledger, client: &mut Client, now: impl FnOnce() -> i64) -> bool {
-        let weight = if counts(&client.info) { of(&client.info) } else { 0 };
+        let saving = client.out.bytes.saving() as u64;
+        let weight = if counts(&client.info) { of(&client.info).saturating_sub(saving) } else { 0 };
         ledger.resize(Account::Clients, std::mem::replace(&mut client.memory.total, weight) as usize, weight as usize);
         if !self.is_limited() {
             return false;

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use ::cluster::{NodeId, Slot, View};
 use command::row::Row;
-use keyspace::{Db, DbIndex, Expiry, UnixMillis};
+use keyspace::{Db, DbIndex, Expiry, NewEntry, NewValue, UnixMillis};
 use parking_lot::Mutex;
 use persistence::records::{Accesses, Records};
 use rdb::Version;
@@ -278,7 +278,7 @@ impl Aside {
         });
         decoder.feed(file);
         decoder.finish();
-        let mut staging = Staging::new(engine.map, usize::from(databases)).with_compression(&engine.compression);
+        let mut staging = Staging::new(engine.map, usize::from(databases));
         // The keys may be put back, and their hashes keep this table.
         engine.ledger.count_names(&staging.names);
         let (mut db, mut told) = (DbIndex(0), BTreeMap::new());
@@ -297,6 +297,13 @@ impl Aside {
                     let expiry = record.expire.map_or(Expiry::None, |at| Expiry::At(UnixMillis(at)));
                     match record.content {
                         Content::Int(n) => space.set_int(&key, n, expiry),
+                        // These keys are not served, so none needs to be plain.
+                        Content::Bytes(bytes) if engine.compression.is_on() => {
+                            let mut entry =
+                                NewEntry::new(db, &key, NewValue::Bytes(bytes), record.expire, space.clock.fresh());
+                            engine.compression.compress_loaded(&mut entry, &0.into());
+                            space.insert_new(entry);
+                        }
                         Content::Bytes(bytes) => space.set_string(&key, bytes, expiry),
                         Content::Value(value) => space.insert_value(&key, value, expiry),
                         Content::Empty | Content::Skipped(_) => {}

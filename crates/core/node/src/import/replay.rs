@@ -54,6 +54,7 @@ impl Replay {
             Event::Ran(id, _) => (result, self.commands) = (Ok(Some(id)), self.commands + 1),
             Event::Refused(_, refusal) => result = Err(refusal),
         });
+        executor.compress_applied(args.iter().map(<[u8]>::len).sum());
         if let (Some(id), Some(node)) = (result?, &server.cluster) {
             node.aside.follow_flush(&*server.host, server.registry.row(id), self.client.db);
         }

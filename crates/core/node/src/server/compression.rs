@@ -1,17 +1,27 @@
 //! What compression needs from its server: the memory that is left, and a thread for training.
 
+use config::Config;
+
 use super::Server;
 use super::counted_memory::counted;
 
 impl Server {
-    /// The bytes that count, and the limit within which compression tries to keep them. Without `maxmemory` that is half of the
-    /// memory of the cgroup or the host.
-    pub fn compression_memory(&self) -> (u64, u64) {
-        let limit = match self.control.load().config.memory.maxmemory {
-            0 => self.host.memory_limit().unwrap_or(self.host.process().system_memory) / 2,
+    /// Passes on the settings. Without `maxmemory`, the limit is half of the memory of the cgroup or the host.
+    pub fn configure_compression(&self, config: &Config) {
+        let (compression, is_on) = (&self.engine.compression, config.memory.value_compression);
+        if !is_on && !compression.is_on() && compression.compressor.totals.values.get() == 0 {
+            return;
+        }
+        let limit = match config.memory.maxmemory {
+            0 => self.host.memory_limit().unwrap_or_else(|| self.host.process().system_memory) / 2,
             maxmemory => maxmemory,
         };
-        (counted(self), if limit == 0 { u64::MAX } else { limit })
+        compression.configure(is_on, if limit == 0 { u64::MAX } else { limit });
+    }
+
+    /// Whether the bytes that count are below this percentage of that limit.
+    pub fn is_below_compression_limit(&self, percent: u64) -> bool {
+        counted(self) < self.engine.compression.limit() / 100 * percent
     }
 
     /// Trains a dictionary on another thread, if one is due. With `has_seen_all`, any samples suffice for the first one.
@@ -19,7 +29,7 @@ impl Server {
         if let Some(training) = self.engine.compression.compressor.start_training(has_seen_all) {
             let compression = self.engine.compression.clone();
             compression.training_start.store(self.engine.clock().nanos(), std::sync::atomic::Ordering::Relaxed);
-            self.host.compute(Box::new(move || training.run(|| compression.renew_credit())));
+            self.host.compute(Box::new(move || training.run(|| compression.sweep.renew())));
         }
     }
 }

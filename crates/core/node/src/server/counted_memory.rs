@@ -80,7 +80,9 @@ pub fn sample(server: &Server) {
     let backlog = server.journal.backlog().map_or(0, |backlog| of_journal(server, backlog));
     let functions: usize = server.functions.codes().iter().map(|code| code.len()).sum();
     let features: usize = server.features.iter().map(|feature| feature.counted_memory()).sum();
-    let dictionaries = server.engine.compression.compressor.totals.dictionary_bytes.get();
+    // Compression must never cost a key, even while a dictionary has saved less than its own size.
+    let totals = &server.engine.compression.compressor.totals;
+    let dictionaries = totals.dictionary_bytes.get().min(totals.saved_bytes.get());
     server.pressure.set_sampled(backlog + dictionaries + (functions + features) as u64);
     server.engine.ledger.void_marks();
     let limit = server.control.load().config.memory.maxmemory;

@@ -9,6 +9,10 @@
 //! Each group gets its entries in the order of the file, and nothing after the first error. What must be logged or journaled is
 //! returned as [`Findings`], in that order too. So the result does not depend on the number of threads.
 
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use keyspace::compression::Compression;
 use keyspace::{AccessClock, DbIndex, Groups, NewEntry, NewValue, ShardMap, Space, UnixMillis};
 use platform::Host;
 use platform::background::map_in_parallel;
@@ -19,13 +23,14 @@ use value::Value;
 use super::{Options, SnapshotError};
 
 /// What decides how a record is stored.
-#[derive(Clone, Copy)]
 pub(super) struct Rules {
     pub options: Options,
     pub map: ShardMap,
     pub databases: usize,
     pub now: UnixMillis,
     pub clock: AccessClock,
+    /// If it is on, with the bytes that are left for plain values.
+    pub compression: Option<(Arc<Compression>, AtomicU64)>,
 }
 
 /// What some records have held, apart from entries.
@@ -100,7 +105,11 @@ impl Rules {
         };
         findings.keys += 1;
         let access = access.unwrap_or_else(|| self.clock.fresh());
-        Some(NewEntry::new(db, &self.map.key(record.key), value, record.expire, access))
+        let mut entry = NewEntry::new(db, &self.map.key(record.key), value, record.expire, access);
+        if let Some((compression, room)) = &self.compression {
+            compression.compress_loaded(&mut entry, room);
+        }
+        Some(entry)
     }
 
     /// Loads a run into `space`, whose database is the one selected before the run, and afterwards the one that it has selected.

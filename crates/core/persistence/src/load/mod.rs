@@ -11,6 +11,7 @@
 //!
 //! The server provides a [`Context`], and for files an [`Importer`] that holds the global lock and executes commands.
 
+mod compress;
 mod damage;
 mod error;
 mod files;

@@ -12,6 +12,7 @@ use platform::{Platform, replication_id};
 use rdb::{Acceptance, Decoder, Event, Header};
 use value::Limits;
 
+use super::compress::Forecast;
 use super::keys::{Findings, Remark, Rules};
 use super::sizing::Sizing;
 use super::{Context, SnapshotError};
@@ -83,6 +84,7 @@ pub struct Loader {
     db: DbIndex,
     summary: Summary,
     sizing: Sizing,
+    forecast: Forecast,
     options: Options,
     /// The journal has taken the snapshot's position.
     adopted: bool,
@@ -109,8 +111,8 @@ impl Loader {
         // Another site may have extended a deadline.
         let options =
             if shadows.is_some() { Options { keep_expired: true, expire_fields: false, ..options } } else { options };
-        let (summary, sizing) = Default::default();
-        Loader { decoder, db: DbIndex(0), summary, sizing, options, adopted: false, lazy_expire, shadows }
+        let (summary, sizing, forecast) = Default::default();
+        Loader { decoder, db: DbIndex(0), summary, sizing, forecast, options, adopted: false, lazy_expire, shadows }
     }
 
     /// Says how long the file is.
@@ -164,7 +166,9 @@ impl Loader {
         space.select(self.db);
         space.clock = server.access_clock(space.now);
         self.sizing.reserve(host, space);
-        let rules = Rules { options: self.options, map: space.map(), databases, now: space.now, clock: space.clock };
+        let (options, keys) = (self.options, self.keys());
+        let compression = if options.is_trial { None } else { self.forecast.make_room(host, space, keys) };
+        let rules = Rules { options, map: space.map(), databases, now: space.now, clock: space.clock, compression };
         let Parallelism { threads, grain } = host.parallelism();
         // A single thread inserts the entries of a slice while they are in its cache.
         let most_slices = if threads == 1 { 1 } else { usize::MAX };
@@ -202,7 +206,10 @@ impl Loader {
                     self.db = rules.database(db, self.decoder.offset())?;
                     space.select(self.db);
                 }
-                Event::Resize { keys, .. } => self.sizing.announce(self.db, keys),
+                Event::Resize { keys, .. } => {
+                    self.sizing.announce(self.db, keys);
+                    self.forecast.announce(keys);
+                }
                 Event::Aux { name: shadow::AUX_FIELD, value } => match (Note::of_field(value), &self.shadows) {
                     (Ok(Some(Note::State(state))), _) => self.summary.site_state = Some(state.to_vec()),
                     (Ok(Some(note)), Some(limits)) => space.apply_note(&note, limits),

@@ -142,7 +142,6 @@ fn store(ctx: &mut Context<'_, '_>, key: &Key<'_>, content: Content<'_>, expire:
         Content::Value(value) => ctx.space.insert_value(key, value, expiry),
         Content::Empty | Content::Skipped(_) => {}
     }
-    ctx.space.compress_restored(key);
 }
 
 fn note(ctx: &mut Context<'_, '_>, key: &Key<'_>, accesses: Accesses) {

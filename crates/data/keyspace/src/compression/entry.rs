@@ -10,28 +10,19 @@ use value::{RawString, StringRef, Value};
 use crate::{DbIndex, Key, Shard};
 
 /// A shorter string saves too little.
-pub(crate) const MIN_LEN: usize = 256;
+pub(super) const MIN_LEN: usize = 256;
 /// A longer one would hold its shard for too long on each read.
 const MAX_LEN: usize = 64 << 10;
 
-// The tags of an entry. Overwriting its value clears them.
-/// Compressing it has saved nothing.
+/// The tag of an entry whose compression has saved nothing. Any change of its value clears it.
 const TRIED: u8 = 1;
-const EDITED: u8 = 2;
-/// It is a bitmap, a log or the like, which the next edit would decompress again.
-const EDITED_AGAIN: u8 = EDITED << 1;
 
 /// Notes that a string is edited in place.
 #[inline]
 pub(crate) fn note_edit(found: &mut FoundMut<'_, Entry<Value>>) {
-    let tags = found.get().tags();
-    if tags != EDITED | EDITED_AGAIN {
-        found.get_mut().set_tags((tags & EDITED) << 1 | EDITED);
+    if was_tried(found.get()) {
+        found.get_mut().set_tags(0);
     }
-}
-
-pub(super) fn is_edited(entry: &Entry<Value>) -> bool {
-    entry.tags() & EDITED_AGAIN != 0
 }
 
 pub(super) fn was_tried(entry: &Entry<Value>) -> bool {
@@ -55,17 +46,12 @@ pub(super) fn eligible(entry: &Entry<Value>) -> Option<&[u8]> {
 
 /// Stores the result of compressing the entry's string, and returns the bytes saved.
 pub(super) fn store(entry: &mut Entry<Value>, outcome: Outcome) -> usize {
-    let (before, tags) = (entry.footprint(), entry.tags());
+    let before = entry.footprint();
     match (outcome, replaceable(entry)) {
         (Outcome::Untrained, _) => {}
-        (Outcome::Rejected, _) => entry.set_tags(tags | TRIED),
-        (Outcome::Compressed(new), Some(StringRef::Compressed(old))) if !new.improves_on(old) => {
-            entry.set_tags(tags | TRIED)
-        }
-        (Outcome::Compressed(new), _) => {
-            entry.set_value(Value::Raw(RawString::from(new)));
-            entry.set_tags(tags & !TRIED);
-        }
+        (Outcome::Rejected, _) => entry.set_tags(TRIED),
+        (Outcome::Compressed(new), Some(StringRef::Compressed(old))) if !new.improves_on(old) => entry.set_tags(TRIED),
+        (Outcome::Compressed(new), _) => drop(entry.set_value(Value::Raw(RawString::from(new)))),
     }
     before.saturating_sub(entry.footprint())
 }

@@ -6,13 +6,11 @@
 //!
 //! Entries have no version, so a result is stored only if the key still has the bytes that were compressed.
 
-use std::sync::atomic::Ordering::Relaxed;
-
-use structures::entry::PayloadMut;
 use value::compression::{Compressor, Outcome};
 use value::{RawString, StringRef, Value};
 
-use super::entry::{eligible, is_edited, replaceable, store, was_tried};
+use super::entry::{eligible, replaceable, store, was_tried};
+use super::sweep::REWARD;
 use crate::mutation::EMBED_MAX;
 use crate::{AccessClock, DbIndex, Shard, UnixMillis, View};
 
@@ -20,15 +18,15 @@ use crate::{AccessClock, DbIndex, Shard, UnixMillis, View};
 const STEP_BUCKETS: usize = 32;
 const STEP_BYTES: usize = 16 << 10;
 
-/// While there is room, a string stays plain if it was used within this time, or expires within it.
+/// A pass leaves a string plain if it was used within this time, or expires within it.
 const IDLE_SECONDS: u32 = 10;
 
-/// What a pass does, apart from dropping the cached copies of strings that are no longer hot.
+/// What a pass does.
 #[derive(Clone, Copy, Debug)]
 pub enum Goal {
-    /// Nothing else.
+    /// Nothing, because compression is off and memory is short.
     Keep,
-    /// It decompresses strings.
+    /// It decompresses all strings.
     Expand,
     /// It compresses strings.
     Compress {
@@ -36,6 +34,8 @@ pub enum Goal {
         idle_at: Option<(UnixMillis, AccessClock)>,
         /// There is a new dictionary, with which rejected strings and those of older dictionaries are tried once.
         retries: bool,
+        /// Hot strings are decompressed.
+        has_room: bool,
     },
 }
 
@@ -74,19 +74,17 @@ impl Batch {
 
 impl Shard {
     /// Does one step, and adds the strings to compress to `batch`. Returns where to continue, or `None` at the end.
-    /// With `ends_period`, the counts of reads start again.
-    pub fn collect(&mut self, from: Cursor, goal: Goal, ends_period: bool, batch: &mut Batch) -> Option<Cursor> {
+    pub fn collect(&mut self, from: Cursor, goal: Goal, batch: &mut Batch) -> Option<Cursor> {
         let (db, content) = self.occupied().find(|(db, _)| db.index() >= from.db)?;
         let mut position = if db.index() == from.db { from.position } else { 0 };
-        let (mut bytes, mut names, expands) = (0, Vec::new(), matches!(goal, Goal::Expand));
+        let (mut bytes, mut expanded) = (0, Vec::new());
         for _ in 0..STEP_BUCKETS {
             position = content.scan_all(position, |view| {
                 let Some(string) = replaceable(&view.0) else { return };
-                if matches!(string, StringRef::Compressed(string) if string.age(ends_period) || expands) {
+                if should_expand(goal, string) {
                     bytes += string.len();
-                    names.push(view.key().to_vec());
-                }
-                if self.is_wanted(goal, &view, string) {
+                    expanded.push((view.key().to_vec(), string.to_vec()));
+                } else if should_compress(goal, &view, string) {
                     bytes += string.len();
                     let is_retry = was_tried(&view.0) || matches!(string, StringRef::Compressed(_));
                     let (name, plain) = (view.key().to_vec(), string.to_vec());
@@ -97,14 +95,10 @@ impl Shard {
                 break;
             }
         }
-        for name in names {
-            self.represent(db, &self.map.key(&name), |entry| {
-                let PayloadMut::Value(Value::Raw(raw)) = entry.payload_mut() else { return };
-                match expands.then(|| raw.string().to_vec()) {
-                    None => raw.drop_cached(),
-                    Some(plain) if plain.len() > EMBED_MAX => *raw = RawString::from_vec(plain),
-                    Some(plain) => drop(entry.set_bytes(&plain, false)),
-                }
+        for (name, plain) in expanded {
+            self.represent(db, &self.map.key(&name), |entry| match plain.len() {
+                ..=EMBED_MAX => entry.set_bytes(&plain, false),
+                _ => entry.set_value(Value::Raw(RawString::from_vec(plain))),
             });
         }
         self.publish_counts();
@@ -117,20 +111,26 @@ impl Shard {
             let saved = self.represent(db, &self.map.key(&name), |entry| {
                 if replaceable(entry) == Some(StringRef::Bytes(&plain)) { store(entry, outcome) } else { 0 }
             });
-            self.compression.freed_bytes.fetch_add(saved.unwrap_or(0) as u64, Relaxed);
+            self.compression.sweep.grant(saved.unwrap_or(0) as u64 * REWARD);
         }
         self.publish_counts();
     }
+}
 
-    fn is_wanted(&self, goal: Goal, view: &View<'_>, string: StringRef<'_>) -> bool {
-        let Goal::Compress { idle_at, retries } = goal else { return false };
-        match (string, idle_at) {
-            (StringRef::Compressed(string), _) => retries && string.is_outdated(),
-            _ if was_tried(&view.0) => retries,
-            _ if eligible(&view.0).is_none() || is_edited(&view.0) => false,
-            (_, Some((now, clock))) => is_idle(view, now, clock),
-            (_, None) => !self.compression.keeps_changing(self.map.hash(view.key()), string.len()),
-        }
+fn should_expand(goal: Goal, string: StringRef<'_>) -> bool {
+    match (string, goal) {
+        (StringRef::Compressed(_), Goal::Expand) => true,
+        (StringRef::Compressed(string), Goal::Compress { has_room, .. }) => string.take_heat() && has_room,
+        _ => false,
+    }
+}
+
+fn should_compress(goal: Goal, view: &View<'_>, string: StringRef<'_>) -> bool {
+    let Goal::Compress { idle_at, retries, .. } = goal else { return false };
+    match string {
+        StringRef::Compressed(string) => retries && string.is_outdated(),
+        _ if was_tried(&view.0) && !retries => false,
+        _ => eligible(&view.0).is_some() && idle_at.is_none_or(|(now, clock)| is_idle(view, now, clock)),
     }
 }
 

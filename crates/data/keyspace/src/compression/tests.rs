@@ -7,9 +7,11 @@ use structures::random::Random;
 use value::StringRef;
 
 use super::*;
-use crate::{AccessClock, Account, DbIndex, Expiry, Ledger, Shard, ShardId, ShardMap, Space, UnixMillis};
+use crate::{
+    AccessClock, Account, DbIndex, Expiry, Ledger, NewEntry, NewValue, Shard, ShardId, ShardMap, Space, UnixMillis,
+};
 
-const ANY: Goal = Goal::Compress { idle_at: None, retries: false };
+const ANY: Goal = Goal::Compress { idle_at: None, retries: false, has_room: false };
 const LIMIT: u64 = 1 << 30;
 
 struct Fixture {
@@ -22,7 +24,7 @@ impl Fixture {
     fn new(map: ShardMap) -> Self {
         let (mut shard, ledger) = (Shard::new(2, map), Arc::default());
         shard.declare_in(&ledger);
-        shard.compression.set_mode(Mode::On);
+        shard.compression.configure(true, LIMIT);
         shard.compression.compressor.compress(b"a");
         shard.compression.compressor.start_training(true).unwrap().run(|| ());
         Fixture { shard, ledger }
@@ -47,7 +49,7 @@ impl Fixture {
 
     fn collect(&mut self, goal: Goal) -> Batch {
         let (mut cursor, mut batch) = (Cursor::default(), Batch::default());
-        while let Some(next) = self.shard.collect(cursor, goal, true, &mut batch) {
+        while let Some(next) = self.shard.collect(cursor, goal, &mut batch) {
             cursor = next;
         }
         batch.compress(&self.shard.compression.compressor);
@@ -60,9 +62,8 @@ impl Fixture {
     }
 
     fn sweep(&mut self) {
-        while self.shard.compression.has_credit() {
-            self.shard.compress_some();
-        }
+        let compression = self.shard.compression.clone();
+        while compression.make_room(None, 1, &mut |_, f| f(&mut self.shard)) != Step::Finished {}
     }
 }
 
@@ -98,7 +99,8 @@ fn a_pass_waits_until_a_value_is_idle() {
     let mut it = Fixture::new(ShardMap::new(1));
     it.set("k", &[b'a'; 300]);
     for (now, is_idle) in [(UnixMillis(9_000), false), (UnixMillis(10_000), true)] {
-        it.pass(Goal::Compress { idle_at: Some((now, AccessClock::at(now, false, 10, 1))), retries: false });
+        let idle_at = Some((now, AccessClock::at(now, false, 10, 1)));
+        it.pass(Goal::Compress { idle_at, retries: false, has_room: true });
         assert_eq!(it.is_compressed("k"), is_idle);
     }
 }
@@ -121,47 +123,101 @@ fn an_incompressible_value_is_tried_once_until_it_is_overwritten() {
 }
 
 #[test]
-fn a_string_that_is_edited_again_is_compressed_only_if_that_avoids_eviction() {
+fn an_edited_string_is_compressed_again_however_often_it_was_edited() {
     let mut it = Fixture::new(ShardMap::new(1));
     let key = it.shard.map.key(b"k");
     it.set("k", &[b'a'; 1000]);
-    for is_compressed in [true, true, false] {
-        it.pass(ANY);
-        assert_eq!(it.is_compressed("k"), is_compressed);
+    for round in 0..6 {
+        assert!(!it.is_compressed("k"));
+        if round % 2 == 0 {
+            it.pass(ANY)
+        } else {
+            it.sweep()
+        }
+        assert!(it.is_compressed("k"), "round {round}");
         it.space().edit_string(&key, None, |string| string.extend(b"a")).unwrap();
+        it.shard.compression.sweep.renew();
     }
-    it.shard.compression.note_eviction();
-    it.shard.compress_some();
-    assert!(!it.is_compressed("k"));
-    it.shard.compression.forget_writes();
-    it.sweep();
-    assert!(it.is_compressed("k"));
-    assert_eq!(it.get("k").to_vec(), [b'a'; 1003]);
+    assert_eq!(it.get("k").to_vec(), [b'a'; 1006]);
 }
 
 #[test]
-fn near_the_limit_writes_compress_unless_the_key_keeps_changing() {
-    let mut it = Fixture::new(ShardMap::new(1));
-    it.set("early", &[b'a'; 1000]);
-    it.shard.compression.set_memory(LIMIT, LIMIT);
-    it.set("once", &[b'a'; 1000]);
-    (0..100).for_each(|_| it.set("hot", &[b'a'; 1000]));
-    assert_eq!(["early", "once", "hot"].map(|name| it.is_compressed(name)), [false, true, false]);
-    it.sweep();
-    assert_eq!(["early", "hot"].map(|name| it.is_compressed(name)), [true, false]);
-    assert_eq!(it.shard.compression.compressor.totals.compressions.get(), 3);
+fn one_operation_that_edits_everything_stays_near_the_limit() {
+    for has_undo in [false, true] {
+        let mut it = Fixture::new(ShardMap::new(1));
+        let names = Vec::from_iter((0..100).map(|name| name.to_string()));
+        names.iter().for_each(|name| it.set(name, &[b'a'; 10_000]));
+        it.pass(ANY);
+        it.shard.compression.configure(true, 200_000);
+        let mut space = it.space();
+        space.undo = has_undo.then(Box::default);
+        for name in &names {
+            space.edit_string(&space.key(name.as_bytes()), Some(0..1), |string| string.write_at(0, b"b")).unwrap();
+        }
+        if has_undo {
+            assert!(space.compression().unwrap().compressor.totals.values.get() > 170, "with those of the log");
+            space.rollback();
+        }
+        drop(space);
+        assert!(it.ledger.bytes(Account::Keyspace) < 230_000);
+        assert_eq!(it.is_compressed("0"), has_undo);
+        assert!(names.iter().all(|name| it.get(name).to_vec()[..2] == *if has_undo { b"aa" } else { b"ba" }));
+    }
 }
 
 #[test]
-fn a_load_compresses_strings_that_edits_create() {
-    let mut it = Fixture::new(ShardMap::new(1));
-    it.shard.compression.set_mode(Mode::Loading);
-    it.set("grown", b"a");
-    for name in ["new", "grown"] {
+fn a_hot_string_is_stored_plain_while_there_is_room() {
+    for (reads, has_room, is_compressed) in [(8, true, false), (7, true, true), (100, false, true)] {
+        let mut it = Fixture::new(ShardMap::new(1));
+        it.set("k", &[b'a'; 1000]);
+        it.pass(ANY);
+        (0..reads).for_each(|_| it.get("k").with_part(|_| ()));
+        it.pass(Goal::Compress { idle_at: None, retries: false, has_room });
+        assert_eq!((it.is_compressed("k"), it.get("k").to_vec()), (is_compressed, vec![b'a'; 1000]));
+    }
+}
+
+#[test]
+fn a_sweep_goes_on_only_while_it_saves_memory() {
+    for is_compressible in [true, false] {
+        let (mut it, mut random) = (Fixture::new(ShardMap::new(1)), Random::new(1));
+        it.sweep();
+        for name in 0..200 {
+            let bytes = Vec::from_iter((0..1000).map(|_| if is_compressible { b'a' } else { random.draw() as u8 }));
+            it.set(&name.to_string(), &bytes);
+        }
+        it.shard.compression.sweep.grant(10_000);
+        it.sweep();
+        let totals = &it.shard.compression.compressor.totals;
+        assert_eq!(totals.values.get(), if is_compressible { 200 } else { 0 });
+        assert!(totals.rejections.get() < 40, "{}", totals.rejections.get());
+    }
+}
+
+#[test]
+fn a_load_compresses_only_what_does_not_fit_plain() {
+    let (mut it, room) = (Fixture::new(ShardMap::new(1)), 2500.into());
+    for name in ["a", "b", "c"] {
         let key = it.shard.map.key(name.as_bytes());
-        it.space().edit_string(&key, None, |string| string.extend(&[b'a'; 1000])).unwrap();
-        assert!(it.is_compressed(name), "{name}");
+        let mut entry = NewEntry::new(DbIndex(1), &key, NewValue::Bytes(&[b'a'; 1000]), None, 0);
+        it.shard.compression.compress_loaded(&mut entry, &room);
+        it.space().insert_new(entry);
     }
+    assert_eq!(["a", "b", "c"].map(|name| it.is_compressed(name)), [false, false, true]);
+}
+
+#[test]
+fn ticks_do_not_prolong_a_search() {
+    let mut it = Fixture::new(ShardMap::new(1));
+    let compression = it.shard.compression.clone();
+    let steps = std::iter::repeat_with(|| {
+        let step = compression.make_room(None, 1, &mut |_, f| f(&mut it.shard));
+        if compression.sweep.has_credit() {
+            compression.sweep.tick();
+        }
+        step
+    });
+    assert!(steps.take(300_000).any(|step| step == Step::Finished));
 }
 
 #[test]

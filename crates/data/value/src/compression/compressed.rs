@@ -1,77 +1,58 @@
 //! One compressed string.
 
-use std::borrow::Cow;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU16};
 
-use once_cell::race::OnceBox;
+use resp::chain::Packed;
 use structures::blob::Blob;
 use structures::defrag::Defrag;
 use structures::packed::size_class;
 
-use super::cache::Cache;
 use super::dictionary::Dictionary;
 
 /// About what a plain string needs beside its bytes.
 const PLAIN_HEADER: usize = 16;
 
+/// A string is hot after this many reads between two background passes. Storing it plain, and compressing it again later, costs
+/// about as much as they do.
+const HOT_READS: u8 = 8;
+
 /// An immutable string in a zstd frame.
 pub struct Compressed {
     frame: Blob,
     dictionary: Arc<Dictionary>,
-    cached: OnceBox<Blob>,
     len: u32,
-    /// Reads in the current period.
-    reads: AtomicU16,
-    /// Selects the cache. It does not change while there is a copy.
-    is_read_in_parts: AtomicBool,
+    /// Reads by clients since the last background pass, up to [`HOT_READS`].
+    reads: AtomicU8,
+    /// It has become a value, and counts in the totals. The result of an attempt that is dropped never does.
+    is_stored: bool,
 }
 
 impl Compressed {
     pub(super) fn new(frame: &[u8], len: u32, dictionary: Arc<Dictionary>) -> Self {
-        let string = Compressed {
-            frame: Blob::new(frame),
-            dictionary,
-            cached: OnceBox::new(),
-            len,
-            reads: AtomicU16::new(0),
-            is_read_in_parts: AtomicBool::new(false),
-        };
-        string.count(1);
-        string
+        Compressed { frame: Blob::new(frame), dictionary, len, reads: AtomicU8::new(0), is_stored: false }
     }
 
-    /// The plain bytes. It counts as a read.
+    /// The plain bytes.
     #[inline(never)]
-    pub fn bytes(&self) -> Cow<'_, [u8]> {
-        let reads = self.reads.load(Relaxed).saturating_add(1);
-        self.reads.store(reads, Relaxed);
-        if let Some(cached) = self.cached.get() {
-            return Cow::Borrowed(cached.bytes());
-        }
-        let plain = self.dictionary.decompress(self.frame.bytes(), self.len());
-        let (cache, size) = (self.cache(), self.plain_memory());
-        if cache.is_hot(reads) && cache.has_room(size) && self.cached.set(Box::new(Blob::new(&plain))).is_ok() {
-            cache.add(size);
-        }
-        Cow::Owned(plain)
+    pub fn to_vec(&self) -> Vec<u8> {
+        let mut plain = Vec::with_capacity(self.len());
+        self.unpack(&mut plain);
+        plain
     }
 
-    /// Returns whether the string has a cached copy that it should drop. Half of the reads that earn one keep it.
-    pub fn age(&self, ends_period: bool) -> bool {
-        let (cache, reads) = (self.cache(), self.reads.load(Relaxed));
-        if ends_period {
-            self.reads.store(0, Relaxed);
+    /// Counts a read by a client. Snapshots and digests do not count.
+    pub fn note_read(&self) {
+        let reads = self.reads.load(Relaxed);
+        if reads < HOT_READS {
+            self.reads.store(reads + 1, Relaxed);
         }
-        self.cached.get().is_some() && (ends_period && !cache.is_hot(reads.saturating_mul(2)) || cache.is_overfull())
     }
 
-    /// Frees the cached copy.
-    pub fn drop_cached(&mut self) {
-        if std::mem::take(&mut self.cached).get().is_some() {
-            self.cache().remove(self.plain_memory());
-        }
+    /// Whether it was read often since the last call.
+    pub fn take_heat(&self) -> bool {
+        self.reads.load(Relaxed) > 0 && self.reads.swap(0, Relaxed) >= HOT_READS
     }
 
     /// Whether a newer dictionary has replaced the one that it uses.
@@ -89,13 +70,25 @@ impl Compressed {
         self.memory() <= old.memory() + old.dictionary.memory() / Arc::strong_count(&old.dictionary)
     }
 
+    /// Makes it a value.
+    pub(crate) fn store(mut self) -> Arc<Self> {
+        self.is_stored = true;
+        self.count(1);
+        Arc::new(self)
+    }
+
+    /// A copy that is not stored yet.
+    pub(crate) fn duplicate(&self) -> Self {
+        Compressed::new(self.frame.bytes(), self.len, self.dictionary.clone())
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.len as usize
     }
 
     #[inline(never)]
     pub(crate) fn memory(&self) -> usize {
-        size_class(size_of::<Self>()) + self.frame.allocation_size()
+        size_class(size_of::<([usize; 2], Self)>()) + self.frame.allocation_size()
     }
 
     pub(super) fn plain_memory(&self) -> usize {
@@ -106,35 +99,34 @@ impl Compressed {
         self.frame.defrag(defrag);
     }
 
-    pub(crate) fn note_partial_read(&self) {
-        if self.cached.get().is_none() {
-            self.is_read_in_parts.store(true, Relaxed);
-        }
-    }
-
-    fn cache(&self) -> &Cache {
-        let totals = &self.dictionary.totals;
-        if self.is_read_in_parts.load(Relaxed) { &totals.parts_cache } else { &totals.cache }
-    }
-
     fn count(&self, sign: i64) {
         let totals = &self.dictionary.totals;
         totals.values.add(sign);
         totals.plain_bytes.add(sign * i64::from(self.len));
+        totals.memory.add(sign * self.memory() as i64);
         totals.saved_bytes.add(sign * (self.plain_memory() as i64 - self.memory() as i64));
     }
 }
 
-impl Clone for Compressed {
-    fn clone(&self) -> Self {
-        Compressed::new(self.frame.bytes(), self.len, self.dictionary.clone())
+impl Packed for Compressed {
+    fn unpacked_len(&self) -> usize {
+        self.len()
+    }
+
+    fn packed_len(&self) -> usize {
+        self.memory()
+    }
+
+    fn unpack(&self, out: &mut Vec<u8>) {
+        self.dictionary.decompress(self.frame.bytes(), self.len(), out);
     }
 }
 
 impl Drop for Compressed {
     fn drop(&mut self) {
-        self.drop_cached();
-        self.count(-1);
+        if self.is_stored {
+            self.count(-1);
+        }
     }
 }
 

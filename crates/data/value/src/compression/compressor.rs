@@ -23,6 +23,10 @@ const SAMPLE_BYTES: usize = 1 << 20;
 /// A load tries dictionaries that are this many times larger each, this often.
 const GROWTH: usize = 3;
 const MAX_GROWTHS: u32 = 2;
+/// Training takes about five times the memory of its samples. So they are at most this fraction of the memory limit, unless
+/// that would be too few.
+const LIMIT_SHARE: u64 = 96;
+const MIN_SAMPLE_BYTES: usize = 128 << 10;
 const MAX_SAMPLE: usize = 8 << 10;
 /// One sample in this many is kept out of training, to compare dictionaries.
 const HELD_OUT: usize = 8;
@@ -71,6 +75,8 @@ struct State {
     /// 0 until a training has had enough samples.
     interval: usize,
     rejected_in_a_row: usize,
+    /// The most bytes of samples that the memory limit allows.
+    max_samples: Option<usize>,
 }
 
 enum Phase {
@@ -96,6 +102,11 @@ struct Ratio {
 }
 
 impl Compressor {
+    /// Keeps the memory that training takes small beside this limit.
+    pub fn set_memory_limit(&self, limit: u64) {
+        self.state.lock().max_samples = usize::try_from(limit / LIMIT_SHARE).ok();
+    }
+
     /// Compresses a string, and learns from it.
     pub fn compress(&self, plain: &[u8]) -> Outcome {
         let mut state = self.state.lock();
@@ -141,8 +152,9 @@ impl Compressor {
     /// The training that is due, which the caller must run. With `has_seen_all`, any samples suffice for the first one.
     pub fn start_training(&self, has_seen_all: bool) -> Option<Training> {
         let state = &mut *self.state.lock();
+        let wanted = state.sample_bytes(state.growths);
         let Phase::Sampling { samples, bytes } = &mut state.phase else { return None };
-        if !(*bytes >= sample_bytes(state.growths) || has_seen_all && *bytes > 0 && !state.is_trained) {
+        if !(*bytes >= wanted || has_seen_all && *bytes > 0 && !state.is_trained) {
             return None;
         }
         let samples = std::mem::take(samples);
@@ -154,7 +166,7 @@ impl Compressor {
     /// Drops the samples and the current dictionary, which hold fragments of values.
     pub fn reset(&self) {
         let mut state = self.state.lock();
-        *state = State { generation: state.generation + 1, ..State::default() };
+        *state = State { generation: state.generation + 1, max_samples: state.max_samples, ..State::default() };
     }
 
     fn judge(&self, string: Option<Compressed>) -> Outcome {
@@ -173,9 +185,15 @@ impl State {
         self.interval == 0 && matches!(self.phase, Phase::Training)
     }
 
+    /// How many bytes of samples a training needs.
+    fn sample_bytes(&self, growths: u32) -> usize {
+        (SAMPLE_BYTES * GROWTH.pow(growths)).min(self.max_samples.unwrap_or(usize::MAX)).max(MIN_SAMPLE_BYTES)
+    }
+
     fn sample(&mut self, plain: &[u8]) {
+        let wanted = self.sample_bytes(self.growths);
         if let Phase::Sampling { samples, bytes } = &mut self.phase
-            && *bytes < sample_bytes(self.growths)
+            && *bytes < wanted
         {
             // Long strings contribute their parts in turn.
             let start = samples.len() % (plain.len() / MAX_SAMPLE).max(1) * MAX_SAMPLE;
@@ -254,22 +272,19 @@ impl Training {
             (state.encoder, state.generation) = (new.map(Arc::new), state.generation + 1);
         }
         (state.is_trained, state.phase) = (true, Phase::default());
-        if self.samples.iter().map(Vec::len).sum::<usize>() < SAMPLE_BYTES / 2 {
+        if self.samples.iter().map(Vec::len).sum::<usize>() < state.sample_bytes(0) / 2 {
             return;
         }
         if state.growths == 0 {
             state.interval = (2 * state.interval).clamp(MIN_INTERVAL, MAX_INTERVAL);
         }
-        if is_ramping_up && percent <= MUCH_BETTER_PERCENT && state.growths < max_growths {
+        let can_grow = state.sample_bytes(state.growths + 1) > state.sample_bytes(state.growths);
+        if is_ramping_up && percent <= MUCH_BETTER_PERCENT && state.growths < max_growths && can_grow {
             state.growths += 1;
         } else {
             (state.growths, state.phase) = (0, Phase::Watching(Ratio::default()));
         }
     }
-}
-
-fn sample_bytes(growths: u32) -> usize {
-    SAMPLE_BYTES * GROWTH.pow(growths)
 }
 
 /// A smaller saving is not worth the time that each read would take.

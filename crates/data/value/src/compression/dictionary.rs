@@ -1,13 +1,12 @@
 //! The part of a dictionary that decompresses, and the statistics that all dictionaries of a server share.
 
 use std::cell::RefCell;
+use std::io::Cursor;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicI64};
 
 use zstd::zstd_safe::{DCtx, DDict};
-
-use super::cache::Cache;
 
 thread_local! {
     static CONTEXT: RefCell<DCtx<'static>> = RefCell::new(DCtx::create());
@@ -35,6 +34,8 @@ pub struct Totals {
     pub values: Counter,
     /// The sum of their lengths.
     pub plain_bytes: Counter,
+    /// The memory that they take.
+    pub memory: Counter,
     /// How much more memory they would take uncompressed.
     pub saved_bytes: Counter,
     /// Trained dictionaries.
@@ -47,17 +48,6 @@ pub struct Totals {
     pub rejections: Counter,
     /// How many have been decompressed.
     pub decompressions: Counter,
-    /// The plain copies of hot strings.
-    pub cache: Cache,
-    /// Those of strings that are read in small parts, such as bitmaps. A miss multiplies the cost of such a read.
-    pub parts_cache: Cache,
-}
-
-impl Totals {
-    /// Whether cached copies must be dropped.
-    pub fn is_overfull(&self) -> bool {
-        self.cache.is_overfull() || self.parts_cache.is_overfull()
-    }
 }
 
 pub(super) struct Dictionary {
@@ -82,15 +72,17 @@ impl Dictionary {
         self.tables.as_ref().map_or(0, DDict::sizeof)
     }
 
-    pub fn decompress(&self, frame: &[u8], len: usize) -> Vec<u8> {
+    /// Appends the `len` plain bytes of a frame to `out`, which has room for them.
+    pub fn decompress(&self, frame: &[u8], len: usize, out: &mut Vec<u8>) {
         self.totals.decompressions.add(1);
-        let mut plain = Vec::with_capacity(len);
+        let end = out.len() as u64;
+        let mut plain = Cursor::new(out);
+        plain.set_position(end);
         let written = CONTEXT.with_borrow_mut(|context| match &self.tables {
             Some(tables) => context.decompress_using_ddict(&mut plain, frame, tables),
             None => context.decompress(&mut plain, frame),
         });
         assert_eq!(written, Ok(len), "a compressed value is intact");
-        plain
     }
 
     fn count(&self, sign: i64) {

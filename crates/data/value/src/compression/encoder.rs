@@ -29,7 +29,7 @@ impl Encoder {
     /// `None` if the samples are too few.
     pub fn train(samples: &[&[u8]], totals: &Arc<Totals>) -> Option<Self> {
         let bytes: usize = samples.iter().map(|sample| sample.len()).sum();
-        let content = zstd::dict::from_samples(samples, bytes / SAMPLES_PER_BYTE).ok()?;
+        let content = structures::zdict::train(samples, bytes / SAMPLES_PER_BYTE, LEVEL)?;
         Some(Encoder::new(Some(CDict::try_create(&content, LEVEL)?), Some(DDict::try_create(&content)?), totals))
     }
 

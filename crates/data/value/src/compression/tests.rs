@@ -20,7 +20,7 @@ fn feed(compressor: &Compressor, count: usize, mut next: impl FnMut() -> Vec<u8>
         trainings += usize::from(compressor.start_training(false).map(|training| training.run(|| ())).is_some());
         let plain = next();
         last = if let Outcome::Compressed(string) = compressor.compress(&plain) { Some(string) } else { None };
-        assert!(last.as_ref().is_none_or(|string| string.bytes() == plain));
+        assert!(last.as_ref().is_none_or(|string| string.to_vec() == plain));
     }
     (last, trainings)
 }
@@ -30,16 +30,16 @@ fn feed(compressor: &Compressor, count: usize, mut next: impl FnMut() -> Vec<u8>
 fn other_data_get_another_dictionary_and_the_old_one_ends_with_its_last_string() {
     let (compressor, mut random) = (Compressor::default(), Random::new(1));
     let (old, trainings) = feed(&compressor, 6000, || text(1, &mut random));
-    let old = old.expect("the dictionary knows its words");
+    let old = old.expect("the dictionary knows its words").store();
     assert_eq!((trainings, old.is_outdated()), (1, false));
-    let plain = old.bytes().into_owned();
+    let plain = old.to_vec();
 
     let new = feed(&compressor, 2500, || text(2, &mut random)).0.expect("there is a dictionary for the new words");
     assert!(old.is_outdated() && !new.is_outdated() && new.memory() < 400);
     let totals = &compressor.totals;
     compressor.reset();
-    assert_eq!((old.bytes().into_owned(), totals.dictionaries.get()), (plain, 2));
-    drop((old.clone(), old, new));
+    assert_eq!((old.to_vec(), totals.dictionaries.get()), (plain, 2));
+    drop((old.duplicate().store(), old, new));
     let left =
         [&totals.dictionaries, &totals.dictionary_bytes, &totals.values, &totals.plain_bytes, &totals.saved_bytes];
     assert_eq!(left.map(Counter::get), [0; 5]);
@@ -85,25 +85,20 @@ fn a_reset_discards_the_training_in_progress() {
 }
 
 #[test]
-fn hot_strings_are_cached_within_the_limit_until_they_cool() {
-    let (compressor, plain) = (Compressor::default(), vec![b'x'; 1000]);
-    let Totals { cache, decompressions, .. } = &*compressor.totals;
-    cache.set_limit(1500);
-    let [mut first, second] = [(); 2].map(|()| compressor.force(&plain).expect("it is not a HyperLogLog"));
-    let decompressions_in_100_reads = |string: &Compressed| {
-        let before = decompressions.get();
-        (0..100).for_each(|_| assert_eq!(string.bytes(), plain));
-        decompressions.get() - before
-    };
-    assert_eq!([&first, &second].map(decompressions_in_100_reads), [2, 100]);
-    assert_eq!([true, false, true].map(|ends_period| first.age(ends_period)), [false, false, true]);
-    first.drop_cached();
-    assert_eq!(decompressions_in_100_reads(&second), 1);
-    cache.set_limit(0);
-    assert!(second.age(false), "it is hot, but there is no room");
-    drop(second);
-    compressor.totals.parts_cache.set_limit(1500);
-    crate::StringRef::Compressed(&first).with_part(|_| ());
-    assert_eq!(decompressions_in_100_reads(&first), 1);
-    assert_eq!(cache.bytes(), 0);
+fn only_stored_strings_count() {
+    let compressor = Compressor::default();
+    let attempt = compressor.force(&[b'x'; 1000]).expect("it is not a HyperLogLog");
+    assert_eq!(compressor.totals.values.get(), 0);
+    let stored = attempt.store();
+    drop(stored.duplicate());
+    assert_eq!((compressor.totals.values.get(), compressor.totals.memory.get()), (1, stored.memory() as u64));
+}
+
+#[test]
+fn a_small_memory_limit_trains_on_fewer_samples() {
+    for (limit, trainings) in [(8 << 20, 1), (1 << 30, 0)] {
+        let (compressor, mut random) = (Compressor::default(), Random::new(1));
+        compressor.set_memory_limit(limit);
+        assert_eq!(feed(&compressor, 200, || text(1, &mut random)).1, trainings);
+    }
 }

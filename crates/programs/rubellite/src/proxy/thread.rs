@@ -7,13 +7,9 @@ use std::time::Duration;
 use proxy::{Peer, Shared, Worker};
 use runtime::reactor::Sibling;
 use runtime::{ConnInfo, Connections, Handler, Reenter, Verdict, errno};
-use smallvec::SmallVec;
 
 use super::dialer::Dialer;
 use super::{now, unix_deadline};
-
-/// How many blocks of output are offered at a time.
-const SLICES: usize = 64;
 
 pub struct IoThread {
     worker: Worker,
@@ -79,9 +75,7 @@ impl Connections for IoThread {
 
     fn output(&mut self, token: usize, send: &mut dyn FnMut(&[IoSlice<'_>]) -> usize) -> bool {
         while let Some(output) = self.worker.output(token).filter(|output| !output.is_empty()) {
-            let slices: SmallVec<[IoSlice<'_>; SLICES]> = output.pieces().take(SLICES).map(IoSlice::new).collect();
-            let (offered, taken) = (slices.iter().map(|slice| slice.len()).sum::<usize>(), send(&slices));
-            drop(slices);
+            let (offered, taken) = output.offer(output.len(), send);
             self.worker.sent(token, taken);
             if taken < offered {
                 return false;

@@ -105,6 +105,7 @@ fn restore_shard(
         &info,
         dump,
         scratch.as_ref().map(|directory| directory.path()),
+        config.memory.maxmemory,
     )
     .map_err(local)?;
     let mut restore = Restore::new(&target);

@@ -26,22 +26,23 @@ pub fn offline(registry: Registry, info: &BaseInfo, dump: &Path, scratch: Option
         config.general.loglevel = LogLevel::Nothing;
         log::set(settings::log_settings(&config));
     });
-    beside_server(registry, info, dump, scratch)
+    beside_server(registry, info, dump, scratch, 0)
 }
 
-/// The same in a process that already has its hash seed and its log.
+/// The same in a process that already has its hash seed and its log. Values are compressed as far as `maxmemory` requires.
 pub fn beside_server(
     registry: Registry,
     &BaseInfo { databases, is_site, compresses_values, .. }: &BaseInfo,
     dump: &Path,
     scratch: Option<&Path>,
+    maxmemory: u64,
 ) -> Result<Server, String> {
     let mut config = Config::default();
     (config.general.databases, config.cluster.databases) = (databases.max(1).into(), databases.max(1).into());
     config.clients.proto_max_bulk_len = i64::MAX as u64;
     // The name is not stored.
     config.site.name = is_site.then(|| b"restored".to_vec());
-    config.memory.value_compression = compresses_values;
+    (config.memory.value_compression, config.memory.maxmemory) = (compresses_values, maxmemory);
     config.snapshot.save.clear();
     config.snapshot.dbfilename = dump.as_os_str().as_bytes().to_vec();
     if let Some(scratch) = scratch {

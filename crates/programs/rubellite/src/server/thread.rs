@@ -14,8 +14,7 @@ use node::worker::Worker;
 use runtime::reactor::{DiskWork, Placement, Pool, Workload};
 use runtime::{ConnInfo, Connections, Handler, LimitedHandler, Reenter, Verdict, Waker, errno, log};
 use service::drive::flush;
-use session::{Client, ClientInfo, Flag, Notify};
-use smallvec::SmallVec;
+use session::{ClientInfo, Flag, Notify};
 
 /// How often a replica is given its next piece in one turn.
 const REFILLS: usize = 8;
@@ -25,9 +24,6 @@ const SHARE: usize = 2 * 1024 * 1024;
 
 /// For a write of so much another thread may wait.
 const SHORT: usize = 16 * 1024;
-
-/// How many blocks of a client's output are offered at a time.
-const SLICES: usize = 64;
 
 /// Wakes an I/O thread when its mailbox has something.
 struct WakeReactor(Arc<Waker>);
@@ -117,7 +113,7 @@ impl<'s, W: BorrowMut<Worker<'s>>> EventLoop<'s, W> {
             }
             let (offered, n) = match client.out.bytes.piece(0).get(..left) {
                 Some(all) => (left, send(&[IoSlice::new(all)])),
-                None => send_blocks(client, send),
+                None => client.out.bytes.offer(left, send),
             };
             self.worker().sent(token, n);
             if n < offered || n == left {
@@ -130,13 +126,6 @@ impl<'s, W: BorrowMut<Worker<'s>>> EventLoop<'s, W> {
             }
         }
     }
-}
-
-/// Offers the first blocks of a client's output. Returns how many bytes they have, and how many were taken.
-#[inline(never)]
-fn send_blocks(client: &Client, send: &mut dyn FnMut(&[IoSlice<'_>]) -> usize) -> (usize, usize) {
-    let slices: SmallVec<[IoSlice<'_>; SLICES]> = client.sendable().take(SLICES).map(IoSlice::new).collect();
-    (slices.iter().map(|slice| slice.len()).sum(), send(&slices))
 }
 
 impl<'s, W: BorrowMut<Worker<'s>>> Connections for EventLoop<'s, W> {

@@ -114,6 +114,10 @@ impl Heap for DefragHeap {
         RELOCATING.set(0);
         true
     }
+
+    fn purge(&self) {
+        super::purge();
+    }
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@ pub const ABSENT: &[(&str, &str, &str)] = &[
     ("io_threaded_writes_pending", "0", THREADS),
     ("mem_cluster_slot_export", "0", SLOTS),
     ("mem_cluster_slot_import", "0", SLOTS),
+    ("mem_compression_cache", "0", "A value that is read often is stored plain instead of cached."),
     ("mem_overhead_db_hashtable_rehashing", "0", "Hash tables grow in place, without a second table."),
     ("module_fork_in_progress", "0", MODULES),
     ("module_fork_last_cow_size", "0", MODULES),

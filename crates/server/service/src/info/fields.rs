@@ -99,8 +99,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("compression_plain_bytes", "The sum of their lengths."),
         ("compression_saved_bytes", "How much larger `mem_keyspace` would be without compression."),
         ("compression_dictionaries", "Trained dictionaries in use."),
-        ("mem_compression_dictionaries", "Their bytes, which count against `maxmemory`."),
-        ("mem_compression_cache", "Working memory for plain copies of compressed values that are read often."),
+        ("mem_compression_dictionaries", "Their bytes, which count against `maxmemory` up to the saving."),
         ("total_compressions", "Values compressed since startup."),
         ("total_compressions_rejected", "Attempts that saved too little."),
         ("total_decompressions", "Values decompressed since startup."),
@@ -361,7 +360,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("site_backlog_limit", "The lesser of `site-backlog-size` and a tenth of `maxmemory`."),
         ("site_sent_bytes", "Bytes sent to other sites, after compression."),
         ("site_dropped_messages", "Pub/Sub messages that were not sent to a peer, because its link was down, too slow or of an earlier release."),
-        ("site_peer_<name>", "`link` is `up` or `down`. `pending` changes are not acknowledged, and the oldest is `lag_ms` old. `state` is `catching-up` or `full-exchange` while transactions may arrive in parts. `protocol` marks a peer of an earlier release: 2 for 0.4.0 and 0.5.0, and 1 for 0.3.0. A link that is down has a `reason`. Only primaries have links."),
+        ("site_peer_<name>", "`link` is `up` or `down`. `pending` changes are not acknowledged, and the oldest is `lag_ms` old. `state` is `catching-up` or `full-exchange` while transactions may arrive in parts. `protocol` marks a peer of an [earlier release](active-active.md#earlier-releases). A link that is down has a `reason`. Only primaries have links."),
     ]),
     ("search", &[
         ("search_number_of_indexes search_indexing", "Search indexes, and how many of them are being built."),

@@ -83,7 +83,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("compression_saved_bytes", compression.saved_bytes.get());
     page.field("compression_dictionaries", compression.dictionaries.get());
     page.field("mem_compression_dictionaries", compression.dictionary_bytes.get());
-    page.field("mem_compression_cache", compression.cache.bytes() + compression.parts_cache.bytes());
+    page.absent(&["mem_compression_cache"]);
     page.field("total_compressions", compression.compressions.get());
     page.field("total_compressions_rejected", compression.rejections.get());
     page.field("total_decompressions", compression.decompressions.get());

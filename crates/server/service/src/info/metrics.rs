@@ -90,7 +90,7 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("compressed_values", "compressed_values", Gauge, Same, "Values that are compressed."),
     ("compression_plain_bytes", "compression_plain_bytes", Gauge, Same, "Plain length of the compressed values."),
     ("compression_saved_bytes", "compression_saved_bytes", Gauge, Same, "Memory that compression saves."),
-    ("mem_compression_cache", "mem_compression_cache_bytes", Gauge, Same, "Plain copies of frequently read values."),
+    ("mem_compression_cache", "mem_compression_cache_bytes", Gauge, Same, "Always 0."),
     ("total_compressions", "compressions_total", Counter, Same, "Values compressed."),
     ("total_decompressions", "decompressions_total", Counter, Same, "Values decompressed."),
     ("cgroup_memory_limit", "cgroup_memory_limit_bytes", Gauge, Same, "The container's memory limit; 0 means none."),

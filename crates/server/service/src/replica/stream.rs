@@ -40,10 +40,11 @@ const UNITS_ALONE: usize = 256;
 impl Applier<'_> {
     /// Returns whether the primary asks for an acknowledgement.
     pub(super) fn apply_batch(&mut self, batch: &mut Batch) -> Result<bool, LinkError> {
-        let (mut asks, was_lagging) = (false, self.is_lagging());
+        let (mut asks, was_lagging, mut left) = (false, self.is_lagging(), batch.size());
         while batch.size() > 0
             && (self.is_lagging() || !was_lagging && !self.awaits_shared_config() && !self.awaits_disk())
         {
+            self.executor.compress_applied(std::mem::replace(&mut left, batch.size()) - left);
             if let Some(operations) = self.apply_in_parallel(batch)? {
                 batch.take(operations);
                 continue;
@@ -70,6 +71,7 @@ impl Applier<'_> {
                 return Err(LinkError::Refused(why));
             }
         }
+        self.executor.compress_applied(left - batch.size());
         Ok(asks)
     }
 

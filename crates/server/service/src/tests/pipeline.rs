@@ -26,7 +26,10 @@ fn a_long_argument_stays_where_the_socket_has_put_it() {
         assert_eq!(node.heard(who), "+OK\r\n");
         node.feed(who, b"GET k\r\n");
         let client = node.client(who).expect("it is there");
-        assert!(client.out.bytes.pieces().any(|piece| piece.len() == 100_000 && memory.contains(&piece.as_ptr())));
+        let (_, shared) = client.out.bytes.offer(usize::MAX, &mut |slices| {
+            slices.iter().filter(|slice| slice.len() == 100_000 && memory.contains(&slice.as_ptr())).count()
+        });
+        assert!(shared > 0);
         let logged = node.server.journal.read(ReplOffset(0), usize::MAX).expect("it is awake");
         assert!(logged.pieces.iter().any(|piece| piece.len() >= 100_000 && memory.contains(&piece.as_ptr())));
     }

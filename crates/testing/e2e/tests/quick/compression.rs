@@ -2,7 +2,7 @@
 
 use e2e::{Builder, dataset, ports, wait};
 
-use crate::support::compression::{assert_whole, compressing, key, number, store};
+use crate::support::compression::{assert_whole, compressing, key, number, store, value};
 use crate::support::console::Console;
 use crate::support::{doctor, http};
 
@@ -91,4 +91,46 @@ fn the_tools_know_the_saving_of_data_that_exceed_maxmemory() {
     assert!(is_reported());
     replica.connect().expect("CONFIG SET value-compression yes", "OK");
     assert!(!is_reported());
+}
+
+#[test]
+fn replies_are_decompressed_when_they_are_sent_and_survive_their_keys() {
+    e2e::rubellite_only!("value-compression");
+    let server = compressing().server();
+    store(&server, 20);
+    dataset::compress(&mut server.connect());
+    // 40 MB of replies, far more than the socket takes.
+    let (mut reader, numbers) = (server.connect(), Vec::from_iter((0..20_000).map(|at| at % 20)));
+    let before = number(&server, "used_memory");
+    reader.send(&Vec::from_iter(["MGET".to_owned()].into_iter().chain(numbers.iter().copied().map(key)))).unwrap();
+    server.wait_for_info("keyspace_hits", "20000");
+    assert!(number(&server, "used_memory") < before + 20_000_000);
+    server.connect().expect("FLUSHALL", "OK");
+    let (reply, values) = (reader.receive().unwrap(), Vec::from_iter((0..20).map(value)));
+    assert_eq!(reply.items().len(), numbers.len());
+    assert!(reply.items().iter().zip(numbers).all(|(item, at)| item.bytes() == Some(values[at as usize].as_bytes())));
+}
+
+#[test]
+fn scripts_and_transactions_read_compressed_values() {
+    e2e::rubellite_only!("value-compression");
+    let server = compressing().server();
+    store(&server, 2);
+    let mut client = server.connect();
+    let script = |body| format!("EVAL \"return {body}\" 2 {} {}", key(0), key(1));
+    let reads = [
+        script("redis.call('GET', KEYS[1])"),
+        script("redis.call('MGET', KEYS[1], 'missing', KEYS[2])"),
+        "MULTI".to_owned(),
+        format!("GET {}", key(0)),
+        format!("SET {} x NX GET", key(1)),
+        "EXEC".to_owned(),
+    ];
+    client.expect("CONFIG SET value-compression no", "OK");
+    wait::until("the values are plain", || number(&server, "compressed_values") == 0);
+    let plain = client.run_all(&reads).unwrap();
+    client.expect("CONFIG SET value-compression yes", "OK");
+    dataset::compress(&mut client);
+    assert_eq!(client.run_all(&reads).unwrap(), plain);
+    assert_eq!(plain[0].bytes(), Some(value(0).as_bytes()));
 }

@@ -14,7 +14,7 @@ pub fn key(number: u64) -> String {
 }
 
 /// About 2 kB.
-fn value(number: u64) -> String {
+pub fn value(number: u64) -> String {
     let mut random = SmallRng::seed_from_u64(number);
     let order = |_| {
         let (id, cents) = (random.random::<u128>(), random.random_range(0..100_000));

@@ -623,7 +623,7 @@ impl<'s> ServerProgram<'s> {
             let mut bytes = Vec::new();
             while let Some(client) = self.threads.of(token).client(token) {
                 let (ready, is_held) = (client.sendable_len(), !client.replies.is_empty());
-                client.sendable().for_each(|piece| bytes.extend_from_slice(piece));
+                bytes.append(&mut client.out.bytes.copy(0..ready));
                 self.threads.of(token).sent(token, ready);
                 if is_held || !self.threads.of(token).refill(token) {
                     break;

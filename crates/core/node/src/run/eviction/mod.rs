@@ -65,6 +65,9 @@ const TRIES: usize = 3;
 /// Evictions between two looks at the clock.
 const PER_CLOCK: usize = 16;
 
+/// The most credit that one slice of eviction earns for compression.
+const MOST_GRANTED: u64 = 256 << 10;
+
 /// An import leaves this fraction of `maxmemory` free. Above the limit, other clients would evict before it has been deleted.
 const RESERVE_SHARE: u64 = 32;
 
@@ -164,13 +167,14 @@ impl Executor<'_> {
     /// Whether `bytes` of data fit without displacing any key. `None` while compression is making room for them.
     pub(crate) fn has_spare_room(&mut self, control: &Control, bytes: u64) -> Option<bool> {
         let memory = &control.config.memory;
-        let (limit, evicts) = (memory.maxmemory, memory.maxmemory_policy != MaxmemoryPolicy::Noeviction);
+        let (limit, evicts) =
+            (self.limit_to_keep(memory.maxmemory), memory.maxmemory_policy != MaxmemoryPolicy::Noeviction);
         let reserve = if evicts { limit / RESERVE_SHARE } else { 0 };
         let most = limit.saturating_sub(reserve + bytes);
         if limit == 0 || level(self.server, most) <= most {
             return Some(true);
         }
-        self.compress(most, limit).map_or(Some(true), |last| (last == Attempt::Nothing).then_some(false))
+        self.compress(most).map_or(Some(true), |last| (last == Attempt::Nothing).then_some(memory.maxmemory == 0))
     }
 
     fn enforce_limit(&mut self, control: &Control) -> Room {
@@ -200,9 +204,11 @@ impl Executor<'_> {
             note(true);
             return Room::Enough;
         }
-        let stopped = match self.compress(limit, limit) {
+        let stopped = match self.compress(limit) {
             Some(Attempt::Nothing) if may_evict => {
-                server.engine.compression.note_eviction();
+                if server.engine.compression.is_on() {
+                    server.engine.compression.sweep.grant((used - limit).min(MOST_GRANTED));
+                }
                 self.evict(control, used - limit, slack)
             }
             stopped => stopped,
@@ -217,8 +223,8 @@ impl Executor<'_> {
         };
         match last {
             Attempt::Nothing => {
-                // If a change of policy makes keys evictable, the excess is a backlog.
-                pressure.set_ceiling(u64::MAX);
+                // If a change of policy makes keys evictable, the excess is a backlog. A search that frees nothing admits no write.
+                pressure.lower_ceiling(used - 1);
                 Room::None
             }
             _ if used > pressure.lower_ceiling(used) => Room::Later(i64::from(last == Attempt::Busy)),
@@ -232,17 +238,19 @@ impl Executor<'_> {
 
     /// Evicts for one time slice on the control thread, which wakes itself for the next while it makes progress.
     pub fn evict_in_background(&mut self) {
-        let limit = self.control().config.memory.maxmemory;
+        let maxmemory = self.control().config.memory.maxmemory;
+        let limit = self.limit_to_keep(maxmemory);
         if limit == 0 || counted(self.server) <= limit {
-            self.server.pressure.set_ceiling(if limit == 0 { u64::MAX } else { limit });
+            self.server.pressure.set_ceiling(if maxmemory == 0 { u64::MAX } else { limit });
             self.server.pressure.note_exceeded(false, || self.server.engine.now().0);
             return;
         }
         let mut attempt = self.new_attempt(OwnTask::InPassing);
         if self.lease.enter(&mut attempt) == Taken::Yes {
             let control = self.control();
-            // A replica that ignores the limit still compresses to stay within it.
-            let is_compressing = control.is_replica() && self.compress(limit, limit) == Some(Attempt::Gone);
+            // A server that enforces no limit still compresses to stay within it.
+            let is_compressing =
+                (control.is_replica() || maxmemory == 0) && self.compress(limit) == Some(Attempt::Gone);
             if self.enforce_limit(&control) == Room::Later(0) || is_compressing {
                 self.server.host.wake_control();
             }

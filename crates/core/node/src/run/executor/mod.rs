@@ -225,7 +225,7 @@ impl<'s> Executor<'s> {
         let has_group = before.config.group.list.is_some() || control.config.group.list.is_some();
         let global = self.lease.global().expect("a control value is published by a unit that is alone");
         control.count_accesses(&self.server.engine);
-        self.server.engine.compression.set_mode(control.compression_mode());
+        self.server.configure_compression(&control.config);
         self.server.engine.ledger.void_marks();
         self.server.notify(Event::ControlChanged { before: &before, after: &control });
         self.server.control.publish(global, Arc::new(control));
