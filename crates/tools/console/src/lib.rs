@@ -60,6 +60,7 @@ mod sketch;
 mod slots;
 mod syntax;
 mod timeline;
+mod upkeep;
 mod value;
 mod view;
 mod watch;

@@ -11,6 +11,7 @@ use inspect::picture::Server;
 use inspect::traffic::OwnCalls;
 
 use crate::link;
+use crate::upkeep::Upkeep;
 
 /// Samples that are kept, one a second: ten minutes.
 const SAMPLES: usize = 600;
@@ -63,7 +64,7 @@ pub struct Sample {
     /// Milliseconds since 1970, as all times here.
     pub at: u64,
     pub is_replica: bool,
-    /// Without the console's own commands and the replicas' acknowledgements.
+    /// Without the console's own commands, and those that servers send to each other.
     pub ops: f64,
     pub memory: f64,
     pub clients: f64,
@@ -133,6 +134,7 @@ pub struct Node {
     totals: BTreeMap<String, (Calls, Histogram)>,
     totals_at: u64,
     own_calls: OwnCalls,
+    upkeep: Upkeep,
 }
 
 impl Node {
@@ -153,6 +155,7 @@ impl Node {
             totals: BTreeMap::new(),
             totals_at: 0,
             own_calls: OwnCalls::default(),
+            upkeep: Upkeep::default(),
         }
     }
 
@@ -186,7 +189,7 @@ impl Node {
     pub fn take(&mut self, now: u64, server: Server) {
         let is_same = server.info.text("run_id") == self.server.info.text("run_id");
         let seconds = now.saturating_sub(self.seen).max(1) as f64 / 1000.0;
-        let own: u64 = server.own_calls.since(&self.server.own_calls).values().sum();
+        let own = server.own_calls.since(&self.server.own_calls);
         let old = std::mem::replace(&mut self.server, server).info;
         let info = &self.server.info;
         // After a start all counters begin anew.
@@ -194,8 +197,11 @@ impl Node {
         if !is_same {
             self.totals.clear();
         }
-        let calls = ((rate("total_commands_processed") * seconds).round() as u64).saturating_sub(own);
+        let calls = ((rate("total_commands_processed") * seconds).round() as u64).saturating_sub(own.values().sum());
         let replicas = || info.replicas().filter(|replica| replica.is_online);
+        // Without command statistics: each replica sends REPLCONF ACK once a second.
+        let upkeep = self.upkeep.between(&old, info, &own, seconds);
+        let upkeep = upkeep.map_or(replicas().count() as f64, |calls| calls as f64 / seconds);
         let before: BTreeMap<&str, Fields> = old.family("errorstat_").collect();
         let errors = info.family("errorstat_").map(|(code, now)| {
             let more = now.real("count") - before.get(code).map_or(0.0, |before| before.real("count"));
@@ -205,8 +211,7 @@ impl Node {
         let sample = Sample {
             at: now,
             is_replica: info.kind() == Some(Kind::Replica),
-            // Each replica sends REPLCONF ACK once a second.
-            ops: (calls as f64 / seconds - replicas().count() as f64).max(0.0),
+            ops: (calls as f64 / seconds - upkeep).max(0.0),
             expired: rate("expired_keys"),
             errors: rate("total_error_replies"),
             redirections: ["MOVED", "ASK", "REDIRECT"].iter().filter_map(|code| self.errors.get(*code)).sum(),
@@ -248,6 +253,7 @@ impl Node {
     fn add_column(&mut self) {
         let own = self.server.own_calls.since(&self.own_calls);
         self.own_calls = self.server.own_calls.clone();
+        let upkeep = std::mem::take(&mut self.upkeep.subtracted);
         let is_first = self.totals.is_empty();
         let is_replica = self.latest().is_replica;
         let mut work = Vec::new();
@@ -256,7 +262,8 @@ impl Node {
             let histogram = self.server.histograms.get(&name).copied();
             let (old, old_histogram) = self.totals.get(&name).copied().unwrap_or_default();
             let all = if is_first { 0 } else { calls.calls.saturating_sub(old.calls) };
-            let done = all.saturating_sub(own.get(&name).copied().unwrap_or(0));
+            let done =
+                [&own, &upkeep].iter().filter_map(|it| it.get(&name)).fold(all, |left, it| left.saturating_sub(*it));
             if done > 0 {
                 let since = |new: Histogram| {
                     let mut difference = [0; BUCKETS];

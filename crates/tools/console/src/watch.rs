@@ -19,8 +19,8 @@ use client::Address;
 use discovery::Fields;
 use inspect::access::Access;
 use inspect::doctor::{self, Glance};
-use inspect::facts;
 use inspect::probe::{Depth, Probe};
+use inspect::{durability, facts};
 
 use crate::board::Board;
 use crate::node::Node;
@@ -88,12 +88,14 @@ impl Watch {
     }
 
     fn poll(self: &Arc<Self>, mut probe: Probe) {
-        let (mut costs, mut details_at) = (Costs::default(), Instant::now());
+        let (mut costs, mut details_at, mut counters) = (Costs::default(), Instant::now(), false);
         loop {
             let began = Instant::now();
             let details = began >= details_at;
-            let server =
-                probe.read(Depth { commands: details, histograms: details, clients: details, ..Depth::STATUS });
+            let depth = Depth { commands: details, histograms: details, clients: details, ..Depth::STATUS };
+            let server = probe.read(Depth { counters, ..depth });
+            // Only these send each other more than one acknowledgement a second (`upkeep.rs`).
+            counters = server.is_member() || durability::is_on(&server.info);
             if details && server.failure().is_none() {
                 costs = Costs::read(&server.info);
                 details_at = Instant::now() + costs.details();

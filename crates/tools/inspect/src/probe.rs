@@ -36,6 +36,8 @@ pub struct Depth {
     pub nodes: bool,
     /// All sections of `INFO`, and the slow log.
     pub commands: bool,
+    /// `INFO commandstats` beside the default sections. Redis before 7.0 refuses that.
+    pub counters: bool,
     /// `LATENCY HISTOGRAM`.
     pub histograms: bool,
     /// `CLIENT LIST`.
@@ -49,8 +51,15 @@ pub struct Depth {
 
 impl Depth {
     /// Roles, links, slots and readiness.
-    pub const STATUS: Depth =
-        Depth { nodes: true, commands: false, histograms: false, clients: false, settings: false, front: false };
+    pub const STATUS: Depth = Depth {
+        nodes: true,
+        commands: false,
+        counters: false,
+        histograms: false,
+        clients: false,
+        settings: false,
+        front: false,
+    };
     /// All that the checks need.
     pub const ALL: Depth = Depth { commands: true, clients: true, settings: true, front: true, ..Depth::STATUS };
 }
@@ -157,7 +166,11 @@ struct Reading<'a> {
 
 impl Reading<'_> {
     fn all(&mut self, depth: Depth) -> Result<(), Failure> {
-        self.info(if depth.commands || depth.settings { &["INFO", "all"] } else { &["INFO"] })?;
+        self.info(match depth {
+            Depth { commands: true, .. } | Depth { settings: true, .. } => &["INFO", "all"],
+            Depth { counters: true, .. } => &["INFO", "default", "commandstats"],
+            _ => &["INFO"],
+        })?;
         if self.server.info.is_empty() {
             return Ok(());
         }
