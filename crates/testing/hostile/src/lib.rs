@@ -47,6 +47,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "commands", run: data::commands },
     Target { name: "config_file", run: texts::config_file },
     Target { name: "console", run: console::hostile::read },
+    Target { name: "console_value", run: console::hostile::value },
     Target { name: "debugger", run: server::debugger },
     Target { name: "eval", run: scripts::eval },
     Target { name: "fanout", run: cluster_driver::fanout::hostile::messages },

@@ -9,7 +9,14 @@ use resp::value::Limits;
 use serde_json::{Value as Json, json};
 
 use crate::board::Board;
-use crate::{http, json, view};
+use crate::{decode, http, json, view};
+
+/// A stored value. What is decoded from it stays within the limit, and has a format.
+pub fn value(bytes: &[u8]) {
+    let decoded = decode::decode(bytes);
+    assert_eq!(decoded.bytes.is_some(), !decoded.formats.is_empty());
+    assert!(decoded.bytes.unwrap_or_default().len() <= decode::MAX_BYTES + '…'.len_utf8());
+}
 
 /// A request of HTTP, to the console or to the port for metrics. It is the same whether it comes at once or in pieces.
 pub fn request(bytes: &[u8]) {

@@ -27,15 +27,35 @@ fn round(value: &mut Json) {
     }
 }
 
-/// Bytes as a text that can be read, and whether it is not the bytes themselves: then those that are no letters stand as `\x00`,
-/// and a backslash is doubled.
+/// Bytes as readable text, and whether it has escapes. If so, unprintable bytes are written as `\x00` and a backslash is doubled.
 pub fn legible(bytes: &[u8]) -> (String, bool) {
-    let is_plain = |letter: char| matches!(letter, '\n' | '\t') || !is_hidden(letter);
-    if let Ok(text) = std::str::from_utf8(bytes)
-        && text.chars().all(is_plain)
-    {
-        return (text.to_owned(), false);
+    match std::str::from_utf8(bytes) {
+        Ok(text) if is_plain(text) => (text.to_owned(), false),
+        _ => (escaped(bytes, false), true),
     }
+}
+
+/// Bytes as the inside of a string literal.
+pub fn one_line(bytes: &[u8]) -> String {
+    escaped(bytes, std::str::from_utf8(bytes).is_ok_and(is_plain))
+}
+
+pub fn quoted(bytes: &[u8]) -> String {
+    format!("\"{}\"", one_line(bytes).replace('"', "\\\""))
+}
+
+/// Whether a text hides nothing. Persian, Indic scripts and emoji need joiners, but in ASCII text they only disguise a name.
+pub fn is_plain(text: &str) -> bool {
+    let needs_joiners = !text.is_ascii() && text.chars().any(|letter| !letter.is_ascii() && !is_hidden(letter));
+    text.char_indices().all(|(at, letter)| match letter {
+        '\n' | '\t' => true,
+        '\r' => text[at..].starts_with("\r\n"),
+        '\u{ad}' | '\u{200c}'..='\u{200f}' => needs_joiners,
+        _ => !is_hidden(letter),
+    })
+}
+
+fn escaped(bytes: &[u8], keeps_joiners: bool) -> String {
     let mut text = String::with_capacity(bytes.len() * 2);
     for chunk in bytes.utf8_chunks() {
         for letter in chunk.valid().chars() {
@@ -44,7 +64,7 @@ pub fn legible(bytes: &[u8]) -> (String, bool) {
                 '\n' => text.push_str("\\n"),
                 '\r' => text.push_str("\\r"),
                 '\t' => text.push_str("\\t"),
-                hidden if is_hidden(hidden) => {
+                hidden if is_hidden(hidden) && !keeps_joiners => {
                     escape(&mut text, hidden.encode_utf8(&mut [0; 4]).as_bytes());
                 }
                 shown => text.push(shown),
@@ -52,7 +72,7 @@ pub fn legible(bytes: &[u8]) -> (String, bool) {
         }
         escape(&mut text, chunk.invalid());
     }
-    (text, true)
+    text
 }
 
 fn escape(text: &mut String, bytes: &[u8]) {
@@ -67,9 +87,18 @@ fn is_hidden(letter: char) -> bool {
         || matches!(letter, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
 }
 
-/// Bytes for the page: their text, whether it is one with escapes, and how many there are when `limit` has cut them.
+/// The length of at most `limit` leading bytes, which does not split a UTF-8 character or a CRLF.
+pub fn boundary(bytes: &[u8], limit: usize) -> usize {
+    if bytes.len() <= limit {
+        return bytes.len();
+    }
+    let is_start = |at: &usize| bytes[*at] & 0xc0 != 0x80 && !(bytes[*at] == b'\n' && bytes[..*at].ends_with(b"\r"));
+    (limit.saturating_sub(3)..=limit).rev().find(is_start).unwrap_or(limit)
+}
+
+/// Bytes for the page: their text, whether it has escapes, and their full length if `limit` has cut them.
 pub fn bytes(value: &[u8], limit: usize) -> Json {
-    let (text, is_escaped) = legible(&value[..value.len().min(limit)]);
+    let (text, is_escaped) = legible(&value[..boundary(value, limit)]);
     let whole = (value.len() > limit).then_some(value.len());
     json!({ "text": text, "escaped": is_escaped, "whole": whole })
 }
@@ -109,6 +138,18 @@ mod tests {
         assert_eq!(legible(b"a\\\x00\xffb"), (r"a\\\x00\xffb".to_owned(), true));
         assert_eq!(legible("x\u{202e}y".as_bytes()), (r"x\xe2\x80\xaey".to_owned(), true));
         assert_eq!(to_string(bytes(b"abc", 2)), r#"{"text":"ab","escaped":false,"whole":3}"#);
+    }
+
+    #[test]
+    fn ordinary_text_is_not_escaped() {
+        for text in ["می\u{200c}خواهم", "👩\u{200d}💻", "C:\\dir\r\nnext"] {
+            assert_eq!(legible(text.as_bytes()), (text.to_owned(), false));
+        }
+        for text in ["admin\u{200d}", "a\rb", "é\u{202e}"] {
+            assert!(legible(text.as_bytes()).1, "{text:?}");
+        }
+        assert_eq!(to_string(bytes("aжж".as_bytes(), 4)), r#"{"text":"aж","escaped":false,"whole":5}"#);
+        assert_eq!(to_string(bytes(b"a\r\nb", 2)), r#"{"text":"a","escaped":false,"whole":4}"#);
     }
 
     #[test]

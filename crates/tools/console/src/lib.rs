@@ -21,7 +21,8 @@
 //!    (`lobby.rs`).
 //! 2. Without `--write` no command that changes data or settings is sent. The backend enforces this, not the page
 //!    (`permit.rs`).
-//! 3. User data is never interpreted: it travels as JSON strings and is rendered as text nodes.
+//! 3. User data is never interpreted: it travels as JSON strings and is rendered as text nodes. Decoding a value
+//!    runs nothing (`decode.rs`).
 //! 4. Only monitored servers can be queried, whatever address a request names.
 //! 5. While nothing changes, polling uses at most 0.1% of one server thread (`watch.rs`).
 //!
@@ -33,6 +34,7 @@ mod ask;
 mod auth;
 mod board;
 mod colours;
+mod decode;
 mod destructive;
 mod document;
 mod edit;
