@@ -1,8 +1,7 @@
 //! Questions of the page to a server: each on a connection of its own, which ends with the answer.
 
 use client::{Address, Value};
-use cluster_admin::Slot;
-use command::{Flags, Row};
+use command::{Flags, Group, Row};
 use discovery::Refusal;
 use inspect::group;
 use resp::{OwnedArgs, inline};
@@ -12,6 +11,7 @@ use crate::error::Error;
 use crate::json::legible;
 use crate::link::Link;
 use crate::node::{Node, Role};
+use crate::owner;
 use crate::permit::Permit;
 use crate::reach;
 use crate::watch::Watch;
@@ -107,7 +107,16 @@ pub fn run(watch: &Watch, permit: &Permit, line: &Line<'_>) -> Result<Json, Erro
     if is_cut {
         text.truncate(text.floor_char_boundary(LONGEST));
     }
-    Ok(json!({ "text": text, "node": place, "error": reply.as_error().is_some(), "cut": is_cut }))
+    let shards = shards(watch, permit.row(&words), &words);
+    Ok(json!({ "text": text, "node": place, "error": reply.as_error().is_some(), "cut": is_cut, "shards": shards }))
+}
+
+/// The number of shards, if there are several and the command covers only the one that runs it.
+fn shards(watch: &Watch, row: Option<&Row>, words: &[Vec<u8>]) -> Option<usize> {
+    let is_global = |row: &Row| matches!(row.group, Group::Family(_) | Group::Cluster) || row.fullname == "publish";
+    let board = watch.board();
+    let count = board.nodes.keys().filter(|place| board.slots.count(place) > 0).count();
+    (count > 1 && keys(row, words).is_empty() && row.is_some_and(|row| !is_global(row))).then_some(count)
 }
 
 /// The node for a command: the chosen one, a Sentinel for `SENTINEL`, or the owner of its keys.
@@ -123,7 +132,7 @@ fn route(watch: &Watch, permit: &Permit, words: &[Vec<u8>], chosen: &str) -> Res
             return Ok(sentinel.place.clone());
         }
     }
-    owner(watch, keys(row, words).first().copied())
+    owner::find(watch, keys(row, words).first().copied(), "")
 }
 
 fn keys<'a>(row: Option<&Row>, words: &'a [Vec<u8>]) -> Vec<&'a [u8]> {
@@ -131,22 +140,6 @@ fn keys<'a>(row: Option<&Row>, words: &'a [Vec<u8>]) -> Vec<&'a [u8]> {
     let row = row.filter(|row| row.accepts(words.len()));
     let keys = row.and_then(|row| row.routed_by(&args.as_args()).ok()).unwrap_or_default();
     keys.iter().filter_map(|key| words.get(key.index as usize)).map(Vec::as_slice).collect()
-}
-
-/// The primary that owns a key. Without a key or a cluster, that is the node the console was started with, or its primary.
-pub fn owner(watch: &Watch, key: Option<&[u8]>) -> Result<String, Error> {
-    let board = watch.board();
-    if let Some(owner) = key.and_then(|key| board.slots.owner(Slot::of(key))) {
-        return Ok(owner.to_owned());
-    }
-    let first = board.place(&watch.access.server.address());
-    let preferred = match board.nodes.get(&first).map(|node| &node.role) {
-        Some(Role::Replica(primary)) => primary,
-        _ => &first,
-    };
-    let reachable = board.nodes.values().filter(|node| node.is_up());
-    let best = reachable.min_by_key(|node| (!node.is_primary(), node.place != *preferred));
-    best.map(|node| node.place.clone()).ok_or(Error::NoNode)
 }
 
 /// A reply as people read it: elements are numbered, and what has lines keeps them.
@@ -173,7 +166,7 @@ fn format(out: &mut String, reply: &Value, indent: usize) {
         Value::Bulk(text) => {
             let (text, is_escaped) = legible(&text[..text.len().min(LONGEST + 1)]);
             out.push('"');
-            out.push_str(&if is_escaped { text } else { text.replace('\n', "\\n") });
+            out.push_str(&if is_escaped { text } else { text.replace('\n', "\\n").replace('\r', "\\r") });
             out.push('"');
         }
         Value::Attributed(_, value) => format(out, value, indent),

@@ -50,6 +50,8 @@ pub struct Board {
     pub colours: Colours,
     /// When a server became primary last.
     promoted: BTreeMap<String, u64>,
+    /// For each former primary, the replica that was promoted in its place.
+    pub successors: BTreeMap<String, String>,
     pub timeline: Timeline,
     /// Whether servers were found beyond the limit.
     pub is_partial: bool,
@@ -148,6 +150,14 @@ impl Board {
         let members = self.nodes.values().map(|other| &other.server).filter(|server| server.is_member());
         let mut listing = members.filter(|it| group::list(&it.info).any(|address| self.place(&address) == node.place));
         listing.find_map(|server| server.info.get("group_name"))
+    }
+
+    /// The node that has replaced a primary: the leader of its group, or the replica whose promotion was seen.
+    pub fn successor(&self, place: &str) -> Option<&str> {
+        let group = self.nodes.get(place).and_then(|node| self.group_of(node));
+        let leads = |node: &&Node| node.is_up() && node.is_primary() && node.server.info.get("group_name") == group;
+        let leader = group.and_then(|_| self.nodes.values().find(leads));
+        leader.map(|node| &node.place).or_else(|| self.successors.get(place)).map(String::as_str)
     }
 
     /// How many elections there were at most until the server at `place` won one: each takes the next epoch. So does a slot that moves,
@@ -260,6 +270,8 @@ impl Board {
                 let (old, primary) = (old.clone(), self.nodes.get(old));
                 let seen = primary.filter(|primary| !primary.is_up()).map(|primary| primary.seen);
                 self.promoted.insert(place.to_owned(), now);
+                self.successors.remove(place);
+                self.successors.insert(old.clone(), place.to_owned());
                 return Some(TakeOver { new: place.to_owned(), old, seen, before, ..TakeOver::default() });
             }
             (Role::Primary, Role::Replica(of)) => {

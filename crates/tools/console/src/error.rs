@@ -43,7 +43,7 @@ pub enum Error {
     ReadOnly,
     #[error("{0} {1}, and the console is read-only. Start it with --write.")]
     NeedsWrite(String, &'static str),
-    #[error("{0} needs a persistent connection, which the console does not keep. Use rubellite cli.")]
+    #[error("{0} needs a persistent connection, which Prompt does not keep. Use the Live view or rubellite cli.")]
     NeedsConnection(String),
     #[error("{0} is not a monitored node")]
     NotMonitored(String),
@@ -87,12 +87,31 @@ pub enum Error {
     #[error("Other clients write this key too often for a safe edit. Nothing was changed.")]
     Contended,
 
+    #[error("The element was changed or removed. Refresh the key.")]
+    ElementGone,
+
+    #[error("{0} live views are already running. Stop one of them first.")]
+    TooManyFeeds(usize),
+    #[error("The live view has ended.")]
+    NoFeed,
+
     #[error("There is no plan.")]
     NoPlan,
     #[error("A cluster operation is already running. Wait for it to finish, or stop it.")]
     PlanRunning,
     #[error("Cannot start the cluster manager: {}", os_text(.0))]
     Manager(io::Error),
+}
+
+impl Error {
+    /// Whether a request was not executed because it went to a node that is down or does not own the key.
+    pub fn is_misdirected(&self) -> bool {
+        match self {
+            Error::Unreachable(_, why) => why.is_down(),
+            Error::Refused(text) => ["READONLY ", "MOVED "].iter().any(|code| text.starts_with(code.as_bytes())),
+            _ => false,
+        }
+    }
 }
 
 impl From<client::Error> for Error {

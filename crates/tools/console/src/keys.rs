@@ -18,7 +18,7 @@ use crate::watch::Watch;
 pub const PAGE: usize = 100;
 
 /// How long a page may be looked for.
-const WHILE: Duration = Duration::from_millis(400);
+pub const WHILE: Duration = Duration::from_millis(400);
 
 /// Letters of a key or element in a list.
 pub const CELL: usize = 2048;
@@ -90,7 +90,7 @@ pub fn walk(
             if !search.kind.is_empty() {
                 words.extend([b"TYPE".to_vec(), search.kind.into()]);
             }
-            let (next, keys) = page(&client.ask(&words)?);
+            let (next, keys) = page(client.ask(&words)?);
             looked += count as u64;
             let is_enough = take(&mut client, place, keys)?;
             cursor = next;
@@ -113,15 +113,23 @@ pub fn walk(
 }
 
 /// Cursor and elements of a `SCAN` of any kind.
-pub fn page(reply: &Value) -> (String, Vec<Vec<u8>>) {
-    let parts = reply.as_array().unwrap_or_default();
-    let cursor = parts.first().and_then(Value::as_str).unwrap_or("0").to_owned();
-    let items = parts.get(1).and_then(Value::as_array).unwrap_or_default();
-    (cursor, items.iter().map(|item| item.as_bytes().unwrap_or_default().to_vec()).collect())
+pub fn page(reply: Value) -> (String, Vec<Vec<u8>>) {
+    let mut parts = items(reply);
+    let cursor = parts.next().as_ref().and_then(Value::as_str).unwrap_or("0").to_owned();
+    (cursor, parts.flat_map(items).map(into_bytes).collect())
 }
 
-/// A pattern from what somebody typed: a part of a name becomes `*part*`, and `\x00` stands for a byte.
-fn pattern(typed: &str) -> Vec<u8> {
+/// The elements of an array reply, without copying them.
+pub fn items(reply: Value) -> std::vec::IntoIter<Value> {
+    if let Value::Array(items) = reply { items } else { Vec::new() }.into_iter()
+}
+
+pub fn into_bytes(reply: Value) -> Vec<u8> {
+    if let Value::Bulk(bytes) = reply { bytes } else { reply.as_bytes().unwrap_or_default().to_vec() }
+}
+
+/// A pattern from the user's text: a part of a name becomes `*part*`, and `\x00` stands for a byte.
+pub fn pattern(typed: &str) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut rest = typed.as_bytes();
     while let Some((&byte, after)) = rest.split_first() {
@@ -153,7 +161,9 @@ pub fn details(client: &mut Link, place: &str, keys: Vec<Vec<u8>>) -> Result<Vec
     };
     let words: Vec<Vec<Vec<u8>>> = keys.iter().flat_map(questions).collect();
     let replies = client.pipeline(&words)?;
-    if let Some(text) = replies.first().and_then(Value::as_error) {
+    // SCAN also returns the names of keys that the user may not read. They are listed without a type.
+    let is_about_key = |text: &[u8]| text.starts_with(b"NOPERM") && !text.ends_with(b"command");
+    if let Some(text) = replies.first().and_then(Value::as_error).filter(|text| !is_about_key(text)) {
         return Err(Error::Refused(text.to_vec()));
     }
     let tell = |(key, replies): (&Vec<u8>, &[Value])| {

@@ -29,6 +29,8 @@
 //! History is limited to minutes; use `/metrics` and Prometheus for more.
 
 #![forbid(unsafe_code)]
+// `json!` recurses once for each token of an object.
+#![recursion_limit = "256"]
 
 mod ask;
 mod auth;
@@ -50,12 +52,15 @@ pub mod http;
 mod json;
 mod keys;
 mod link;
+mod live;
 mod lobby;
 mod node;
 mod options;
+mod owner;
 mod pages;
 mod permit;
 mod plans;
+mod purge;
 mod reach;
 mod series;
 mod sketch;
@@ -65,6 +70,7 @@ mod timeline;
 mod upkeep;
 mod value;
 mod view;
+mod viewer;
 mod watch;
 
 use std::io::{self, Write};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use client::{Address, Client, Value};
 use inspect::access::{Access, Failure};
-use inspect::probe::LIMITS;
+use resp::value::Limits;
 
 use crate::error::Error;
 
@@ -12,6 +12,9 @@ use crate::error::Error;
 pub const NAME: &str = "rubellite-console";
 
 pub const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The text limit is the default `proto-max-bulk-len`, so that any string or element can be downloaded.
+const LIMITS: Limits = Limits { text: 512 << 20, ..inspect::probe::LIMITS };
 
 /// How the console connects to every server. `server` has been prepared.
 pub fn access(server: arguments::Server) -> Access {

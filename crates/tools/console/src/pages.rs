@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
 
-use crate::ask::{self, Line};
+use crate::ask::{self, Line, connect};
 use crate::edit::{self, Edit};
 use crate::error::Error;
 use crate::failover;
@@ -12,11 +12,16 @@ use crate::heavy;
 use crate::http::{Request, Response};
 use crate::json;
 use crate::keys::{self, Search};
+use crate::link::Link;
+use crate::live::{Feeds, Subject};
+use crate::owner;
 use crate::permit::Permit;
 use crate::plans::{Plans, Wish};
+use crate::purge::Purge;
 use crate::syntax;
 use crate::value::{self, Part};
 use crate::view;
+use crate::viewer::{self, Source};
 use crate::watch::{Watch, now};
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
@@ -36,10 +41,12 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/format.js", SCRIPT, include_str!("page/format.js")),
     ("/health.js", SCRIPT, include_str!("page/health.js")),
     ("/keys.js", SCRIPT, include_str!("page/keys.js")),
+    ("/live.js", SCRIPT, include_str!("page/live.js")),
     ("/main.js", SCRIPT, include_str!("page/main.js")),
     ("/now.js", SCRIPT, include_str!("page/now.js")),
     ("/plans.js", SCRIPT, include_str!("page/plans.js")),
     ("/prompt.js", SCRIPT, include_str!("page/prompt.js")),
+    ("/purge.js", SCRIPT, include_str!("page/purge.js")),
     ("/series.js", SCRIPT, include_str!("page/series.js")),
     ("/sites.js", SCRIPT, include_str!("page/sites.js")),
     ("/slots.js", SCRIPT, include_str!("page/slots.js")),
@@ -47,6 +54,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/topology.js", SCRIPT, include_str!("page/topology.js")),
     ("/tree.js", SCRIPT, include_str!("page/tree.js")),
     ("/value.js", SCRIPT, include_str!("page/value.js")),
+    ("/viewer.js", SCRIPT, include_str!("page/viewer.js")),
     ("/uplot.js", SCRIPT, include_str!("../vendor/uplot/uPlot.iife.min.js")),
     ("/uplot.css", "text/css; charset=utf-8", include_str!("../vendor/uplot/uPlot.min.css")),
     ("/uplot-license.txt", "text/plain; charset=utf-8", include_str!("../vendor/uplot/LICENSE")),
@@ -57,13 +65,14 @@ pub struct Room {
     pub watch: Arc<Watch>,
     permit: Permit,
     plans: Plans,
+    feeds: Feeds,
     /// Where to go who is outside again; empty if the terminal tells that.
     entrance: &'static str,
 }
 
 impl Room {
     pub fn new(watch: Arc<Watch>, may_write: bool, entrance: &'static str) -> Room {
-        Room { watch, permit: Permit::new(may_write), plans: Plans::default(), entrance }
+        Room { watch, permit: Permit::new(may_write), plans: Plans::default(), feeds: Feeds::default(), entrance }
     }
 
     pub fn may_write(&self) -> bool {
@@ -83,7 +92,14 @@ pub fn answer(room: &Room, path: &str, request: &Request) -> Response {
         return response;
     }
     room.watch.look();
-    let (status, json) = match question(room, path, request) {
+    let reply = match (path, request.method.as_str()) {
+        ("/api/download", "GET") => match read_value(&room.watch, request, Ok, viewer::bytes) {
+            Ok(bytes) => return Response::new(200, "application/octet-stream", bytes),
+            Err(why) => Some(Err(why)),
+        },
+        _ => question(room, path, request),
+    };
+    let (status, json) = match reply {
         Some(Ok(json)) => (200, json),
         Some(Err(why)) => (400, json!({ "error": why.to_string() })),
         None => (404, json!({ "error": "not found" })),
@@ -92,7 +108,7 @@ pub fn answer(room: &Room, path: &str, request: &Request) -> Response {
 }
 
 fn question(room: &Room, path: &str, request: &Request) -> Option<Result<Json, Error>> {
-    let Room { watch, permit, plans, .. } = room;
+    let Room { watch, permit, plans, feeds, .. } = room;
     let database = || request.parameter("db").parse().unwrap_or(0);
     let node = request.parameter("node");
     let wants_confirmation = request.parameter("confirm") == "ask";
@@ -103,16 +119,19 @@ fn question(room: &Room, path: &str, request: &Request) -> Option<Result<Json, E
             Ok(view::state(&board, now(), plans.show(&board)))
         }
         ("/api/now", "GET") => Ok(view::now(&watch.board(), node)),
-        ("/api/keys", "GET") => keys::list(
-            watch,
-            &Search {
-                pattern: request.parameter("pattern"),
-                kind: request.parameter("type"),
-                after: request.parameter("after"),
-                database: database(),
-            },
-        ),
+        ("/api/keys", "GET") => keys::list(watch, &search(request, database())),
         ("/api/key", "GET") => read_key(watch, request, database()),
+        ("/api/value", "GET") => {
+            let (from, is_raw) = (request.parameter("from").parse().unwrap_or(0), request.parameter("format") == "raw");
+            let show = |bytes: Vec<u8>| Ok(viewer::show(&bytes, from, is_raw));
+            read_value(watch, request, show, |link, source| viewer::read(link, source, from, is_raw))
+        }
+        ("/api/delete", "POST") => permit.insist().and_then(|()| delete_matching(watch, request)),
+        ("/api/listen", "POST") => {
+            let [source, channel, filter] = ["source", "channel", "filter"].map(|name| request.parameter(name));
+            feeds.start(watch, &Subject { source, channel, filter, place: node })
+        }
+        ("/api/feed", "POST") => feeds.poll(request.parameter("id"), request.parameter("stop") == "yes"),
         ("/api/edit", "POST") => permit.insist().and_then(|()| edit_key(watch, request)),
         ("/api/largest", "GET") => heavy::largest(watch, database(), request.parameter("after")),
         ("/api/busiest", "POST") => heavy::busiest(watch, node),
@@ -140,26 +159,72 @@ fn unhex(name: &'static str, text: &str) -> Result<Vec<u8>, Error> {
     json::unhex(text).ok_or(Error::Parameter(name, "must be hex-encoded"))
 }
 
-/// The node that the request names, or else the owner of the key.
-fn place_of(watch: &Watch, request: &Request, key: &[u8]) -> Result<String, Error> {
+/// Runs `action` at the node that the request names, or else at the owner of the key.
+fn at_node<T>(
+    watch: &Watch,
+    request: &Request,
+    key: &[u8],
+    mut action: impl FnMut(&str) -> Result<T, Error>,
+) -> Result<T, Error> {
     match request.parameter("node") {
-        "" => ask::owner(watch, Some(key)),
-        place => Ok(place.to_owned()),
+        "" => owner::run(watch, key, request.parameter("near"), action),
+        place => action(place),
     }
+}
+
+/// A malformed number must not direct a change to database 0.
+fn exact_database(request: &Request) -> Result<i64, Error> {
+    match request.parameter("db") {
+        "" => Ok(0),
+        text => text.parse().map_err(|_| Error::Parameter("db", "must be an integer")),
+    }
+}
+
+fn search(request: &Request, database: i64) -> Search<'_> {
+    let [pattern, kind, after] = ["pattern", "type", "after"].map(|name| request.parameter(name));
+    Search { pattern, kind, after, database }
+}
+
+fn part(request: &Request) -> Part<'_> {
+    Part { after: request.parameter("after"), view: request.parameter("view"), filter: request.parameter("filter") }
 }
 
 fn read_key(watch: &Watch, request: &Request, database: i64) -> Result<Json, Error> {
     let key = unhex("key", request.parameter("key"))?;
-    let place = place_of(watch, request, &key)?;
-    let part = Part { after: request.parameter("after"), view: request.parameter("view") };
-    value::show(watch, &place, database, &key, &part)
+    at_node(watch, request, &key, |place| value::show(watch, place, database, &key, &part(request)))
+}
+
+/// Passes a short value that the request itself carries to `take`, and otherwise the location of the value to `read`.
+fn read_value<T>(
+    watch: &Watch,
+    request: &Request,
+    take: impl FnOnce(Vec<u8>) -> Result<T, Error>,
+    read: impl Fn(&mut Link, &Source<'_>) -> Result<T, Error>,
+) -> Result<T, Error> {
+    if !request.parameter("bytes").is_empty() {
+        return take(unhex("bytes", request.parameter("bytes"))?);
+    }
+    let (key, database) = (&unhex("key", request.parameter("key"))?, exact_database(request)?);
+    let source =
+        Source { key, kind: request.parameter("type"), part: part(request), digest: request.parameter("digest") };
+    at_node(watch, request, key, |place| read(&mut connect(watch, place, database)?, &source))
+}
+
+/// Counts the keys that match, or with a `key` in the form its elements. Only `confirm=yes` deletes them.
+fn delete_matching(watch: &Watch, request: &Request) -> Result<Json, Error> {
+    let search = search(request, exact_database(request)?);
+    let mut purge = Purge::new(search.pattern, request.parameter("confirm") == "yes")?;
+    let Some((_, key)) = request.form().into_iter().find(|(name, _)| name == "key") else {
+        return purge.keys(watch, &search);
+    };
+    let key = unhex("key", &key)?;
+    at_node(watch, request, &key, |place| {
+        purge.elements(&mut connect(watch, place, search.database)?, &key, search.kind, search.after)
+    })
 }
 
 fn edit_key(watch: &Watch, request: &Request) -> Result<Json, Error> {
-    let database = match request.parameter("db") {
-        "" => 0,
-        text => text.parse().map_err(|_| Error::Parameter("db", "must be an integer"))?,
-    };
+    let database = exact_database(request)?;
     let form = request.form();
     let field = |name: &str| form.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str());
     let bytes = |name| unhex(name, field(name).unwrap_or_default());
@@ -172,8 +237,9 @@ fn edit_key(watch: &Watch, request: &Request) -> Result<Json, Error> {
         value: bytes("value")?,
         old: bytes("old")?,
     };
-    let place = place_of(watch, request, &edit.key)?;
-    edit::apply(watch, &place, database, &edit).map(|()| json!({ "node": place }))
+    at_node(watch, request, &edit.key, |place| {
+        edit::apply(watch, place, database, &edit).map(|()| json!({ "node": place }))
+    })
 }
 
 /// What does not change while the console runs.

@@ -1,14 +1,18 @@
 //! The value of a key, read in pages and laid out for its type.
 
+use std::hash::{DefaultHasher, Hasher};
+use std::time::{Duration, Instant};
+
 use client::Value;
 use discovery::Fields;
 use serde_json::{Value as Json, json};
+use structures::glob;
 
 use crate::ask::connect;
 use crate::document;
 use crate::error::Error;
 use crate::json;
-use crate::keys::{CELL, PAGE, details, page};
+use crate::keys::{self, CELL, PAGE, WHILE, details, into_bytes, items};
 use crate::link::Link;
 use crate::series;
 use crate::sketch;
@@ -21,13 +25,22 @@ const ELEMENTS: u64 = 1 << 20;
 /// Consumer groups listed for a stream.
 const GROUPS: usize = 100;
 
+/// Elements examined at once under a filter.
+const FILTERED: u64 = 1000;
+
+/// How long an element is looked for after the page that listed it, since other clients may have shifted it.
+const SEARCH: Duration = Duration::from_secs(3);
+
 /// Which part of a value to read, and how.
+#[derive(Clone, Copy)]
 pub struct Part<'a> {
     /// Where the previous page ended; empty for the first.
     pub after: &'a str,
-    /// `geo` reads a sorted set as a geo set. `auto` recognizes geo sets and HyperLogLogs, and reads a stream newest first and with
-    /// its consumer groups. Anything else reads the value as it is stored.
+    /// `geo` reads a sorted set as a geo set. `auto` recognizes HyperLogLogs, and reads a stream newest first and with its consumer
+    /// groups. Anything else reads the value as it is stored.
     pub view: &'a str,
+    /// A pattern or a part: of a field or member, which the server matches, or of the content of any other element.
+    pub filter: &'a str,
 }
 
 /// A value, or a page of it.
@@ -35,10 +48,26 @@ pub fn show(watch: &Watch, place: &str, database: i64, key: &[u8], part: &Part<'
     let mut client = connect(watch, place, database)?;
     let about = details(&mut client, place, vec![key.to_vec()])?.into_iter().next();
     let Some(about) = about else { return Err(Error::KeyGone) };
-    let kind = about["type"].as_str().ok_or(Error::KeyGone)?;
-    let memory = about["memory"].as_u64().unwrap_or(0);
-    let value = Reader { client: &mut client, key, memory, after: part.after, view: part.view }.read(kind)?;
+    // Without a type, TYPE was refused.
+    let Some(kind) = about["type"].as_str() else { return client.ask(&[b"TYPE", key]).and(Err(Error::KeyGone)) };
+    let value = Reader::new(&mut client, key, about["memory"].as_u64().unwrap_or(0), part).read(kind)?;
     Ok(json!({ "about": about, "value": value }))
+}
+
+/// All bytes of the truncated cell with this digest. An index or a name would not do: the element at an index changes, and a
+/// name can itself be truncated.
+pub fn element(client: &mut Link, key: &[u8], kind: &str, part: &Part<'_>, wanted: &str) -> Result<Vec<u8>, Error> {
+    let memory = client.call(&[b"MEMORY", &b"USAGE"[..], key])?.as_int().unwrap_or(0).max(0) as u64;
+    let mut reader = Reader::new(client, key, memory, part);
+    let (count, until) = (reader.count(kind)?.ok_or(Error::ElementGone)?, Instant::now() + SEARCH);
+    loop {
+        let (_, rows, next) = reader.table(kind, count)?;
+        let mut all = rows.into_iter().flatten().flat_map(Cell::into_data);
+        if let Some(bytes) = all.find(|bytes| bytes.len() > CELL && digest(bytes) == wanted) {
+            return Ok(bytes);
+        }
+        reader.after = next.filter(|_| Instant::now() < until).ok_or(Error::ElementGone)?;
+    }
 }
 
 /// Reads one value of any type as a table.
@@ -46,30 +75,110 @@ struct Reader<'a> {
     client: &'a mut Link,
     key: &'a [u8],
     memory: u64,
-    after: &'a str,
+    after: String,
     view: &'a str,
+    filter: Vec<u8>,
+}
+
+enum Cell {
+    /// An index, ID, score or time.
+    Label(Json),
+    Data(Vec<u8>),
+    /// The alternating names and values of a stream entry.
+    Pairs(Vec<Vec<u8>>),
+}
+
+impl Cell {
+    fn label(value: impl Into<Json>) -> Cell {
+        Cell::Label(value.into())
+    }
+
+    fn into_data(self) -> Vec<Vec<u8>> {
+        match self {
+            Cell::Label(_) => Vec::new(),
+            Cell::Data(bytes) => vec![bytes],
+            Cell::Pairs(all) => all,
+        }
+    }
+
+    fn matches(&self, pattern: &[u8]) -> bool {
+        match self {
+            Cell::Label(_) => false,
+            Cell::Data(bytes) => glob::matches(pattern, bytes),
+            Cell::Pairs(all) => all.iter().any(|bytes| glob::matches(pattern, bytes)),
+        }
+    }
+
+    fn into_json(self) -> Json {
+        let preview = |bytes: &Vec<u8>| {
+            let mut cell = json::bytes(bytes, CELL);
+            if bytes.len() > CELL {
+                cell["digest"] = digest(bytes).into();
+            }
+            cell
+        };
+        match self {
+            Cell::Label(label) => label,
+            Cell::Data(bytes) => preview(&bytes),
+            Cell::Pairs(all) => {
+                let text = |bytes: &[u8]| json::legible(&bytes[..json::boundary(bytes, CELL)]).0;
+                let lines = all.chunks_exact(2).map(|pair| format!("{}: {}", text(&pair[0]), text(&pair[1])));
+                let mut cell = json::bytes(Vec::from_iter(lines).join("\n").as_bytes(), CELL);
+                cell["pairs"] = all.chunks_exact(2).map(|pair| Json::from_iter(pair.iter().map(preview))).collect();
+                cell
+            }
+        }
+    }
 }
 
 /// Names of columns, rows, and where the next page begins.
-type Table = (&'static [&'static str], Vec<Vec<Json>>, Option<String>);
+type Table = (&'static [&'static str], Vec<Vec<Cell>>, Option<String>);
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    fn new(client: &'a mut Link, key: &'a [u8], memory: u64, part: &Part<'a>) -> Reader<'a> {
+        Reader {
+            client,
+            key,
+            memory,
+            after: part.after.to_owned(),
+            view: part.view,
+            filter: keys::pattern(part.filter),
+        }
+    }
+
     fn read(&mut self, kind: &str) -> Result<Json, Error> {
         if kind == "string" {
             return self.string();
         }
         if kind == document::TYPE {
-            return document::read(self.client, self.key, self.after);
+            return document::read(self.client, self.key, &self.after);
         }
         if kind == series::TYPE {
-            let after = self.after;
-            return series::read(&mut |verb, rest| self.ask(verb, rest), after);
+            let after = self.after.clone();
+            return series::read(&mut |verb, rest| self.ask(verb, rest), &after);
         }
         let (memory, from) = (self.memory, self.from());
         if let Some(view) = sketch::read(&mut |verb, rest| self.ask(verb, rest), kind, memory, from)? {
             return Ok(view);
         }
-        let count = match kind {
+        let Some(count) = self.count(kind)? else { return self.parameters(kind) };
+        let has_groups = kind == "stream" && self.view == "auto" && self.after.is_empty();
+        let groups = if has_groups { self.groups()? } else { Json::Null };
+        let until = Instant::now() + WHILE;
+        // Under a filter, pages without a match are skipped for a while.
+        let (columns, rows, next) = loop {
+            match self.table(kind, count)? {
+                (_, rows, Some(next)) if rows.is_empty() && Instant::now() < until => self.after = next,
+                table => break table,
+            }
+        };
+        let rows = Json::from_iter(rows.into_iter().map(|row| Json::from_iter(row.into_iter().map(Cell::into_json))));
+        Ok(json!({ "count": count, "columns": columns, "rows": rows, "after": next, "groups": groups }))
+    }
+
+    /// The number of elements; `None` for a type that is no collection.
+    fn count(&mut self, kind: &str) -> Result<Option<u64>, Error> {
+        let verb = match kind {
             "list" => "LLEN",
             "set" => "SCARD",
             "hash" => "HLEN",
@@ -77,23 +186,25 @@ impl Reader<'_> {
             "stream" => "XLEN",
             "vectorset" => "VCARD",
             "array" => "ARCOUNT",
-            _ => return self.parameters(kind),
+            _ => return Ok(None),
         };
-        let count = self.ask(count, &[])?.as_int().unwrap_or(0).max(0) as u64;
-        let page = (ELEMENTS / (self.memory / count.max(1)).max(1)).clamp(1, PAGE as u64);
-        let (columns, rows, next) = match kind {
+        Ok(Some(self.ask(verb, &[])?.as_int().unwrap_or(0).max(0) as u64))
+    }
+
+    /// The matching elements of one page.
+    fn table(&mut self, kind: &str, count: u64) -> Result<Table, Error> {
+        let most = if self.filter.is_empty() { PAGE as u64 } else { FILTERED };
+        let page = (ELEMENTS / (self.memory / count.max(1)).max(1)).clamp(1, most);
+        let (columns, mut rows, next) = match kind {
             "list" => self.list(count, page)?,
-            "zset" => self.zset(count, page)?,
+            "zset" if self.filter.is_empty() => self.zset(count, page)?,
             "stream" => self.stream(page)?,
             "vectorset" => self.vectors(page)?,
             "array" => self.array(page)?,
-            _ => self.scanned(kind, page)?,
+            _ => return self.scanned(kind, page),
         };
-        let rows = Json::from_iter(rows);
-        let has_groups = kind == "stream" && self.view == "auto" && self.after.is_empty();
-        let groups = if has_groups { self.groups()? } else { Json::Null };
-        let columns = Json::from_iter(columns.iter().copied());
-        Ok(json!({ "count": count, "columns": columns, "rows": rows, "after": next, "groups": groups }))
+        rows.retain(|row| self.filter.is_empty() || row.iter().any(|cell| cell.matches(&self.filter)));
+        Ok((columns, rows, next))
     }
 
     /// For a type without a view of its own: the reply of its `INFO` command, such as `BF.INFO`.
@@ -145,19 +256,19 @@ impl Reader<'_> {
     fn string(&mut self) -> Result<Json, Error> {
         let from = self.from();
         let count = self.ask("STRLEN", &[])?.as_int().unwrap_or(0).max(0) as u64;
-        let end = from.saturating_add(TEXT as u64);
-        let text = self.ask("GETRANGE", &[&from.to_string(), &(end - 1).to_string()])?;
-        let text = text.as_bytes().unwrap_or_default();
+        // One more byte shows whether the page would end inside a character.
+        let text =
+            into_bytes(self.ask("GETRANGE", &[&from.to_string(), &from.saturating_add(TEXT as u64).to_string()])?);
+        let text = &text[..json::boundary(&text, TEXT)];
         let hyperloglog = if self.view == "auto" && from == 0 { self.hyperloglog(text)? } else { Json::Null };
-        let (text, after) = (json::bytes(text, TEXT), (end < count).then(|| end.to_string()));
+        let (after, text) = (next(from.saturating_add(text.len() as u64), count), json::bytes(text, TEXT));
         Ok(json!({ "count": count, "text": text, "from": from, "after": after, "hyperloglog": hyperloglog }))
     }
 
     fn list(&mut self, count: u64, page: u64) -> Result<Table, Error> {
         let from = self.from();
         let reply = self.ask("LRANGE", &[&from.to_string(), &from.saturating_add(page - 1).to_string()])?;
-        let items = reply.as_array().unwrap_or_default();
-        let rows = items.iter().zip(from..=u64::MAX).map(|(item, at)| vec![Json::from(at), cell(item)]).collect();
+        let rows = items(reply).zip(from..=u64::MAX).map(|(item, at)| vec![Cell::label(at), data(item)]).collect();
         Ok((&["place", "value"], rows, next(from.saturating_add(page), count)))
     }
 
@@ -165,12 +276,11 @@ impl Reader<'_> {
         let [from, last, most] = [self.from(), u64::MAX - 1, page + 1].map(|number| number.to_string());
         let reply = self.ask("ARSCAN", &[&from, &last, "LIMIT", &most])?;
         // Indexes are texts here: they may be too large for the numbers of the protocol, and of a browser.
-        let mut pairs = reply.as_array().unwrap_or_default().iter().filter_map(|pair| {
-            let [index, item] = pair.as_array()? else { return None };
+        let mut pairs = items(reply).map(items).filter_map(|mut pair| {
+            let (index, item) = pair.next().zip(pair.next())?;
             Some((index.as_str().map(str::to_owned).or_else(|| Some(index.as_int()?.to_string()))?, item))
         });
-        let rows =
-            pairs.by_ref().take(page as usize).map(|(index, item)| vec![Json::from(index), cell(item)]).collect();
+        let rows = pairs.by_ref().take(page as usize).map(|(at, item)| vec![Cell::label(at), data(item)]).collect();
         Ok((&["index", "value"], rows, pairs.next().map(|(index, _)| index)))
     }
 
@@ -178,47 +288,48 @@ impl Reader<'_> {
         let from = self.from();
         let reply =
             self.ask("ZRANGE", &[&from.to_string(), &from.saturating_add(page - 1).to_string(), "WITHSCORES"])?;
-        let pairs = reply.as_array().unwrap_or_default().chunks_exact(2);
-        let looks_geo = self.view == "auto" && pairs.clone().all(|pair| is_geohash(&pair[1]));
-        if self.view == "geo" || looks_geo {
-            let members = pairs.clone().map(|pair| pair[0].as_bytes().unwrap_or_default());
+        let (pairs, next) = (pairs(items(reply).map(into_bytes)), next(from.saturating_add(page), count));
+        if self.view == "geo" {
+            let members = pairs.iter().map(|(member, _)| member.as_slice());
             let positions = self.client.call(&[b"GEOPOS", self.key].into_iter().chain(members).collect::<Vec<_>>())?;
             if let Some(positions) = positions.as_array() {
-                let row = |(pair, position): (&[Value], &Value)| {
-                    let degrees = |at: usize| Json::from(position.as_array().and_then(|both| both.get(at)?.as_str()));
-                    vec![cell(&pair[0]), degrees(0), degrees(1), cell(&pair[1])]
+                let row = |((member, value), position): (Pair, &Value)| {
+                    let degrees = |at: usize| Cell::label(position.as_array().and_then(|both| both.get(at)?.as_str()));
+                    vec![Cell::Data(member), degrees(0), degrees(1), score(&value)]
                 };
-                let rows = pairs.zip(positions).map(row).collect();
-                return Ok((
-                    &["member", "longitude", "latitude", "score"],
-                    rows,
-                    next(from.saturating_add(page), count),
-                ));
+                let rows = pairs.into_iter().zip(positions).map(row).collect();
+                return Ok((&["member", "longitude", "latitude", "score"], rows, next));
             }
         }
-        let rows =
-            pairs.zip(from..=u64::MAX).map(|(pair, at)| vec![Json::from(at), cell(&pair[1]), cell(&pair[0])]).collect();
-        Ok((&["place", "score", "member"], rows, next(from.saturating_add(page), count)))
+        let row = |((member, value), at): (Pair, u64)| vec![Cell::label(at), score(&value), Cell::Data(member)];
+        Ok((&["place", "score", "member"], pairs.into_iter().zip(from..=u64::MAX).map(row).collect(), next))
     }
 
     fn scanned(&mut self, kind: &str, page: u64) -> Result<Table, Error> {
-        let cursor = if self.after.is_empty() { "0" } else { self.after };
-        let verb = if kind == "hash" { "HSCAN" } else { "SSCAN" };
-        let reply = self.ask(verb, &[cursor, "COUNT", &page.to_string()])?;
-        let (cursor, items) = self::page(&reply);
+        let verb: &[u8] = match kind {
+            "hash" => b"HSCAN",
+            "zset" => b"ZSCAN",
+            _ => b"SSCAN",
+        };
+        let (cursor, count) = (if self.after.is_empty() { "0" } else { &self.after }, page.to_string());
+        let words = [verb, self.key, cursor.as_bytes(), b"COUNT", count.as_bytes(), b"MATCH", &self.filter];
+        let (cursor, items) = keys::page(self.client.ask(if self.filter.is_empty() { &words[..5] } else { &words })?);
         let after = Some(cursor).filter(|cursor| cursor != "0");
-        let shown = |item: &Vec<u8>| json::bytes(item, CELL);
         if kind == "set" {
-            return Ok((&["member"], items.iter().map(|item| vec![shown(item)]).collect(), after));
+            return Ok((&["member"], items.into_iter().map(|item| vec![Cell::Data(item)]).collect(), after));
         }
-        let times = self.times(&items)?;
-        let pairs = items.chunks_exact(2);
-        if times.iter().any(Option::is_some) {
-            let rows =
-                pairs.zip(times).map(|(pair, time)| vec![shown(&pair[0]), shown(&pair[1]), time.into()]).collect();
-            return Ok((&["field", "value", "time to live"], rows, after));
+        let times = if kind == "hash" && !items.is_empty() { self.times(&items)? } else { Vec::new() };
+        let pairs = pairs(items.into_iter()).into_iter();
+        if kind == "zset" {
+            let rows = pairs.map(|(member, value)| vec![score(&value), Cell::Data(member)]).collect();
+            return Ok((&["score", "member"], rows, after));
         }
-        Ok((&["field", "value"], pairs.map(|pair| vec![shown(&pair[0]), shown(&pair[1])]).collect(), after))
+        let mut rows = Vec::from_iter(pairs.map(|(field, value)| vec![Cell::Data(field), Cell::Data(value)]));
+        if times.iter().all(Option::is_none) {
+            return Ok((&["field", "value"], rows, after));
+        }
+        rows.iter_mut().zip(times).for_each(|(row, time)| row.push(Cell::label(time)));
+        Ok((&["field", "value", "time to live"], rows, after))
     }
 
     /// How many milliseconds the fields of a hash have left, where a server knows such times.
@@ -235,36 +346,47 @@ impl Reader<'_> {
 
     fn stream(&mut self, page: u64) -> Result<Table, Error> {
         let (verb, first, last) = if self.view == "auto" { ("XREVRANGE", "+", "-") } else { ("XRANGE", "-", "+") };
-        let from = if self.after.is_empty() { first } else { self.after };
-        let reply = self.ask(verb, &[from, last, "COUNT", &(page + 1).to_string()])?;
-        let entries = reply.as_array().unwrap_or_default();
-        let id = |entry: &Value| entry.as_array()?.first()?.as_str().map(str::to_owned);
-        let row = |entry: &Value| {
-            let parts = entry.as_array().unwrap_or_default();
-            let fields = parts.get(1).and_then(Value::as_array).unwrap_or_default();
-            let pair = |pair: &[Value]| {
-                let text = |value: &Value| json::legible(value.as_bytes().unwrap_or_default()).0;
-                format!("{}: {}", text(&pair[0]), text(&pair[1]))
-            };
-            let text = fields.chunks_exact(2).map(pair).collect::<Vec<_>>().join("\n");
-            vec![Json::from(id(entry)), json::bytes(text.as_bytes(), CELL)]
-        };
-        let after = entries.get(page as usize).and_then(id);
-        Ok((&["id", "fields"], entries.iter().take(page as usize).map(row).collect(), after))
+        let from = if self.after.is_empty() { first } else { &self.after }.to_owned();
+        let reply = self.ask(verb, &[&from, last, "COUNT", &(page + 1).to_string()])?;
+        let mut entries = items(reply).map(items).filter_map(|mut parts| {
+            Some((parts.next()?.as_str()?.to_owned(), items(parts.next()?).map(into_bytes).collect()))
+        });
+        let row = |(id, fields)| vec![Cell::label(id), Cell::Pairs(fields)];
+        let rows = entries.by_ref().take(page as usize).map(row).collect();
+        Ok((&["id", "fields"], rows, entries.next().map(|(id, _)| id)))
     }
 
-    /// Members have no order by which they could be paged: some of them, at random.
+    /// Members have no order by which they could be paged. So this reads a random sample, or the member that `after` has in hex.
     fn vectors(&mut self, page: u64) -> Result<Table, Error> {
-        let reply = self.ask("VRANDMEMBER", &[&page.to_string()])?;
-        let members = reply.as_array().unwrap_or_default();
-        let ask = |member: &Value| {
-            vec![b"VGETATTR".to_vec(), self.key.to_vec(), member.as_bytes().unwrap_or_default().to_vec()]
+        let members = match json::unhex(&self.after).filter(|member| !member.is_empty()) {
+            Some(member) => vec![member],
+            None => items(self.ask("VRANDMEMBER", &[&page.to_string()])?).map(into_bytes).collect(),
         };
-        let words: Vec<Vec<Vec<u8>>> = members.iter().map(ask).collect();
+        let words = Vec::from_iter(members.iter().map(|member| vec![b"VGETATTR", self.key, member]));
         let attributes = self.client.pipeline(&words)?;
-        let rows = members.iter().zip(&attributes).map(|(member, own)| vec![cell(member), cell(own)]).collect();
-        Ok((&["some members", "attributes"], rows, None))
+        let rows = members.into_iter().zip(attributes).map(|(member, own)| vec![Cell::Data(member), data(own)]);
+        Ok((&["some members", "attributes"], rows.collect(), None))
     }
+}
+
+type Pair = (Vec<u8>, Vec<u8>);
+
+fn pairs(mut items: impl Iterator<Item = Vec<u8>>) -> Vec<Pair> {
+    std::iter::from_fn(|| items.next().zip(items.next())).collect()
+}
+
+fn data(value: Value) -> Cell {
+    if value.as_bytes().is_some() { Cell::Data(into_bytes(value)) } else { Cell::Label(Json::Null) }
+}
+
+fn score(text: &[u8]) -> Cell {
+    Cell::Label(json::bytes(text, CELL))
+}
+
+fn digest(bytes: &[u8]) -> String {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(bytes);
+    format!("{:016x}", hasher.finish())
 }
 
 fn next(from: u64, count: u64) -> Option<String> {
@@ -273,9 +395,4 @@ fn next(from: u64, count: u64) -> Option<String> {
 
 fn cell(value: &Value) -> Json {
     value.as_bytes().map_or(Json::Null, |bytes| json::bytes(bytes, CELL))
-}
-
-/// Whether a score could be a 52-bit geohash. Lower ones lie in Antarctica, and are far more likely counters or timestamps.
-fn is_geohash(score: &Value) -> bool {
-    score.as_str().and_then(|text| text.parse::<u64>().ok()).is_some_and(|hash| (1 << 44..1 << 52).contains(&hash))
 }

@@ -46,6 +46,7 @@ pub fn state(board: &Board, now: u64, plan: Json) -> Json {
     json!({
         "now": now,
         "cluster": slots.is_cluster(),
+        "databases": verdict.and_then(|it| it.servers().find_map(|server| server.config.int("databases"))),
         "full": board.is_partial,
         "nodes": Json::from_iter(board.nodes.values().map(|node| server(board, node, now / 1000))),
         "slots": Json::from_iter(slots.stretches().into_iter().map(stretch)),
@@ -104,6 +105,8 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
         "clients": now.clients,
         "blocked": info.number("blocked_clients"),
         "keys": now.keys,
+        "databases": Json::from_iter(info.numbered("db").map(|(db, fields)| (db.to_string(), fields.number("keys")))),
+        "successor": board.successor(&node.place).filter(|_| node.is_primary() && !node.is_up()),
         "hits": (lookups > 0.0).then(|| now.hits / lookups),
         "cpu": now.cpu,
         "busy": busy(info.number("loading"), info.number("rdb_bgsave_in_progress"), info.number("aof_rewrite_in_progress")),
@@ -301,7 +304,7 @@ fn slow(nodes: &[&Node]) -> Json {
     let words = |words: &[Vec<u8>]| {
         let mut line = String::new();
         for word in words {
-            line.push_str(&json::legible(&word[..word.len().min(WORDS)]).0.replace('\n', "\\n"));
+            line.push_str(&json::one_line(&word[..json::boundary(word, WORDS)]));
             line.push(' ');
             if line.len() > WORDS {
                 line.push('…');

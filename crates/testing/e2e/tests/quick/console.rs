@@ -175,19 +175,60 @@ fn an_edit_changes_only_what_the_user_saw() {
 fn a_value_is_read_as_stored_unless_a_view_is_requested() {
     let server = Server::start(&[]);
     let console = console_of(&server, &[]);
-    for line in ["XADD a 1-1 f v", "XADD a 2-1 f v", "GEOADD b 13.5 38.5 m", "ZADD c 1700000000000 m"] {
+    for line in ["XADD a 1-1 f v", "XADD a 2-1 f v", "GEOADD b 13.5 38.5 m", "ZADD c 1700000000000000 m"] {
         server.run(line);
     }
     for (query, expect) in [
         ("key=61", r#""rows":[["1-1""#),
         ("key=61&view=auto", r#""rows":[["2-1""#),
         ("key=62", r#"["place","score","member"]"#),
-        ("key=62&view=auto", r#"["member","longitude","latitude","score"]"#),
+        ("key=62&view=geo", r#"["member","longitude","latitude","score"]"#),
         ("key=63&view=auto", r#"["place","score","member"]"#),
     ] {
         let answer = console.get(&format!("api/key?{query}"));
         assert!(answer.contains(expect), "{query}: {answer}");
     }
+}
+
+#[test]
+fn deleting_by_pattern_needs_write_a_pattern_and_a_confirmation() {
+    let server = Server::start(&[]);
+    server.run("MSET a1 1 a2 2 b 3");
+    let (reader, writer) = (console_of(&server, &[]), console_of(&server, &["--write"]));
+    for (console, query, expect, left) in [
+        (&reader, "pattern=a*&confirm=yes", "read-only", 3),
+        (&writer, "confirm=yes", "pattern is required", 3),
+        (&writer, "pattern=a*&confirm=yes&db=one", "must be an integer", 3),
+        (&writer, "pattern=a*", r#""count":2"#, 3),
+        (&writer, "pattern=a*&confirm=yes&type=hash", r#""count":0"#, 3),
+        (&writer, "pattern=a*&confirm=yes", r#""count":2"#, 1),
+    ] {
+        let answer = console.send("POST", &format!("api/delete?{query}"), "");
+        assert!(answer.contains(expect), "{query}: {answer}");
+        assert_eq!(server.run("DBSIZE").integer(), left, "{query}");
+    }
+}
+
+#[test]
+fn the_users_acl_rules_apply_to_values_deletions_and_the_live_view() {
+    let server = Server::start(&[]);
+    server.run("MSET a open b hidden");
+    server.run("ACL SETUSER app on >secret %R~a resetchannels &news +@all -monitor");
+    let console = console_of(&server, &["--write", "--user", "app", "-a", "secret"]);
+    assert!(console.get("api/download?type=string&key=61").ends_with("\r\n\r\nopen"));
+    assert!(console.send("POST", "api/listen?source=channels&channel=news", "").starts_with("HTTP/1.1 200 "));
+    for (method, path) in [
+        ("GET", "key?key=62"),
+        ("GET", "value?type=string&key=62"),
+        ("GET", "download?type=string&key=62"),
+        ("POST", "delete?pattern=*&confirm=yes"),
+        ("POST", "listen?source=commands"),
+        ("POST", "listen?source=channels&channel=other"),
+    ] {
+        let answer = console.send(method, &format!("api/{path}"), "");
+        assert!(answer.contains("Permission denied by ACL") && !answer.contains("hidden"), "{path}: {answer}");
+    }
+    assert_eq!(server.run("DBSIZE").integer(), 2);
 }
 
 #[test]

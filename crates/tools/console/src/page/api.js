@@ -19,6 +19,7 @@ export async function request(path, parameters = {}, body = undefined) {
     if (known.about?.entrance) location.assign(known.about.entrance)
     throw new Error(known.about?.entrance ? 'The session has ended. Log in again.' : 'The console was restarted. Open the URL that it printed in its terminal.')
   }
+  if (response.headers.get('Content-Type') === 'application/octet-stream') return response.blob()
   const reply = await response.json().catch(() => { throw new Error(`The request failed with HTTP status ${response.status}.`) })
   if (!response.ok) throw new Error(reply.error)
   return reply

@@ -6,21 +6,24 @@ import { h, show } from './draw.js'
 /** Names the node and the database of a key that is about to change. */
 export function target(place, database) {
   const sites = known.state?.nodes.some(node => node.site) ? '. The change is replicated to all active-active sites.' : ''
-  return h('p', { class: 'target' }, 'Node: ', h('b', {}, place), known.state?.cluster ? '' : `, database ${database}`, sites)
+  // The change goes to the node that has taken over from `place`, if there was a failover.
+  const node = known.state?.nodes.find(one => one.place === place)
+  return h('p', { class: 'target' }, 'Node: ', h('b', {}, node?.successor ?? node?.of ?? place), known.state?.cluster ? '' : `, database ${database}`, sites)
 }
 
 /**
  * Opens a dialog, and resolves to whether its action succeeded. `run` receives the form's values; if it throws, the dialog stays open
  * and shows the error. A destructive dialog starts with the focus on Cancel, so that a repeated Enter does not confirm it.
+ * With `prepare`, the action is disabled until that resolves to true. Without an action, the dialog only shows its content.
  */
-export function dialog({ title, content, action, destructive = false, run = () => {} }) {
-  const cancel = h('button', { type: 'button', autofocus: destructive }, 'Cancel')
-  const submit = h('button', { class: destructive ? 'danger' : 'primary' }, action)
+export function dialog({ title, content, action, destructive = false, prepare, run = () => {} }) {
+  const cancel = h('button', { type: 'button', autofocus: destructive }, action ? 'Cancel' : 'Close')
+  const submit = h('button', { class: destructive ? 'danger' : 'primary', hidden: !action, disabled: Boolean(prepare) }, action)
   const problem = h('p', { class: 'warning', role: 'alert' })
   const form = h('form', {}, h('h2', { id: 'dialog-title' }, title), content, problem, h('p', { class: 'choice' }, cancel, submit))
   const element = h('dialog', { 'aria-labelledby': 'dialog-title' }, form)
   cancel.addEventListener('click', () => element.close())
-  element.addEventListener('cancel', event => { if (submit.disabled) event.preventDefault() })
+  element.addEventListener('cancel', event => { if (cancel.disabled) event.preventDefault() })
   form.addEventListener('submit', async event => {
     event.preventDefault()
     submit.disabled = cancel.disabled = true
@@ -34,6 +37,7 @@ export function dialog({ title, content, action, destructive = false, run = () =
   })
   document.body.append(element)
   element.showModal()
+  prepare?.().then(isReady => { submit.disabled = !isReady }, error => show(problem, error.message))
   return new Promise(resolve => element.addEventListener('close', () => {
     element.remove()
     resolve(element.returnValue === 'done')

@@ -49,6 +49,12 @@ function patch(old, fresh) {
 
 export const $ = id => document.getElementById(id)
 
+export function button(text, action, kind = null, id = null) {
+  const element = h('button', { type: 'button', class: kind, 'data-id': id }, text)
+  element.addEventListener('click', action)
+  return element
+}
+
 /** User data from the backend, tagged if it is binary or truncated. */
 export function bytes(value) {
   if (value === null || value === undefined) return h('span', { class: 'faint' }, '(nil)')

@@ -1,11 +1,13 @@
 // The dialogs that change a key. `shown` is the state of the value panel.
 //
-// `string`, `json`, `addition`, `element` and `removal` return a function that opens the dialog, or null where the change is not possible.
+// `string`, `json`, `addition`, `element`, `removal` and `matching` return a function that opens the dialog, or null where the change is not possible.
 
 import { known, request, typeName } from './api.js'
 import { dialog, target } from './dialog.js'
 import { bytes, h, show } from './draw.js'
 import { hex, toBytes } from './format.js'
+import { purge } from './purge.js'
+import { indented } from './viewer.js'
 
 /** For each type, the columns that identify an element and hold its editable value, and the fields of a new element. */
 const TYPES = {
@@ -30,21 +32,23 @@ const isComplete = cell => !asCell(cell).whole
 
 function send({ about, database }, action, cells = {}) {
   const encoded = Object.entries(cells).map(([name, cell]) => [name, hex(toBytes(asCell(cell)))])
-  return request('edit', { action, type: about.type, node: about.node, db: database }, new URLSearchParams([['key', about.id], ...encoded]))
+  return request('edit', { action, type: about.type, near: about.node, db: database }, new URLSearchParams([['key', about.id], ...encoded]))
 }
 
-function open({ about, database }, options) {
-  const key = h('p', {}, 'Key: ', h('span', { class: 'code' }, bytes(about.key)))
-  return dialog({ ...options, content: [key, target(about.node, database), options.content] })
-}
+const context = ({ about, database }) => [h('p', {}, 'Key: ', h('span', { class: 'code' }, bytes(about.key))), target(about.node, database)]
+
+const open = (shown, options) => dialog({ ...options, content: [context(shown), options.content] })
 
 const textField = (name, label, rows, text = '') => h('label', {}, label, h('textarea', { name, rows, spellcheck: 'false', autocapitalize: 'off' }, text))
 
 function replace(shown, title, old, { item = '', rows, before = null }) {
-  const hint = old.escaped ? h('p', { class: 'faint' }, 'Binary value: write bytes as \\x00 and a backslash as \\\\.') : null
+  // A text area drops carriage returns, so they are edited as escapes.
+  const hasReturns = !old.escaped && old.text.includes('\r')
+  const [text, escaped] = hasReturns ? [old.text.replaceAll('\\', '\\\\').replaceAll('\r', '\\r'), true] : [old.text, old.escaped]
+  const hint = escaped ? h('p', { class: 'faint' }, `Write ${hasReturns ? 'a carriage return as \\r' : 'bytes as \\x00'} and a backslash as \\\\.`) : null
   return open(shown, {
-    title, action: 'Save', content: [before, textField('value', 'Value', rows, old.text), hint],
-    run: ({ value }) => send(shown, 'set', { item, old, value: { text: value, escaped: old.escaped } })
+    title, action: 'Save', content: [before, textField('value', 'Value', rows, text), hint],
+    run: ({ value }) => send(shown, 'set', { item, old, value: { text: value, escaped } })
   })
 }
 
@@ -53,8 +57,7 @@ export function string(shown) {
   return shown.about.type === 'string' && !after ? () => replace(shown, 'Edit value', text, { rows: 10 }) : null
 }
 
-/** `indented` formats JSON text without parsing its numbers. */
-export function json(shown, indented) {
+export function json(shown) {
   // `values` is an array around the document, unless the document is read in pages.
   const { values, children } = shown.pages[0].document ?? {}
   if (values === undefined || children || toBytes({ text: values }).length > JSON_BYTES) return null
@@ -119,6 +122,13 @@ export function expiry(shown) {
     content: h('label', {}, 'TTL in seconds (empty for no expiry)', h('input', { name: 'value', type: 'number', min: 1, step: 1, value: seconds })),
     run: ({ value }) => value === '' ? send(shown, 'persist') : send(shown, 'expire', { value })
   })
+}
+
+/** Deletes the fields or members that match the panel's filter. Other types have no names to match. */
+export function matching({ about, database, filter }) {
+  if (!filter || !['hash', 'set', 'zset'].includes(about.type)) return null
+  const query = { pattern: filter, type: about.type, near: about.node, db: database }
+  return () => purge(query, { key: about.id, noun: TYPES[about.type].noun, context: context({ about, database }) })
 }
 
 export function deleteKey(shown) {

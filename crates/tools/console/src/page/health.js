@@ -9,24 +9,19 @@ function oneCase({ node, fact, remedies }) {
   return h('div', { class: 'case' }, node ? `${short(node)}: ` : null, short(fact), remedies.map(remedy))
 }
 
-/** The first case of a problem is shown with its repair command; further cases and those of a notice open on a click. */
-function cases({ weight, cases: all }) {
-  const shown = weight === 'note' ? 0 : 1
-  const summary = shown === 0 ? 'Details and remedy' : `${all.length - shown} more`
-  return [all.slice(0, shown).map(oneCase), all.length > shown ? h('details', {}, h('summary', {}, summary), all.slice(shown).map(oneCase)) : null]
-}
-
 /** At most `limit` items; the rest opens on a click. */
 function list(all, limit) {
   const items = some => some.length > 0 ? h('ul', { class: 'findings' }, some.map(item)) : null
   return [items(all.slice(0, limit)), all.length > limit ? h('details', {}, h('summary', {}, `${all.length - limit} more`), items(all.slice(limit))) : null]
 }
 
+/** One line; the reason, the cases and their remedies open on a click. */
 function item(one) {
-  return h('li', { class: one.weight, 'data-id': one.check },
-    h('strong', {}, one.check ? SEVERITIES[one.weight] : 'Trend'), ' ',
-    one.nodes.some(node => !one.text.includes(node)) ? [short(one.nodes.join(', ')), ': '] : null,
-    short(one.text), ' ', h('span', { class: 'faint' }, one.help), one.cases ? cases(one) : null)
+  const nodes = one.nodes.length > 2 ? `${one.nodes.length} nodes` : short(one.nodes.join(', '))
+  return h('li', { class: one.weight, 'data-id': one.check }, h('details', {},
+    h('summary', {}, h('strong', {}, one.check ? SEVERITIES[one.weight] : 'Trend'), ' ',
+      one.nodes.some(node => !one.text.includes(node)) ? `${nodes}: ` : null, short(one.text)),
+    h('div', { class: 'faint' }, one.help), one.cases?.map(oneCase)))
 }
 
 /** The verdict with at most `limit` findings and as many trends; only those about `place`, if it is given. */

@@ -1,9 +1,11 @@
 // The key browser: scans the keyspace and lists the keys found, as a prefix tree or a flat list.
 
 import { known, request, typeName } from './api.js'
+import { target } from './dialog.js'
 import { $, bytes, h, show } from './draw.js'
 import * as edit from './edit.js'
-import { count, several, size, ttl } from './format.js'
+import { count, hex, several, size, toBytes, ttl } from './format.js'
+import { purge } from './purge.js'
 import { prefixPattern, rows as treeRows } from './tree.js'
 import * as value from './value.js'
 
@@ -14,14 +16,22 @@ const LARGEST = 100
 /** The current scan. A new search replaces the object, which ends the old scan. */
 let scan = null
 
+/** The selected database. */
+let database = '0'
+
+const primaries = () => known.state?.nodes.filter(node => node.role === 'primary' && node.state === 'up') ?? []
+
+/** The keys in a database, over all primaries. */
+const keysIn = db => primaries().reduce((sum, node) => sum + (node.databases[db] ?? 0), 0)
+
 const sleep = millis => new Promise(resolve => setTimeout(resolve, millis))
 
 function row({ key, label, depth = 0 }) {
   return h('tr', { 'data-id': key.id },
     h('td', {}, h('div', { class: 'entry' }, indent(depth),
-      h('button', { type: 'button', class: 'key', 'data-key': key.id, title: key.key.text, 'aria-current': value.openId() === key.id ? 'true' : null },
+      h('button', { type: 'button', class: 'key', 'data-key': key.id, title: key.key.text, 'aria-current': value.isOpen(key.id, scan.query.db) ? 'true' : null },
         bytes({ ...key.key, text: label ?? key.key.text })))),
-    h('td', { class: 'type' }, typeName(key.type)), h('td', { class: key.ttl === null ? 'number faint' : 'number' }, ttl(key.ttl)), h('td', { class: 'number' }, size(key.memory)))
+    h('td', { class: 'type' }, typeName(key.type) ?? 'no access'), h('td', { class: key.ttl === null ? 'number faint' : 'number' }, ttl(key.ttl)), h('td', { class: 'number' }, size(key.memory)))
 }
 
 const indent = depth => Array.from({ length: Math.min(depth, 8) }, () => h('span', { class: 'indent' }))
@@ -41,26 +51,31 @@ function moreRow({ hidden, id, depth }) {
 }
 
 function drawList() {
-  if (!scan) return
+  if (!scan || !known.state) return
   const keys = [...scan.keys.values()]
-  const rows = scan.isLargest ? keys.map(key => ({ key })) : treeRows(keys, scan, $('layout').value === 'tree')
+  const rows = scan.isLargest ? keys.map(key => ({ key })) : treeRows(keys, scan, $('layout').value === 'tree' ? $('separator').value : '')
   show($('list').tBodies[0], rows.map(one => one.key ? row(one) : one.group ? groupRow(one) : moreRow(one)))
-  const all = known.state.nodes.filter(node => node.role === 'primary').reduce((sum, node) => sum + node.keys, 0)
+  const all = keysIn(scan.query.db)
   const isFiltered = scan.isLargest || scan.query.pattern !== '' || scan.query.type !== ''
   const scanned = isFiltered ? `; scanned about ${count(Math.min(scan.looked, all))} of ${count(all)}` : ' loaded so far'
   const found = scan.isLargest ? `${several(keys.length, 'key')}, largest first` : several(keys.length, 'key')
-  const isScanned = place => known.state.nodes.some(node => node.place === place && node.state === 'up')
-  const skipped = new Set(known.state.slots.map(([, , owner]) => owner).filter(owner => owner !== null && !isScanned(owner))).size
-  const end = skipped > 0 ? `; ${several(skipped, 'shard')} could not be scanned` : '; scan complete'
-  show($('found'), scan.error ?? `${found}${scan.after === null ? end : scanned}`)
-  $('more').hidden = scan.isRunning || !scan.after
+  show($('found'), scan.error ?? (scan.isExact ? 'The key with this exact name.' : `${found}${scan.after === null ? `; ${skipped() ?? 'scan complete'}` : scanned}`))
+  show($('more'), scan.isExact ? 'Scan for more' : 'Load more')
+  $('more').hidden = scan.isRunning || !(scan.after || scan.isExact)
+  $('purge').hidden = !known.about.write || scan.query.pattern === '' || scan.isExact || scan.isLargest || keys.length === 0
+}
+
+/** Says how many shards a scan leaves out; null if none. */
+function skipped() {
+  const missing = new Set(known.state.slots.map(([, , owner]) => owner).filter(owner => owner !== null && !primaries().some(node => node.place === owner)))
+  return missing.size > 0 ? `${several(missing.size, 'shard')} could not be scanned` : null
 }
 
 /** Scans until a batch of keys is loaded. A search for the largest keys runs to the end, at a quarter of full speed. */
 async function proceed() {
   const own = scan
   const wanted = own.isLargest ? Infinity : own.keys.size + BATCH
-  Object.assign(own, { isRunning: true, error: null })
+  Object.assign(own, { isRunning: true, isExact: false, error: null })
   $('more').hidden = true
   while (own === scan && own.isRunning) {
     const began = Date.now()
@@ -79,12 +94,30 @@ async function proceed() {
   }
 }
 
-function search(isLargest = false) {
-  const query = { pattern: $('pattern').value, type: $('type').value, db: $('db').value || 0 }
-  scan = { query, isLargest, keys: new Map(), after: '', looked: 0, opened: new Set(), extended: new Map() }
+/** Opens the key whose name was typed, if there is one. Otherwise it scans. */
+async function search({ isLargest = false, opened = new Set(), mayBeName = false } = {}) {
+  const query = { pattern: $('pattern').value, type: $('type').value, db: database }
+  const own = scan = { query, isLargest, keys: new Map(), after: '', looked: 0, opened, extended: new Map() }
   show($('list').tBodies[0])
   show($('found'), 'Scanning…')
-  proceed()
+  $('more').hidden = $('purge').hidden = true
+  const key = hex(toBytes({ text: query.pattern, escaped: /\\x[0-9a-f]{2}/i.test(query.pattern) }))
+  // If the lookup fails for another reason than a missing key, the scan reports that.
+  const { about } = mayBeName && key ? await request('key', { db: query.db, key }).catch(() => ({})) : {}
+  if (own !== scan) return
+  if (!about || !['', about.type].includes(query.type)) return proceed()
+  own.isExact = true
+  own.keys.set(about.id, about)
+  reveal(about)
+}
+
+async function deleteMatching() {
+  const { query } = scan
+  const context = [query.type ? h('p', {}, `Type: ${typeName(query.type)}`) : null, target(primaries().map(node => node.place).join(', '), query.db),
+    skipped() ? h('p', { class: 'warning' }, `${skipped()}.`) : null]
+  if (!await purge(query, { noun: 'key', context })) return
+  reveal(null)
+  search()
 }
 
 /** Keeps the list in line with what the value panel has read: `about` is null for a deleted key. */
@@ -96,14 +129,34 @@ function update(id, database, about) {
   drawList()
 }
 
-/** Opens a key that another view has found. */
+/** Opens a key, or with null closes it, by changing the URL: `#keys?db=0&key=NAME`, or `hex=` for a name that is not text. */
 export function reveal(key) {
-  location.hash = 'keys'
-  value.open(key, $('db').value || 0, update)
+  const name = key && (key.key.escaped || key.key.whole ? { hex: key.id } : { key: key.key.text })
+  // Sentinels may monitor several primaries, each with its own keys.
+  const node = key?.node && !known.state.cluster && primaries().length > 1 ? { node: key.node } : {}
+  const hash = key ? `#keys?${new URLSearchParams({ db: database, ...name, ...node })}`.replaceAll('%3A', ':') : '#keys'
+  if (hash !== location.hash) history.pushState(null, '', hash)
+  value.close()
+  dispatchEvent(new Event('hashchange'))
+}
+
+/** Shows the key that the URL names. */
+export function enter() {
+  const url = new URLSearchParams(location.hash.slice('#keys'.length))
+  const text = url.get('key') ?? url.get('hex')?.replace(/../g, '\\x$&')
+  const id = url.get('hex') ?? hex(toBytes({ text: text ?? '' }))
+  $('keys-link').hash = location.hash
+  if (/^\d+$/.test(url.get('db')) && url.get('db') !== database) {
+    database = url.get('db')
+    if (scan) search()
+  }
+  if (text === undefined) value.close()
+  else if (!value.isOpen(id, database)) value.open({ id, key: { text }, node: url.get('node') }, database, { onChange: update, onClose: () => reveal(null) })
+  drawList()
 }
 
 async function create() {
-  const key = await edit.createKey($('db').value || 0)
+  const key = await edit.createKey(database)
   if (!key) return
   search()
   reveal(key)
@@ -111,34 +164,44 @@ async function create() {
 
 function click(event) {
   const { key, toggle, extend, pattern } = event.target.closest('button')?.dataset ?? {}
-  if (key !== undefined) value.open(scan.keys.get(key), scan.query.db, update)
+  if (key !== undefined) reveal(scan.keys.get(key))
   if (toggle !== undefined && !scan.opened.delete(toggle)) scan.opened.add(toggle)
   if (extend !== undefined) scan.extended.set(extend, (scan.extended.get(extend) ?? 0) + 1)
   if (pattern === undefined) return drawList()
-  const { opened } = scan
   $('pattern').value = pattern
-  search()
-  scan.opened = opened
+  search({ opened: scan.opened })
+}
+
+/** Lists every database that has keys, and the first empty ones. */
+function drawDatabases(state) {
+  const used = primaries().flatMap(node => Object.keys(node.databases))
+  const all = [...new Set([...Array(Math.min(state.databases ?? 16, 256)).keys(), ...used, database].map(Number))].sort((one, other) => one - other)
+  show($('db'), all.map(db => h('option', { value: db }, keysIn(db) > 0 ? `${db} (${several(keysIn(db), 'key')})` : String(db))))
+  if ($('db').value !== database) $('db').value = database
+  $('db-label').hidden = state.cluster && database === '0'
 }
 
 export function draw(state) {
-  $('db-label').hidden = state.cluster
+  drawDatabases(state)
   if (scan) return
   // The first scan starts once every node has been polled, so that it covers all primaries.
   if (state.nodes.some(node => node.state === 'new')) show($('found'), 'Connecting…')
-  else if (state.nodes.some(node => node.role === 'primary' && node.state === 'up')) search()
+  else if (primaries().length > 0) search()
   else show($('found'), 'No primary is reachable.')
 }
 
 export function begin() {
-  $('db').value = known.about?.database ?? 0
+  database = String(known.about?.database ?? 0)
   show($('type'), h('option', { value: '' }, 'all'), known.about?.types.map(({ name, label }) => h('option', { value: name }, label)))
   $('create').hidden = !known.about?.write
   $('create').addEventListener('click', create)
-  $('largest').addEventListener('click', () => search(true))
-  $('layout').addEventListener('change', drawList)
+  $('largest').addEventListener('click', () => search({ isLargest: true }))
+  $('layout').addEventListener('change', () => { $('separator-label').hidden = $('layout').value !== 'tree'; drawList() })
+  $('separator').addEventListener('input', drawList)
+  $('db').addEventListener('change', () => { database = $('db').value; reveal(null); search() })
+  $('purge').addEventListener('click', deleteMatching)
   $('list').addEventListener('click', click)
-  $('search').addEventListener('submit', event => { event.preventDefault(); search() })
+  $('search').addEventListener('submit', event => { event.preventDefault(); search({ mayBeName: true }) })
   $('more').addEventListener('click', proceed)
   value.close()
 }

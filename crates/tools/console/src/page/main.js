@@ -4,23 +4,25 @@ import { known, request } from './api.js'
 import { $, h, learnNames, show, status } from './draw.js'
 import { several } from './format.js'
 import * as keys from './keys.js'
+import * as live from './live.js'
 import * as now from './now.js'
 import * as prompt from './prompt.js'
 import * as topology from './topology.js'
 
-const VIEWS = { topology, now, keys, prompt }
+const VIEWS = { topology, now, keys, live, prompt }
 
 let timer = 0
 
-function view() {
-  const name = location.hash.slice(1)
+/** The view that a URL fragment names. A `?` begins the view's own parameters. */
+function view(hash = location.hash) {
+  const [name] = hash.slice(1).split('?')
   return Object.hasOwn(VIEWS, name) ? name : 'topology'
 }
 
 function turn() {
   for (const name of Object.keys(VIEWS)) $(`view-${name}`).hidden = name !== view()
   for (const link of document.querySelectorAll('nav a')) {
-    if (link.hash.slice(1) === view()) link.setAttribute('aria-current', 'page')
+    if (view(link.hash) === view()) link.setAttribute('aria-current', 'page')
     else link.removeAttribute('aria-current')
   }
   document.title = `${document.querySelector('nav a[aria-current]').textContent} · ${known.about?.target ?? ''} · Rubellite console`

@@ -55,7 +55,7 @@ export async function draw(state) {
   const hasReplicas = state.nodes.some(one => one.role === 'replica')
   show($('now-about'), node ? [node.version ?? '', node.state === 'up' ? `, ${node.role}, uptime ${duration(node.uptime)}` : ', unreachable']
     : hasReplicas ? 'Totals of all nodes. Commands/s counts primaries only, and replication lag is the maximum.' : '')
-  show($('reasons'), health(state, 5, place))
+  show($('reasons'), health(state, 3, place))
   const load = await request('now', { node: place })
   if (place !== chosen()) return
   charts.draw(load.series, state.events)

@@ -48,7 +48,7 @@ async function run(event) {
     const reply = await send(line)
     show(result, reply === null ? h('p', { class: 'faint' }, 'Cancelled.') : [
       h('pre', { class: reply.error ? 'warning' : null }, reply.text || '""'),
-      h('p', { class: 'faint' }, `${reply.node}${reply.cut ? ', reply truncated' : ''}`)
+      h('p', { class: 'faint' }, `${reply.node}${reply.shards ? `, one of ${reply.shards} shards` : ''}${reply.cut ? ', reply truncated' : ''}`)
     ])
   } catch (error) {
     show(result, h('p', { class: 'warning' }, error.message))

@@ -108,8 +108,7 @@ function curve(values, width, height, top) {
 }
 
 function server(node, state) {
-  const isReplaced = node.role === 'primary' && node.group && state.nodes.some(one => one.group === node.group && one.role === 'primary' && one.state === 'up')
-  const lastRole = isReplaced ? 'former primary' : node.role
+  const lastRole = node.successor ? 'former primary' : node.role
   const role = { up: node.role, down: node.role === 'server' ? 'unreachable' : `${lastRole}, unreachable`, new: 'connecting…' }[node.state]
   const [link, isHealthy] = replication(node, state) ?? [null, true]
   const top = Math.max(...node.spark.filter(value => value !== null), 1)
@@ -142,7 +141,7 @@ function shards(state) {
     const name = node.group ?? head.group ?? (head.role === 'replica' ? head.of : head.place)
     groups.set(name, [...(groups.get(name) ?? []), node])
   }
-  const rank = node => (node.role === 'replica' ? 1 : 0)
+  const rank = node => (node.successor ? 2 : node.role === 'replica' ? 1 : 0)
   const isEmpty = ([, nodes]) => state.cluster && nodes.length === 1 && nodes[0].slots === 0
   // A shard keeps its colour through a failover, and by it its place on the page.
   const seat = ([head]) => byPlace.get(head)?.colour ?? Number.MAX_SAFE_INTEGER

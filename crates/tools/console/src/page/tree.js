@@ -1,4 +1,4 @@
-// Groups keys by their prefixes, split at colons, and flattens the open groups into rows.
+// Groups keys by their prefixes, split at a separator, and flattens the open groups into rows.
 
 import { hex, toBytes } from './format.js'
 
@@ -14,17 +14,17 @@ export function prefixPattern(group) {
 }
 
 /** The groups and single keys directly below a prefix of `length` characters. A prefix with only one key is not a group. */
-function children(keys, length, isTree) {
+function children(keys, length, separator) {
   const prefixes = new Map()
   const leaves = []
   for (const key of keys) {
     const { text, escaped } = key.key
-    const end = isTree ? text.indexOf(':', length) + 1 : 0
-    if (end === 0) {
+    const at = separator === '' ? -1 : text.indexOf(separator, length)
+    if (at < 0) {
       leaves.push(key)
       continue
     }
-    const prefix = text.slice(0, end)
+    const prefix = text.slice(0, at + separator.length)
     // The same text means other bytes in an escaped name.
     const id = `${escaped && prefix.includes('\\') ? 'x' : 't'}${prefix}`
     if (!prefixes.has(id)) prefixes.set(id, { id, text: prefix, escaped, keys: [], count: 0, memory: 0 })
@@ -43,11 +43,11 @@ function children(keys, length, isTree) {
 
 /**
  * The visible rows: `{ key }`, `{ group }`, or `{ hidden }` after a long group. `opened` holds the IDs of open groups, and `extended`
- * how often more rows of a group were requested.
+ * how often more rows of a group were requested. An empty separator gives a flat list.
  */
-export function rows(keys, { opened, extended }, isTree) {
+export function rows(keys, { opened, extended }, separator) {
   const below = (parent, depth) => {
-    const all = children(parent.keys, parent.text.length, isTree)
+    const all = children(parent.keys, parent.text.length, separator)
     const limit = ROWS * (1 + (extended.get(parent.id) ?? 0))
     const shown = all.slice(0, limit).flatMap(child => {
       const isOpen = child.group !== undefined && opened.has(child.group.id)

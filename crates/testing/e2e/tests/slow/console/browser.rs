@@ -28,6 +28,31 @@ fn keys_are_browsed_and_edited() {
 }
 
 #[test]
+fn an_applications_values_are_readable() {
+    browse("values", &[&Server::start(&[])], &["--write"]);
+}
+
+#[test]
+fn keys_and_elements_are_found_and_deleted_by_pattern() {
+    browse("find", &[&Server::start(&[])], &["--write"]);
+}
+
+#[test]
+fn commands_and_channels_are_watched() {
+    for program in [Program::ours(), Program::valkey()] {
+        browse("live", &[&Server::start_program(&program, &[])], &[]);
+    }
+}
+
+#[test]
+fn an_open_key_follows_the_failovers_of_a_group() {
+    let group = Builder::ours().members(3);
+    let mut servers = Vec::from_iter(&group.servers);
+    servers.swap(0, group.primary());
+    browse("group", &servers, &["--write"]);
+}
+
+#[test]
 fn a_json_document_is_shown_as_a_tree() {
     browse("document", &[&Server::start(&[])], &["--write"]);
 }

@@ -4,7 +4,7 @@ const assert = require('node:assert/strict')
 const Redis = require('ioredis')
 const { MARKUP, eventually, run, screenshots } = require('./harness.cjs')
 
-run(async ({ page, servers, ports, click, sees, view, start, type }) => {
+run(async ({ page, servers, ports, click, sees, view, start, type, lookUp }) => {
   const [first, second, third] = servers
   const cluster = new Redis.Cluster([{ host: '127.0.0.1', port: Number(ports[0]) }])
   await Promise.all(Array.from({ length: 300 }, (_, id) => cluster.set(`item:${id}`, id))).finally(() => cluster.disconnect())
@@ -53,6 +53,8 @@ run(async ({ page, servers, ports, click, sees, view, start, type }) => {
   await sees('#hint', 'EXPIRE key seconds [NX | XX | GT | LT]')
   await type(`ECHO ${MARKUP}`)
   await sees('#log pre', MARKUP)
+  await type('dbsize')
+  await sees('#log article:last-child', 'one of 3 shards')
   await type('flushall')
   await sees('dialog', `It is sent to 127.0.0.1:${ports[0]}.`)
   await sees('dialog .reach', 'not sent to the other shards')
@@ -70,6 +72,11 @@ run(async ({ page, servers, ports, click, sees, view, start, type }) => {
   await page.fill('#command', 'set k')
   await screenshots(page, 'prompt')
 
+  const item = await second.randomkey()
+  await view('Keys')
+  await lookUp(item)
+  await eventually(() => servers[3].dbsize(), await second.dbsize())
+
   // A replica without its primary is not shown as healthy, and its shard keeps its colour after the failover.
   await view('Topology')
   await servers[3].config('SET', 'cluster-replica-no-failover', 'yes')
@@ -81,6 +88,22 @@ run(async ({ page, servers, ports, click, sees, view, start, type }) => {
   await sees('#timeline', `Failover: ${ports[3]} replaced ${ports[1]}`)
   assert.equal(await colour(ports[3]), before[1])
   await screenshots(page, 'topology')
+
+  // The open key follows the failover, and a deletion reaches every shard.
+  await view('Keys')
+  await click('Edit value')
+  await page.fill('dialog textarea', 'edited')
+  await eventually(async () => /cluster_state:ok/.test(await servers[3].cluster('INFO')), true)
+  await click('Save')
+  await sees('#value .facts', `:${ports[3]}`)
+  assert.equal(await servers[3].get(item), 'edited')
+  await eventually(async () => /cluster_state:ok/.test(await third.cluster('INFO')), true)
+  await page.fill('#pattern', 'item:*')
+  await click('Search')
+  await click('Delete matching')
+  await click('Delete', page.locator('dialog'))
+  await click('Close', page.locator('dialog'))
+  assert.deepEqual([await servers[3].keys('item:*'), await third.keys('item:*')], [[], []])
 
   // The charts mark the failover, and show the values under the cursor.
   await view('Load')

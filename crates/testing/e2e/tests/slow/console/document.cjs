@@ -52,4 +52,6 @@ run(async ({ page, servers: [redis], click, sees, view, start }) => {
   await click('Load more', page.locator('#value'))
   await expand('150: ')
   await sees('#value', 'row-150')
+  await click('View as text')
+  await sees('.viewer pre', '"n": "row-150"')
 })

@@ -68,6 +68,11 @@ async function run(scenario) {
       page, servers, ports, click, sees,
       view: name => page.getByRole('link', { name, exact: true }).click(),
       start: async () => { await page.goto(url); await sees('#summary', /reachable/i) },
+      lookUp: async key => {
+        await page.fill('#pattern', key)
+        await click('Search')
+        await page.locator('#value:has(.actions)').getByRole('heading', { name: key, exact: true }).waitFor()
+      },
       type: async line => { await page.fill('#command', line); await page.press('#command', 'Enter') }
     })
     assert.equal(await page.evaluate(() => window.injected), undefined)

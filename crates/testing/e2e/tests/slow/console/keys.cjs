@@ -90,6 +90,7 @@ run(async ({ page, servers: [redis], click, sees, view, start }) => {
   await eventually(() => row('order: ').count(), 150)
 
   await open('places')
+  await click('View as geo set')
   await sees('#value tr', /Palermo13\.36138\d38\.11555\d/)
   await screenshots(page, 'geo')
   await click('View as sorted set')

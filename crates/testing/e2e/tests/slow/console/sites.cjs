@@ -11,6 +11,7 @@ run(async ({ page, servers: [, , third], ports, sees, start }) => {
   // Only the checks see a link between two other sites, and on a slow server they run as rarely as every ten minutes.
   await page.locator('#sites [data-id=s1]', { hasText: 'to s2: down' }).waitFor({ timeout: 720_000 })
   await sees('#summary', '1 site link down or behind')
-  await sees('#findings [data-id=site-peers-one-sided] > .case', 'Add s1 to site-peers')
+  await page.click('#findings [data-id=site-peers-one-sided] summary')
+  await sees('#findings [data-id=site-peers-one-sided] .case', 'Add s1 to site-peers')
   await screenshots(page, 'sites')
 })
