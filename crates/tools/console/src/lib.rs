@@ -21,18 +21,22 @@
 //!    (`lobby.rs`).
 //! 2. Without `--write` no command that changes data or settings is sent. The backend enforces this, not the page
 //!    (`permit.rs`).
-//! 3. User data is never interpreted: it travels as JSON strings and is rendered as text nodes.
+//! 3. User data is never interpreted: it travels as JSON strings and is rendered as text nodes. Decoding a value
+//!    runs nothing (`decode.rs`).
 //! 4. Only monitored servers can be queried, whatever address a request names.
 //! 5. While nothing changes, polling uses at most 0.1% of one server thread (`watch.rs`).
 //!
 //! History is limited to minutes; use `/metrics` and Prometheus for more.
 
 #![forbid(unsafe_code)]
+// `json!` recurses once for each token of an object.
+#![recursion_limit = "256"]
 
 mod ask;
 mod auth;
 mod board;
 mod colours;
+mod decode;
 mod destructive;
 mod document;
 mod edit;
@@ -48,20 +52,25 @@ pub mod http;
 mod json;
 mod keys;
 mod link;
+mod live;
 mod lobby;
 mod node;
 mod options;
+mod owner;
 mod pages;
 mod permit;
 mod plans;
+mod purge;
 mod reach;
 mod series;
 mod sketch;
 mod slots;
 mod syntax;
 mod timeline;
+mod upkeep;
 mod value;
 mod view;
+mod viewer;
 mod watch;
 
 use std::io::{self, Write};
