@@ -90,3 +90,11 @@ fn a_decoder_names_the_limit_that_it_reached() {
         assert!(decoded.bytes.unwrap_or_default().len() <= MAX_BYTES + '…'.len_utf8());
     }
 }
+
+#[test]
+fn decompression_ends_at_its_time_limit() {
+    for name in ["django-zlib", "django-gzip-msgpack"] {
+        let Decoded { bytes, limit, .. } = inflate(&seed(name), Duration::ZERO).unwrap();
+        assert_eq!((bytes, limit), (None, Some(Limit::Time)), "{name}");
+    }
+}

@@ -7,17 +7,27 @@ import { size } from './format.js'
 /** The characters shown at first. A browser needs seconds to lay out megabytes. */
 const FIRST = 65_536
 
+/** The most characters that indenting may produce. Deep nesting makes a text forty times as long. */
+const INDENTED = 16 << 20
+
 /** Indents JSON without parsing its numbers, which would round large IDs. Other text is returned as it is. */
 export function indented(text) {
   if (!/^\s*[[{]/.test(text)) return text
-  try { JSON.parse(text) } catch { return text }
-  let depth = 0
-  const line = () => `\n${'  '.repeat(Math.min(depth, 20))}`
-  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, token => {
-    if (token === '{' || token === '[') { depth += 1; return token + line() }
-    if (token === '}' || token === ']') { depth -= 1; return line() + token }
-    return token === ',' ? `,${line()}` : token === ':' ? ': ' : token.trim()
-  })
+  let [result, depth] = ['', 0]
+  const line = change => `\n${'  '.repeat(Math.min(depth += change, 20))}`
+  try {
+    // Some engines throw on a string with millions of escapes. An unclosed string extends to the end, which keeps the time linear.
+    for (const [token] of text.matchAll(/"[^"\\]*(?:\\[^][^"\\]*)*"?|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/g)) {
+      if (token === '{' || token === '[') result += token + line(1)
+      else if (token === '}' || token === ']') result += line(-1) + token
+      else result += token === ',' ? `,${line(0)}` : token === ':' ? ': ' : token
+      if (result.length > INDENTED) return text
+    }
+    JSON.parse(text)
+    return result
+  } catch {
+    return text
+  }
 }
 
 /** A page that another host serves without TLS has no `navigator.clipboard`. */

@@ -65,6 +65,8 @@ run(async ({ page, servers: [redis], ports, click, sees, view, start, lookUp }) 
   assert.match(await text(), /^\\x80/)
   await open('bomb', zlib.gzipSync(Buffer.alloc(50 << 20, 'a ')))
   await sees('.viewer .warning', 'reached its limit of 8 MB')
+  await open('deep', '['.repeat(1e6) + ']'.repeat(1e6))
+  assert.ok((await text()).startsWith('[[[['), 'JSON that indenting would make 80 MB long is shown as stored')
 
   for (const [at, value] of ['می\u200cخواهم 👩\u200d💻', `a${'ж'.repeat(20000)}`, MARKUP, '00014', '\nC:\\new\r\nline\n'].entries()) {
     await open(`text${at}`, value)
