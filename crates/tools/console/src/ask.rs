@@ -1,6 +1,6 @@
 //! Questions of the page to a server: each on a connection of its own, which ends with the answer.
 
-use client::{Address, Value};
+use client::{Address, Limits, Value};
 use command::{Flags, Group, Row};
 use discovery::Refusal;
 use inspect::group;
@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 
 use crate::error::Error;
 use crate::json::legible;
-use crate::link::Link;
+use crate::link::{LIMITS, Link};
 use crate::node::{Node, Role};
 use crate::owner;
 use crate::permit::Permit;
@@ -21,12 +21,17 @@ const LONGEST: usize = 256 * 1024;
 
 /// Connects to the server at `place`, which must be one of those that are watched. What is looked at there does not count as used.
 pub fn connect(watch: &Watch, place: &str, database: i64) -> Result<Link, Error> {
+    connect_with(watch, place, database, LIMITS)
+}
+
+pub fn connect_with(watch: &Watch, place: &str, database: i64, limits: Limits) -> Result<Link, Error> {
     let known =
         |node: &Node| (node.server.address.clone(), matches!(node.role, Role::Replica(_)), node.server.is_in_cluster());
     let Some((address, is_replica, is_cluster)) = watch.board().nodes.get(place).map(known) else {
         return Err(Error::NotMonitored(place.to_owned()));
     };
-    let mut client = Link::open(&watch.access, address).map_err(|why| Error::Unreachable(place.to_owned(), why))?;
+    let mut client =
+        Link::open(&watch.access, address, limits).map_err(|why| Error::Unreachable(place.to_owned(), why))?;
     let mut words = vec![vec!["CLIENT".to_owned(), "NO-TOUCH".to_owned(), "ON".to_owned()]];
     if is_cluster && is_replica {
         words.push(vec!["READONLY".to_owned()]);
@@ -45,7 +50,7 @@ pub fn connect(watch: &Watch, place: &str, database: i64) -> Result<Link, Error>
 pub fn connect_to_sentinel(watch: &Watch, place: &str) -> Result<Link, Error> {
     let member = watch.board().nodes.get(place).and_then(|node| node.server.listed_address());
     let Some(address) = member.and_then(|member| group::sentinel_of(&member)) else { return connect(watch, place, 0) };
-    Link::open(&watch.access, address.clone()).map_err(|why| Error::Unreachable(address.to_string(), why))
+    Link::open(&watch.access, address.clone(), LIMITS).map_err(|why| Error::Unreachable(address.to_string(), why))
 }
 
 /// Primaries that can be asked, in their order.

@@ -65,6 +65,10 @@ pub enum Error {
     NotClusterPrimary(String),
     #[error("{0} is no longer a reachable primary. Restart the search.")]
     ScanInterrupted(String),
+    #[error("The primary {0} is unreachable, so its keys can be neither counted nor deleted.")]
+    PrimaryMissing(String),
+    #[error("A primary or its slots have changed since the count began. Cancel, and count again.")]
+    NodesChanged,
     #[error("A failover needs a group, Cluster or Sentinel, so that clients find the new primary.")]
     NoFailover,
     #[error("The failover was requested, but has not completed. {0}.")]

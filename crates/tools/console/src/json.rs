@@ -3,6 +3,7 @@
 //! Users' text (keys, values, client names, errors) travels only in JSON strings, and the page puts it into text nodes.
 
 use std::fmt::Write;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use plaintext::json::printable;
 use serde_json::{Value as Json, json};
@@ -85,6 +86,11 @@ fn escape(text: &mut String, bytes: &[u8]) {
 fn is_hidden(letter: char) -> bool {
     letter.is_control()
         || matches!(letter, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
+}
+
+/// A short name by which the page refers to bytes. It is valid only in this process.
+pub fn digest(bytes: &[u8]) -> String {
+    format!("{:016x}", BuildHasherDefault::<DefaultHasher>::default().hash_one(bytes))
 }
 
 /// The length of at most `limit` leading bytes, which does not split a UTF-8 character or a CRLF.

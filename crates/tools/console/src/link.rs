@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use client::{Address, Client, Value};
+use client::{Address, Client, Limits, Value};
 use inspect::access::{Access, Failure};
-use resp::value::Limits;
 
 use crate::error::Error;
 
@@ -14,7 +13,7 @@ pub const NAME: &str = "rubellite-console";
 pub const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The text limit is the default `proto-max-bulk-len`, so that any string or element can be downloaded.
-const LIMITS: Limits = Limits { text: 512 << 20, ..inspect::probe::LIMITS };
+pub const LIMITS: Limits = Limits { text: 512 << 20, ..inspect::probe::LIMITS };
 
 /// How the console connects to every server. `server` has been prepared.
 pub fn access(server: arguments::Server) -> Access {
@@ -38,8 +37,8 @@ pub struct Link {
 }
 
 impl Link {
-    pub fn open(access: &Access, address: Address) -> Result<Link, Failure> {
-        Ok(Link { client: access.connect_with(&address, LIMITS)?, access: access.clone(), address })
+    pub fn open(access: &Access, address: Address, limits: Limits) -> Result<Link, Failure> {
+        Ok(Link { client: access.connect_with(&address, limits)?, access: access.clone(), address })
     }
 
     pub fn call<S: AsRef<[u8]>>(&mut self, words: &[S]) -> Result<Value, Error> {

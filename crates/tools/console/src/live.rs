@@ -14,12 +14,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use client::Value;
+use client::{Limits, Value};
 use resp::inline;
+use resp::value::DecodeError;
 use serde_json::{Value as Json, json};
 use structures::glob;
 
-use crate::ask::{connect, primaries};
+use crate::ask::{connect_with, primaries};
 use crate::error::Error;
 use crate::keys::{self, CELL};
 use crate::link::{self, Link};
@@ -172,7 +173,7 @@ struct Reader {
 
 impl Reader {
     fn open(watch: &Watch, place: &str, command: &[&str], filter: &str) -> Result<Reader, Error> {
-        let mut link = connect(watch, place, 0)?;
+        let mut link = connect_with(watch, place, 0, Limits { text: MAX_BYTES, ..link::LIMITS })?;
         let list = if command == ["MONITOR"] { link.call(&["CLIENT", "LIST"])? } else { Value::Null };
         let mut clients = inspect::facts::clients(list.as_str().unwrap_or_default());
         clients.retain(|client| client.text("name") == link::NAME || client.text("name").starts_with("sentinel-"));
@@ -194,6 +195,7 @@ impl Reader {
             match self.link.client.next_value() {
                 Ok(value) => self.take(&value, feed),
                 Err(client::Error::TimedOut) => (),
+                Err(client::Error::Protocol(DecodeError::TooLong)) => lock(feed).bytes = MAX_BYTES,
                 Err(why) => lock(feed).stop(&format!("at {}: {}", self.place, Error::from(why))),
             }
         }

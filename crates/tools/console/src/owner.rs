@@ -21,6 +21,10 @@ pub fn find(watch: &Watch, key: Option<&[u8]>, near: &str) -> Result<String, Err
     if let Some(owner) = by_slot.or_else(|| primary_of(&board, near)) {
         return Ok(owner.to_owned());
     }
+    // Another primary may have a key of the same name.
+    if !near.is_empty() && !board.nodes.contains_key(near) {
+        return Err(Error::NotMonitored(near.to_owned()));
+    }
     let first = board.place(&watch.access.server.address());
     let preferred = primary_of(&board, &first).unwrap_or(&first);
     let reachable = board.nodes.values().filter(|node| node.is_up());

@@ -210,17 +210,15 @@ fn read_value<T>(
     at_node(watch, request, key, |place| read(&mut connect(watch, place, database)?, &source))
 }
 
-/// Counts the keys that match, or with a `key` in the form its elements. Only `confirm=yes` deletes them.
+/// Counts the keys that match, or with a `key` in the form its elements. Only `confirm=yes` with the count's `scope` deletes them.
 fn delete_matching(watch: &Watch, request: &Request) -> Result<Json, Error> {
     let search = search(request, exact_database(request)?);
-    let mut purge = Purge::new(search.pattern, request.parameter("confirm") == "yes")?;
+    let mut purge = Purge::new(&search, request.parameter("scope"), request.parameter("confirm") == "yes")?;
     let Some((_, key)) = request.form().into_iter().find(|(name, _)| name == "key") else {
-        return purge.keys(watch, &search);
+        return purge.keys(watch);
     };
     let key = unhex("key", &key)?;
-    at_node(watch, request, &key, |place| {
-        purge.elements(&mut connect(watch, place, search.database)?, &key, search.kind, search.after)
-    })
+    at_node(watch, request, &key, |place| purge.elements(watch, place, &key))
 }
 
 fn edit_key(watch: &Watch, request: &Request) -> Result<Json, Error> {

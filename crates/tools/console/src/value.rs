@@ -1,6 +1,5 @@
 //! The value of a key, read in pages and laid out for its type.
 
-use std::hash::{DefaultHasher, Hasher};
 use std::time::{Duration, Instant};
 
 use client::Value;
@@ -63,7 +62,7 @@ pub fn element(client: &mut Link, key: &[u8], kind: &str, part: &Part<'_>, wante
     loop {
         let (_, rows, next) = reader.table(kind, count)?;
         let mut all = rows.into_iter().flatten().flat_map(Cell::into_data);
-        if let Some(bytes) = all.find(|bytes| bytes.len() > CELL && digest(bytes) == wanted) {
+        if let Some(bytes) = all.find(|bytes| bytes.len() > CELL && json::digest(bytes) == wanted) {
             return Ok(bytes);
         }
         reader.after = next.filter(|_| Instant::now() < until).ok_or(Error::ElementGone)?;
@@ -113,7 +112,7 @@ impl Cell {
         let preview = |bytes: &Vec<u8>| {
             let mut cell = json::bytes(bytes, CELL);
             if bytes.len() > CELL {
-                cell["digest"] = digest(bytes).into();
+                cell["digest"] = json::digest(bytes).into();
             }
             cell
         };
@@ -381,12 +380,6 @@ fn data(value: Value) -> Cell {
 
 fn score(text: &[u8]) -> Cell {
     Cell::Label(json::bytes(text, CELL))
-}
-
-fn digest(bytes: &[u8]) -> String {
-    let mut hasher = DefaultHasher::new();
-    hasher.write(bytes);
-    format!("{:016x}", hasher.finish())
 }
 
 fn next(from: u64, count: u64) -> Option<String> {

@@ -190,22 +190,79 @@ fn a_value_is_read_as_stored_unless_a_view_is_requested() {
     }
 }
 
+/// Counts what matches, and returns the path that deletes it.
+fn counted(console: &Console, query: &str, form: &str) -> String {
+    let answer = console.send("POST", &format!("api/delete?{query}"), form);
+    let scope = answer.split(r#""scope":""#).nth(1).and_then(|rest| rest.split('"').next()).unwrap_or_default();
+    format!("api/delete?{query}&confirm=yes&scope={scope}")
+}
+
+#[test]
+fn a_deletion_reaches_only_the_primaries_that_were_counted() {
+    let mut server = Server::start(&[]);
+    server.run("HSET a f v");
+    let replica = Builder::ours().replica_of(&server);
+    wait::until("the key on the replica", || replica.run("DBSIZE").integer() == 1);
+    let console = console_of(&server, &["--write"]);
+    let count = |text: &str| console.get("api/state").matches(text).count();
+    let sees = |node: &Server, role: &str| count(&format!(r#""place":"{}","role":"{role}""#, node.address())) == 1;
+    wait::until("the replica on the page", || sees(&replica, "replica"));
+    let requests = [("pattern=a", ""), ("pattern=f&type=hash", "key=61")];
+    let paths = requests.map(|(query, form)| (counted(&console, query, form), form));
+    replica.run("REPLICAOF NO ONE");
+    wait::until("the new primary on the page", || sees(&replica, "primary"));
+    let answer = console.send("POST", &paths[0].0, "");
+    assert!(answer.contains("changed since the count"), "{answer}");
+    assert_eq!([&server, &replica].map(|node| node.run("DBSIZE").integer()), [1, 1]);
+
+    server.kill();
+    wait::until("the failover on the page", || count(r#""successor":""#) == 1);
+    for (path, form) in paths {
+        let answer = console.send("POST", &path, form);
+        assert!(answer.contains("changed since the count"), "{path}: {answer}");
+    }
+    // Nothing says that the node which had the key is related to this primary.
+    let answer = console.send("POST", "api/edit?action=delete&near=forgotten:1", "key=61");
+    assert!(answer.contains("is not a monitored node"), "{answer}");
+    assert_eq!(replica.run("DBSIZE").integer(), 1);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn nothing_is_deleted_by_pattern_while_a_shard_is_down() {
+    let mut cluster = Builder::ours().cluster(3, 0);
+    let console = console_of(&cluster.nodes[0], &["--write"]);
+    let up = || console.get("api/state").matches(r#""state":"up""#).count();
+    wait::until("all shards", || up() == 3);
+    let path = counted(&console, "pattern=*", "");
+    cluster.nodes[2].kill();
+    wait::until("the dead shard on the page", || up() == 2);
+    for path in [&path, "api/delete?pattern=*"] {
+        let expect = format!("The primary {} is unreachable", cluster.nodes[2].address());
+        let answer = console.send("POST", path, "");
+        assert!(answer.contains(&expect), "{path}: {answer}");
+    }
+}
+
 #[test]
 fn deleting_by_pattern_needs_write_a_pattern_and_a_confirmation() {
     let server = Server::start(&[]);
     server.run("MSET a1 1 a2 2 b 3");
     let (reader, writer) = (console_of(&server, &[]), console_of(&server, &["--write"]));
-    for (console, query, expect, left) in [
-        (&reader, "pattern=a*&confirm=yes", "read-only", 3),
-        (&writer, "confirm=yes", "pattern is required", 3),
-        (&writer, "pattern=a*&confirm=yes&db=one", "must be an integer", 3),
-        (&writer, "pattern=a*", r#""count":2"#, 3),
-        (&writer, "pattern=a*&confirm=yes&type=hash", r#""count":0"#, 3),
-        (&writer, "pattern=a*&confirm=yes", r#""count":2"#, 1),
+    let confirmed = counted(&writer, "pattern=a*", "");
+    for (console, path, expect, left) in [
+        (&reader, &*confirmed, "read-only", 3),
+        (&writer, &confirmed.replace("a*", ""), "pattern is required", 3),
+        (&writer, &format!("{confirmed}&db=one"), "must be an integer", 3),
+        (&writer, "api/delete?pattern=a*", r#""count":2"#, 3),
+        (&writer, "api/delete?pattern=a*&confirm=yes", "scope is required", 3),
+        (&writer, &format!("{confirmed}&type=hash"), r#""count":0"#, 3),
+        (&writer, &format!("{confirmed}&db=1"), r#""count":0"#, 3),
+        (&writer, &confirmed, r#""count":2"#, 1),
     ] {
-        let answer = console.send("POST", &format!("api/delete?{query}"), "");
-        assert!(answer.contains(expect), "{query}: {answer}");
-        assert_eq!(server.run("DBSIZE").integer(), left, "{query}");
+        let answer = console.send("POST", path, "");
+        assert!(answer.contains(expect), "{path}: {answer}");
+        assert_eq!(server.run("DBSIZE").integer(), left, "{path}");
     }
 }
 
@@ -221,7 +278,7 @@ fn the_users_acl_rules_apply_to_values_deletions_and_the_live_view() {
         ("GET", "key?key=62"),
         ("GET", "value?type=string&key=62"),
         ("GET", "download?type=string&key=62"),
-        ("POST", "delete?pattern=*&confirm=yes"),
+        ("POST", &counted(&console, "pattern=*", "")["api/".len()..]),
         ("POST", "listen?source=commands"),
         ("POST", "listen?source=channels&channel=other"),
     ] {
@@ -229,6 +286,19 @@ fn the_users_acl_rules_apply_to_values_deletions_and_the_live_view() {
         assert!(answer.contains("Permission denied by ACL") && !answer.contains("hidden"), "{path}: {answer}");
     }
     assert_eq!(server.run("DBSIZE").integer(), 2);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_live_view_does_not_read_a_message_beyond_its_limit() {
+    let server = Server::start(&["--client-output-buffer-limit", "pubsub 0 0 0"]);
+    let console = console_of(&server, &[]);
+    let answer = console.send("POST", "api/listen?source=channels&channel=news", "");
+    let id = answer.split(r#""id":""#).nth(1).and_then(|rest| rest.split('"').next()).expect(&answer);
+    server.run(r#"EVAL "return redis.call('PUBLISH', 'news', string.rep('x', 33 * 2^20))" 0"#);
+    let poll = || console.send("POST", &format!("api/feed?id={id}"), "");
+    let answer = wait::until_some("the end of the view", || Some(poll()).filter(|it| !it.contains(r#""end":null"#)));
+    assert!(answer.contains(r#""received":0"#), "{answer}");
 }
 
 #[test]

@@ -113,8 +113,7 @@ async function search({ isLargest = false, opened = new Set(), mayBeName = false
 
 async function deleteMatching() {
   const { query } = scan
-  const context = [query.type ? h('p', {}, `Type: ${typeName(query.type)}`) : null, target(primaries().map(node => node.place).join(', '), query.db),
-    skipped() ? h('p', { class: 'warning' }, `${skipped()}.`) : null]
+  const context = [query.type ? h('p', {}, `Type: ${typeName(query.type)}`) : null, target(primaries().map(node => node.place).join(', '), query.db)]
   if (!await purge(query, { noun: 'key', context })) return
   reveal(null)
   search()

@@ -11,16 +11,18 @@ import { several } from './format.js'
  */
 export async function purge(query, { key, noun, context }) {
   const progress = h('div', { role: 'status' }, 'Counting…')
-  let [deleted, isStopped] = [null, false]
+  let [deleted, isStopped, scope] = [null, false, '']
   const stop = button('Stop', () => { isStopped = true }, 'small')
   stop.hidden = true
 
   /** Scans to the end, unless the user stops it. */
   async function scan(confirm, onPage) {
     for (let after = ''; after !== null && !isStopped && progress.isConnected;) {
-      const page = await request('delete', { ...query, confirm, after }, new URLSearchParams(key === undefined ? {} : { key }))
-      onPage(page)
+      const page = await request('delete', { ...query, confirm, scope, after }, new URLSearchParams(key === undefined ? {} : { key }))
+      if (confirm || !page.failure) onPage(page)
+      if (page.failure) throw new Error(page.failure)
       after = page.after
+      scope = page.scope
     }
   }
 
@@ -43,8 +45,7 @@ export async function purge(query, { key, noun, context }) {
     await scan('yes', page => {
       deleted += page.count
       show(progress, `Deleted ${several(deleted, noun)} so far.`)
-      if (page.refusal) throw new Error(page.refusal)
-    }).finally(() => { stop.hidden = true })
+    }).catch(error => { throw new Error(`The deletion is incomplete: ${error.message}`) }).finally(() => { stop.hidden = true })
   }
 
   const warning = h('p', {}, 'This cannot be undone. It also deletes matches that are added meanwhile.')
