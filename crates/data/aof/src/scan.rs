@@ -202,7 +202,7 @@ impl Scanner {
         self.base + self.at as u64
     }
 
-    /// The bytes of the item that [`Scanner::next`] has just returned, which began at `offset`.
+    /// The bytes of the items that [`Scanner::next`] has returned from `offset` on. No input may have been fed since.
     pub fn bytes_since(&self, offset: u64) -> &[u8] {
         &self.buffer[(offset - self.base) as usize..self.at]
     }

@@ -33,7 +33,7 @@ use value::Value;
 
 use self::footprint::Footprint;
 pub use self::messages::Published;
-pub use self::part::{Part, RunningPart};
+pub use self::part::{Failure, Part, RunningPart};
 
 /// What an operation gathers until it commits. An executor lends it to its operations, one after the other; between the
 /// commands of an EXEC it stays open.

@@ -11,17 +11,16 @@ use config::directives::replication::Durability;
 use engine::background::Sleeper;
 use engine::lease::{Attempt, Taken};
 use keyspace::{AccessClock, DbIndex, Space, UnixMillis};
-use persistence::load::{Context, Importer, LoadError, Refused, delay_micros};
+use persistence::load::{Context, Importer, LoadError, Logged, OnRefusal, delay_micros};
 use persistence::origin::Writer;
 use persistence::{Persistence, SlotImports, StoredCatalog};
 use platform::disk;
-use resp::args::Args;
 use resp::error::Error;
 use script::Library;
 use value::Limits;
 
 use super::{Replay, inherit_origin};
-use crate::run::execution::busy::OtherClients;
+use crate::run::execution::busy::{NoOtherClients, OtherClients};
 use crate::run::{Executor, OwnTask};
 use crate::server::Server;
 use crate::watched;
@@ -132,14 +131,17 @@ impl Importer for Files<'_, '_> {
         self.replay = Replay::default();
     }
 
-    fn execute(&mut self, args: Args<'_>) -> Result<bool, Refused> {
-        let before = self.replay.commands;
-        let result = match &mut self.lock {
-            Lock::Held(meanwhile) => self.replay.execute_beside(self.executor, args, *meanwhile),
-            Lock::PerPiece(..) => self.replay.execute(self.executor, args),
+    fn apply(&mut self, commands: &[Logged<'_>], refused: OnRefusal<'_, LoadError>) -> Result<u64, LoadError> {
+        let (before, counters) = (self.replay.commands, self.executor.counters);
+        let meanwhile: &mut dyn OtherClients = match &mut self.lock {
+            Lock::Held(meanwhile) => *meanwhile,
+            Lock::PerPiece(..) => &mut NoOtherClients,
         };
-        result.inspect_err(|_| stats::add(&self.executor.counters.unexpected_errors, 1))?;
-        Ok(self.replay.commands > before)
+        self.replay.apply(self.executor, commands, meanwhile, &mut |command, refusal| {
+            stats::add(&counters.unexpected_errors, 1);
+            refused(command, refusal)
+        })?;
+        Ok(self.replay.commands - before)
     }
 
     fn inherit(&mut self, writer: Writer) {
@@ -161,7 +163,7 @@ impl Importer for Files<'_, '_> {
     }
 
     fn pause(&mut self, keys: u64) -> Result<(), LoadError> {
-        // A load commits no operation.
+        // The keys of a snapshot are in no operation that would commit them.
         self.space().publish_changes();
         if let Lock::Held(_) = self.lock {
             return Ok(());

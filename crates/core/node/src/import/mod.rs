@@ -7,7 +7,7 @@
 //!
 //! Imported commands are not admitted: there are no ACL, memory or role checks, nothing blocks, and a key expires only when its `DEL`
 //! arrives. No step sleeps, so an I/O thread can import as well as a background thread. [`Source`] names all differences between the
-//! users. [`Replay`] is the importer of AOF files.
+//! users. [`Replay`] is the importer of AOF files and archives. It shares [`parallel`] with a replica that catches up.
 
 mod files;
 pub(crate) mod migration;
@@ -48,7 +48,7 @@ use crate::slot_keys;
 pub enum Source {
     /// The primary of this replica. Every command runs, `PUBLISH` too, and the caller journals the bytes as they came.
     Primary,
-    /// An AOF. Only commands that change data run, each is committed by itself, and none is counted or journaled.
+    /// An AOF. Only commands that change data run, and none is counted or journaled.
     File,
     /// The owner of slots that move to this server. Only commands that change data run, and they are journaled.
     Migration,

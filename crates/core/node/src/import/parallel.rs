@@ -1,4 +1,4 @@
-//! Runs many data commands of a primary as one atomic operation, on several threads.
+//! Runs many data commands of a log as one atomic operation, on several threads.
 //!
 //! ```text
 //!   SET a │ INCR b │ LMOVE c d │ SET e │ LPOP d │ SET a       each key belongs to one list
@@ -9,8 +9,15 @@
 //! ```
 //!
 //! A data command depends only on its keys, and each list keeps the order of its commands. So the result is that of running all
-//! in order. If any command fails, all lists are rolled back, because the others may have run commands that come after it. So they
-//! are if one list is slow, because all shards are locked meanwhile.
+//! in order. The log is a primary's stream or a file:
+//!
+//! | | Stream | File |
+//! |---|---|---|
+//! | A command fails | All lists are rolled back, because the link may have to end there | It is reported, and the others stay |
+//! | A list is slow | All lists are rolled back, because readers wait | Nothing happens |
+//! | The commands cannot be divided | The caller runs them | They run as one list |
+
+use std::sync::atomic::Ordering;
 
 use command::binding::Class;
 use command::context::Handler;
@@ -18,14 +25,15 @@ use command::registry::{Lookup, RowId};
 use command::row::{Flags, Group};
 use command::traits::Traits;
 use engine::lease::Taken;
-use engine::operation::{Call, Part};
-use keyspace::{Groups, Space};
+use engine::operation::{Call, Failure, Operation, Part};
+use keyspace::{DbIndex, Groups, Space};
 use platform::background::{Parallelism, map_in_parallel};
 use resp::args::Args;
 use session::Client;
 use stats::commandlog;
 use structures::hash::Set;
 
+use super::{Source, database};
 use crate::control::Control;
 use crate::handlers::Bound;
 use crate::run::effects::accounts::{LONG_NANOS, Tally};
@@ -40,84 +48,129 @@ const PREFETCHED: usize = 16;
 const LIST_NANOS: u64 = 50_000_000;
 const COMMAND_NANOS: u64 = 2_000_000;
 
+/// A plan that follows links cannot be divided. It ends after this many commands, so that the next one can.
+const MOST_WITH_LINKS: usize = 128;
+
 struct Command<'a> {
     id: RowId,
     handler: Handler,
     args: Args<'a>,
-    /// The hash of its first key.
+    db: DbIndex,
+    /// The hash of its first key. It is the same in every database, so `MOVE` and `COPY` keep their order too.
     hash: u64,
 }
 
 /// Consecutive operations that can be divided.
 pub struct Plan<'a> {
     server: &'a Server,
-    groups: Groups,
+    source: Source,
+    /// The database of the next command.
+    pub db: DbIndex,
     commands: Vec<Command<'a>>,
     /// The hashes of all keys of commands that have several, each with its command's position.
     joined: Vec<(usize, u64)>,
+    /// A command may touch keys that it does not name.
+    has_links: bool,
 }
 
 /// The commands of a [`Plan`], as lists of positions that share no key.
 pub struct Division<'a> {
-    plan: Plan<'a>,
+    plan: &'a Plan<'a>,
+    groups: Groups,
     by_group: Vec<Vec<usize>>,
     /// Commands that need shards of several groups, and those that share keys with them.
     rest: Vec<usize>,
 }
 
 /// What running one list has left.
+#[derive(Default)]
 struct Outcome {
     part: Part,
-    has_failed: bool,
+    /// Each with its command's position.
+    failures: Vec<(usize, Failure)>,
+    is_slow: bool,
+    lazy_freed: u64,
     tallies: Vec<(RowId, Tally)>,
     /// The position, nanoseconds and reply length of commands that are slow or large.
     notable: Vec<(usize, u64, usize)>,
 }
 
 impl<'a> Plan<'a> {
-    /// Whether the server has threads to divide between, and nothing that must see each command as it runs.
+    /// Whether a replica has threads to divide between, and nothing that must see each command as it runs.
     pub fn is_possible(server: &Server, control: &Control) -> bool {
-        server.engine.map.shards() > 1
-            && server.host.parallelism().threads > 1
+        has_threads(server)
             && server.features.shadows.is_none()
             && control.monitors.is_empty()
             && !control.config.cluster.slot_stats_enabled
             && !server.stats.hot_keys.runs()
     }
 
-    /// An empty plan for about this many commands.
-    pub fn new(server: &'a Server, commands: usize) -> Self {
-        let Parallelism { threads, grain } = server.host.parallelism();
-        // More groups than threads even out the threads' speeds.
-        let groups = Groups::new(server.engine.map, (commands / grain).clamp(2, 4 * threads));
-        Plan { server, groups, commands: Vec::with_capacity(commands), joined: Vec::new() }
+    /// Whether the locked shards have no blocked client, no key that a long script holds, and no metadata of a site.
+    pub(super) fn fits_shards(executor: &mut Executor<'_>) -> bool {
+        executor.server.features.shadows.is_none()
+            && executor.lease.all_shards().all(|shard| shard.waiting.is_empty() && shard.kept.is_empty())
     }
 
-    /// Adds an operation and returns true, if it has only data commands that touch nothing but the keys they name.
+    /// An empty plan for commands that begin in this database.
+    pub fn new(server: &'a Server, source: Source, db: DbIndex) -> Self {
+        Plan { server, source, db, commands: Vec::new(), joined: Vec::new(), has_links: false }
+    }
+
+    /// Adds an operation of a stream and returns true, if it has only `SELECT` and data commands that touch nothing but the keys they name.
     #[inline]
     pub fn add(&mut self, mut operation: impl Iterator<Item = Args<'a>>) -> bool {
-        let before = (self.commands.len(), self.joined.len());
-        let is_plain = operation.all(|args| self.add_command(args).is_some());
-        if !is_plain {
-            self.commands.truncate(before.0);
-            self.joined.truncate(before.1);
+        let (commands, joined, db) = (self.commands.len(), self.joined.len(), self.db);
+        if !operation.all(|args| self.add_command(args).is_some()) {
+            self.commands.truncate(commands);
+            self.joined.truncate(joined);
+            self.db = db;
         }
-        self.commands.len() > before.0
+        self.commands.len() > commands
     }
 
     #[inline]
     fn add_command(&mut self, args: Args<'a>) -> Option<()> {
+        let Lookup::Found(id) = self.server.registry.lookup_logged(&args, None) else { return None };
+        let row = Some(self.server.registry.row(id)).filter(|row| row.accepts(args.len()))?;
+        match row.fullname {
+            "multi" | "exec" => Some(()),
+            "select" => {
+                self.db = database(&self.server.control.load(), args.at(1))?;
+                // It runs in some list only to be counted.
+                let handler: Handler = |ctx| {
+                    ctx.reply.ok();
+                    Ok(())
+                };
+                let hash = self.commands.last().map_or(0, |last| last.hash);
+                self.commands.push(Command { id, handler, args, db: self.db, hash });
+                Some(())
+            }
+            // A value of a family has no undo log. A rollback keeps a clone instead, so each batch would copy every page that it changes.
+            _ if matches!(row.group, Group::Family(_)) => None,
+            _ => self.push(id, args),
+        }
+    }
+
+    /// Removes the last command, which is a `SELECT`.
+    pub fn pop_select(&mut self) {
+        let name = self.commands.pop().map(|last| self.server.registry.row(last.id).fullname);
+        assert_eq!(name, Some("select"), "a write must not be left out");
+    }
+
+    /// Adds a command if it is a data command that touches nothing but the keys it names, or in a file those that they link to.
+    #[inline]
+    pub(super) fn push(&mut self, id: RowId, args: Args<'a>) -> Option<()> {
         let Server { registry, handlers, engine, .. } = self.server;
-        let Lookup::Found(id) = registry.lookup_logged(&args, None) else { return None };
-        let row = Some(registry.row(id)).filter(|row| row.accepts(args.len()))?;
-        let Bound::Data(handler, Class::Keys) = handlers.bound[id.index()] else {
-            return matches!(row.fullname, "multi" | "exec").then_some(());
+        let (row, Bound::Data(handler, Class::Keys)) = (registry.row(id), handlers.bound[id.index()]) else {
+            return None;
         };
-        // A value of a family has no undo log. A rollback keeps a clone instead, so each batch would copy every page that it changes.
-        let is_cloned = matches!(row.group, Group::Family(_));
-        if is_cloned || row.is(Traits::FOLLOWS_LINKS) || row.has(Flags::TOUCHES_ARBITRARY_KEYS) {
+        let has_links = self.has_links || row.is(Traits::FOLLOWS_LINKS);
+        if has_links && (self.source != Source::File || self.commands.len() >= MOST_WITH_LINKS)
+            || row.has(Flags::TOUCHES_ARBITRARY_KEYS)
+        {
             return None;
         }
+        self.has_links = has_links;
         let hash = match row.only_key(args) {
             Some(key) => engine.map.key(key).hash,
             None => {
@@ -129,16 +182,18 @@ impl<'a> Plan<'a> {
                 hashes.next()?
             }
         };
-        self.commands.push(Command { id, handler, args, hash });
+        self.commands.push(Command { id, handler, args, db: self.db, hash });
         Some(())
     }
 
-    /// Divides the commands, unless they are too few, or one thread would run most of them.
-    pub fn divide(self) -> Option<Division<'a>> {
-        let (groups, count) = (self.groups, self.commands.len());
-        if count < self.server.host.parallelism().grain {
+    /// Divides the commands, unless they are too few, follow links, or one thread would run most of them.
+    pub fn divide(&self) -> Option<Division<'_>> {
+        let (Parallelism { threads, grain }, count) = (self.server.host.parallelism(), self.commands.len());
+        if count < grain || self.has_links || !has_threads(self.server) {
             return None;
         }
+        // More groups than threads even out the threads' speeds.
+        let groups = Groups::new(self.server.engine.map, (count / grain).clamp(2, 4 * threads));
         let crosses = |&(position, hash): &(usize, u64)| groups.of(hash) != groups.of(self.commands[position].hash);
         let mut shared = Set::default();
         if self.joined.iter().any(crosses) {
@@ -152,48 +207,74 @@ impl<'a> Plan<'a> {
             list.push(position);
         }
         let longest = rest.len() + by_group.iter().map(Vec::len).max().unwrap_or(0);
-        (longest * 3 <= count * 2).then_some(Division { plan: self, by_group, rest })
+        (longest * 3 <= count * 2).then_some(Division { plan: self, groups, by_group, rest })
+    }
+
+    /// Runs and commits the commands of a file, under the global lock. Returns those that have failed, in order.
+    pub(super) fn replay(&self, executor: &mut Executor<'_>, client: &mut Client) -> Vec<(usize, Failure)> {
+        let division = self.divide().unwrap_or_else(|| {
+            let (groups, rest) = (Groups::new(self.server.engine.map, 1), (0..self.commands.len()).collect());
+            Division { plan: self, groups, by_group: Vec::new(), rest }
+        });
+        executor.begin(Purpose::Replay);
+        let outcomes = division.run_lists(executor, client, |_, _| {});
+        client.db = self.db;
+        let committed = executor.commit(client.db);
+        executor.settle(client, committed);
+        let mut failures = Vec::from_iter(outcomes.into_iter().flat_map(|outcome| outcome.failures));
+        failures.sort_unstable_by_key(|(position, _)| *position);
+        failures
     }
 
     fn run_list(&self, control: &Control, list: &[usize], space: &mut Space<'_>, seed: u64) -> Outcome {
-        let (server, env) = (self.server, &*control.env_obeying);
-        let (mut tallies, mut notable, mut has_failed) = (Vec::<(RowId, Tally)>::new(), Vec::new(), false);
-        let part = Part::run(space, &server.quiet, seed, list.len(), |part| {
-            let (mut start, mut spent) = (server.engine.clock().nanos(), 0);
+        let (server, env, is_stream) = (self.server, &*control.env_obeying, self.source == Source::Primary);
+        let mut outcome = Outcome::default();
+        outcome.part = Part::run(space, &server.quiet, seed, is_stream.then_some(list.len()), |part| {
+            let (mut start, mut spent) = (if is_stream { server.engine.clock().nanos() } else { 0 }, 0);
             for chunk in list.chunks(PREFETCHED) {
                 self.prefetch(chunk, part.space());
                 for &position in chunk {
-                    let Command { id, handler, args, .. } = self.commands[position];
-                    let Some(reply) = part.call(position, &Call { row: server.registry.row(id), handler, args, env })
-                    else {
-                        has_failed = true;
-                        return;
-                    };
+                    let Command { id, handler, args, db, .. } = self.commands[position];
+                    part.space().select(db);
+                    let reply = part.call(position, &Call { row: server.registry.row(id), handler, args, env });
+                    let reply = reply.map_err(|failure| outcome.failures.push((position, failure)));
+                    // A batch can replace a large value thousands of times.
+                    if !part.space().garbage.is_empty() {
+                        outcome.lazy_freed += part.space().garbage.len() as u64;
+                        server.host.free(std::mem::take(&mut part.space().garbage));
+                    }
+                    if !is_stream {
+                        continue;
+                    }
                     let end = server.engine.clock().nanos();
                     let nanos = end.saturating_sub(std::mem::replace(&mut start, end));
                     spent += nanos.min(COMMAND_NANOS);
-                    if spent > LIST_NANOS {
-                        has_failed = true;
-                        return;
-                    }
+                    outcome.is_slow = spent > LIST_NANOS;
+                    let (Ok(reply), false) = (reply, outcome.is_slow) else { return };
                     if nanos >= LONG_NANOS || commandlog::reaches_any(&control.config, nanos, reply, &args) {
-                        notable.push((position, nanos, reply));
+                        outcome.notable.push((position, nanos, reply));
                         continue;
                     }
-                    match tallies.iter_mut().find(|(of, _)| *of == id) {
+                    match outcome.tallies.iter_mut().find(|(of, _)| *of == id) {
                         Some((_, tally)) => *tally += Tally::one(nanos, false),
-                        None => tallies.push((id, Tally::one(nanos, false))),
+                        None => outcome.tallies.push((id, Tally::one(nanos, false))),
                     }
                 }
             }
         });
-        Outcome { part, has_failed, tallies, notable }
+        outcome
     }
 
     fn prefetch(&self, positions: &[usize], space: &Space<'_>) {
-        let hashes = positions.iter().map(|position| self.commands[*position].hash);
-        keyspace::prefetch(hashes.filter_map(|hash| Some((space.shard_ref(space.map().of(hash))?.db(space.db), hash))));
+        let commands = positions.iter().map(|position| &self.commands[*position]);
+        keyspace::prefetch(
+            commands.filter_map(|it| Some((space.shard_ref(space.map().of(it.hash))?.db(it.db), it.hash))),
+        );
     }
+}
+
+fn has_threads(server: &Server) -> bool {
+    server.engine.map.shards() > 1 && server.host.parallelism().threads > 1
 }
 
 impl Division<'_> {
@@ -210,36 +291,56 @@ impl Division<'_> {
 
     /// Starts an operation under those locks and runs the commands; [`Executor::commit`] ends it. Returns false, with no data
     /// changed, if they must run one by one: one of them fails, they are slow, a client is blocked, or a long script holds keys.
-    pub fn run(&self, executor: &mut Executor<'_>, client: &Client) -> bool {
-        let (Division { plan, by_group, rest }, control) = (self, executor.control());
-        let (control, host) = (&*control, &*plan.server.host);
+    pub fn run(&self, executor: &mut Executor<'_>, client: &mut Client) -> bool {
+        let server = self.plan.server;
         executor.begin(Purpose::Stream);
-        if !Plan::is_possible(plan.server, control)
-            || !executor.lease.all_shards().all(|shard| shard.waiting.is_empty() && shard.kept.is_empty())
-        {
+        if !Plan::is_possible(server, executor.present()) || !Plan::fits_shards(executor) {
             return false;
         }
+        let mut has_failed = false;
+        let outcomes = self.run_lists(executor, client, |operation, outcomes| {
+            has_failed = outcomes.iter().any(|outcome| outcome.is_slow || !outcome.failures.is_empty());
+            let (of_rest, of_groups) = outcomes.split_at_mut(1);
+            for (groups, outcomes) in [(Groups::new(server.engine.map, 1), of_rest), (self.groups, of_groups)] {
+                let parts = operation.space.divide(groups).into_iter().zip(outcomes);
+                map_in_parallel(&*server.host, parts, |(mut space, it)| {
+                    if has_failed { it.part.roll_back(&mut space) } else { it.part.keep(&mut space) }
+                });
+            }
+        });
+        if !has_failed {
+            self.account(executor, client, outcomes);
+            client.db = self.plan.commands.last().map_or(client.db, |last| last.db);
+            client.info.db.store(client.db.0.into(), Ordering::Relaxed);
+        }
+        !has_failed
+    }
+
+    /// Runs the rest and then the groups. `conclude` gets their outcomes before the operation takes over their effects.
+    fn run_lists(
+        &self,
+        executor: &mut Executor<'_>,
+        client: &Client,
+        conclude: impl FnOnce(&mut Operation<'_>, &mut [Outcome]),
+    ) -> Vec<Outcome> {
+        let (Division { plan, groups, by_group, rest }, control) = (self, executor.control());
+        let (control, host) = (&*control, &*plan.server.host);
         let (seed, whole) = (executor.random.draw(), Groups::new(plan.server.engine.map, 1));
-        let accounts = executor.within(control, client.db, |operation| {
+        let outcomes = executor.within(control, client.db, |operation| {
             prepare(&mut operation.space, control, &control.env_obeying, client, true);
             let mut outcomes = Vec::new();
-            for (groups, lists) in [(whole, std::slice::from_ref(rest)), (plan.groups, &by_group[..])] {
+            for (groups, lists) in [(whole, std::slice::from_ref(rest)), (*groups, &by_group[..])] {
                 let work = operation.space.divide(groups).into_iter().zip(lists).zip(outcomes.len() as u64..);
                 outcomes.extend(map_in_parallel(host, work, |((mut space, list), number)| {
                     plan.run_list(control, list, &mut space, seed.wrapping_add(number))
                 }));
             }
-            let has_failed = outcomes.iter().any(|outcome| outcome.has_failed);
-            let (of_rest, of_groups) = outcomes.split_at_mut(1);
-            for (groups, outcomes) in [(whole, of_rest), (plan.groups, of_groups)] {
-                map_in_parallel(host, operation.space.divide(groups).into_iter().zip(outcomes), |(mut space, it)| {
-                    if has_failed { it.part.roll_back(&mut space) } else { it.part.keep(&mut space) }
-                });
-            }
+            conclude(operation, &mut outcomes);
             operation.absorb(outcomes.iter_mut().map(|outcome| std::mem::take(&mut outcome.part)));
-            (!has_failed).then_some(outcomes)
+            outcomes
         });
-        accounts.map(|outcomes| self.account(executor, client, outcomes)).is_some()
+        stats::add(&executor.counters.lazy_freed, outcomes.iter().map(|outcome| outcome.lazy_freed).sum());
+        outcomes
     }
 
     fn account(&self, executor: &mut Executor<'_>, client: &Client, outcomes: Vec<Outcome>) {

@@ -1,17 +1,28 @@
-//! Imports the commands of an AOF, one at a time, while the loader holds the global lock.
+//! Imports the commands of an AOF or an archive, while the loader holds the global lock.
+//!
+//! Consecutive writes to named keys run as one [`Plan`], across transactions and `SELECT`. Any other command runs alone, after
+//! all that precede it.
 
 use std::sync::Arc;
 
-use command::registry::Registry;
+use command::registry::{Registry, RowId};
+use command::row::Flags;
+use engine::operation::Failure;
+use persistence::load::{Logged, OnRefusal};
 use resp::args::Args;
 use session::{Client, ClientInfo};
 
-use super::resolve::resolve;
-use super::{Event, Refused, Renamed, Resolved, Source};
+use super::parallel::Plan;
+use super::resolve::{Step, resolve};
+use super::{Event, Refused, Renamed, Resolved, Source, database};
 use crate::handlers::Commands;
 use crate::handlers::bind;
 use crate::run::Executor;
 use crate::run::execution::busy::{NoOtherClients, OtherClients};
+use crate::server::{LogLevel, Server};
+
+/// Fewer writes take longer as a plan than one by one.
+const FEWEST: usize = 8;
 
 /// The position of a replay in its file.
 pub struct Replay {
@@ -35,13 +46,62 @@ impl Replay {
         self.client.db
     }
 
+    /// Applies commands with the result of executing them in order. `meanwhile` is served during a long script.
+    pub fn apply<E>(
+        &mut self,
+        executor: &mut Executor<'_>,
+        mut commands: &[Logged<'_>],
+        meanwhile: &mut dyn OtherClients,
+        refused: OnRefusal<'_, E>,
+    ) -> Result<(), E> {
+        let (server, may_plan) = (executor.server, Plan::fits_shards(executor));
+        while !commands.is_empty() {
+            let (plan, writes, len) = self.plan(server, if may_plan { commands } else { &[] });
+            if writes.len() < FEWEST {
+                for command in commands.split_off(..commands.len().min(len + 1)).unwrap_or_default() {
+                    self.execute_beside(executor, command.args, meanwhile).or_else(|why| refused(command, why))?;
+                }
+                continue;
+            }
+            let failures = plan.replay(executor, &mut self.client);
+            (commands, self.commands) = (&commands[len..], self.commands + writes.len() as u64);
+            for (position, Failure { error, log }) in failures {
+                log.iter().for_each(|line| server.host.log(LogLevel::Warning, line));
+                executor.report_error(stats::code_of(&error));
+                refused(writes[position], Refused::Failed(error))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Plans the first commands. Returns the writes among them, and their number with those that select a database or do nothing.
+    fn plan<'a>(&self, server: &'a Server, commands: &'a [Logged<'a>]) -> (Plan<'a>, Vec<&'a Logged<'a>>, usize) {
+        let (mut plan, mut writes) = (Plan::new(server, Source::File, self.client.db), Vec::new());
+        let (bound, is_valid) = (|id: RowId| server.handlers.bound[id.index()], server.handlers.is_valid_record);
+        let mut add = |command: &'a Logged<'a>| {
+            let (args, mut renamed) = (command.args, Renamed::default());
+            match resolve(&server.registry, bound, is_valid, Source::File, &mut renamed, &args) {
+                _ if renamed.is_pending() || self.renamed.is_pending() => return None,
+                Step::Run(id) if server.registry.row(id).has(Flags::WRITE) => {
+                    plan.push(id, args)?;
+                    writes.push(command);
+                }
+                Step::Select => plan.db = database(&server.control.load(), args.get(1)?)?,
+                Step::Skip => {}
+                _ => return None,
+            }
+            Some(())
+        };
+        let len = commands.iter().map_while(&mut add).count();
+        (plan, writes, len)
+    }
+
     /// Executes one command.
     pub fn execute(&mut self, executor: &mut Executor<'_>, args: Args<'_>) -> Result<(), Refused> {
         self.execute_beside(executor, args, &mut NoOtherClients)
     }
 
-    /// Executes one command on a thread whose clients are served if it is a long script.
-    pub fn execute_beside(
+    fn execute_beside(
         &mut self,
         executor: &mut Executor<'_>,
         args: Args<'_>,

@@ -16,6 +16,12 @@ use crate::handlers::{Bound, RecordCheck};
 #[derive(Default)]
 pub struct Renamed(Option<Vec<u8>>);
 
+impl Renamed {
+    pub(super) fn is_pending(&self) -> bool {
+        self.0.is_some()
+    }
+}
+
 pub(super) enum Step {
     Run(RowId),
     /// `MULTI`, `EXEC`, `PING` or `REPLCONF`.

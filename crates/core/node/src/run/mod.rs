@@ -61,14 +61,14 @@ pub enum Purpose {
     },
     /// What our primary has sent. It is obeyed, and stands in our journal already.
     Stream,
-    /// One command of a file. It is obeyed, and never logged.
+    /// One command of a file, or a plan of many that commits once. It is obeyed, and never logged.
     Replay,
     /// Commands for slots that move to this server. They are obeyed, and logged.
     Migration,
 }
 
 impl Purpose {
-    /// Whether each command is an operation of its own.
+    /// Whether each command that the executor performs is an operation of its own.
     pub(crate) fn is_one_command(self) -> bool {
         matches!(self, Purpose::Client | Purpose::Replay)
     }

@@ -2,19 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
-use ::aof::{Item, Manifest, Names, Place, Role, Scanner, Tail, begins_with_snapshot};
+use ::aof::{Manifest, Names, Role, Scanner, Tail, begins_with_snapshot};
 use config::Config;
 use config::directives::aof::AppendFsync;
 use config::directives::replication::PropagationErrorBehavior;
 use journal::{ReplId, ReplOffset};
 use platform::Platform;
 use platform::disk::{self, DiskError};
-use resp::args::{Args, OwnedArgs};
 
-use super::{Context, Importer, LoadError, Loader, Options, Refused, Summary, tail};
+use super::{Batches, Context, Importer, LoadError, Loader, Logged, Next, Options, Refused, Summary, tail};
+use crate::Persistence;
 use crate::aof::verify::Verifier;
 use crate::aof::{outlasts_failures, read_manifest, resume};
-use crate::{Persistence, origin};
 
 /// The most bytes that are read at a time.
 const READ: usize = 1 << 20;
@@ -153,7 +152,7 @@ impl<'a> Reader<'a> {
         if n == 0 && name.ends_with(".base.rdb") {
             return Err(LoadError::Base { name, error: None });
         }
-        let mut scanner = Scanner::new(0);
+        let mut log = Batches::new(0);
         let mut rest: Option<Vec<u8>> = None;
         if begins_with_snapshot(&buffer[..n]) {
             self.platform.log_step(log_text::aof::BASE);
@@ -181,13 +180,11 @@ impl<'a> Reader<'a> {
             self.importer.restore_catalog(&loader.summary().catalog);
             self.importer.restore_site(loader.summary().site_state.as_deref());
             let behind = loader.rest().to_vec();
-            scanner = Scanner::new(read - behind.len() as u64);
+            log = Batches::new(read - behind.len() as u64);
             rest = Some(behind);
         }
         self.importer.begin_file();
-        let mut operation: Vec<OwnedArgs> = Vec::new();
         let mut commands = 0;
-        let mut begins = 0;
         let may_truncate = is_last && config.aof.aof_load_truncated;
         let feed = if may_truncate { Scanner::feed_padded } else { Scanner::feed };
         let is_member = config.has_group_guarantees();
@@ -206,41 +203,25 @@ impl<'a> Reader<'a> {
                 read += n as u64;
             }
             match rest.take() {
-                Some(bytes) => feed(&mut scanner, &bytes),
+                Some(bytes) => feed(&mut log.scanner, &bytes),
                 None if n == 0 => break,
-                None => feed(&mut scanner, &buffer[..n]),
+                None => feed(&mut log.scanner, &buffer[..n]),
             }
             loop {
-                if operation.is_empty() {
-                    begins = scanner.offset();
-                }
-                match scanner.next() {
-                    Ok(Some(Item::Command(args, Place::Alone))) => commands += self.execute(args, &name, begins)?,
-                    // An operation whose EXEC a crash has cut off must not be half executed.
-                    Ok(Some(Item::Command(_, Place::Opens))) => operation.clear(),
-                    Ok(Some(Item::Command(args, Place::Inside))) => operation.push(args.to_owned_args()),
-                    Ok(Some(Item::Command(_, Place::Closes))) => {
-                        for args in operation.drain(..) {
-                            commands += self.execute(args.as_args(), &name, begins)?;
-                        }
-                    }
-                    Ok(Some(Item::Annotation(annotation))) => {
-                        if let Some(writer) = origin::Writer::of_annotation(annotation) {
-                            self.importer.inherit(writer);
-                        }
-                    }
-                    Ok(None) => break,
-                    Err(error) => {
+                match log.apply(|batch| self.apply(batch, &name).map(|count| commands += count))? {
+                    Next::Writer(writer) => self.importer.inherit(writer),
+                    Next::Input => break,
+                    Next::Damage(error) => {
                         if may_truncate
                             && is_member
-                            && tail::is_torn(&*self.platform.disk, path, &scanner)?
+                            && tail::is_torn(&*self.platform.disk, path, &log.scanner)?
                             && !self.contradicts_position(config)?
                         {
                             break 'file;
                         }
                         let allowed = 1..=config.aof.aof_load_corrupt_tail_max_size;
                         if is_last
-                            && let Tail::CutOff { good_up_to, .. } = scanner.tail()
+                            && let Tail::CutOff { good_up_to, .. } = log.scanner.tail()
                             && let Some(lost) = self.platform.disk.len(path).and_then(|len| len.checked_sub(good_up_to))
                             && allowed.contains(&lost)
                         {
@@ -258,14 +239,14 @@ impl<'a> Reader<'a> {
             n = file.read(&mut buffer).map_err(fail)?;
         }
         let mut end = torn_at;
-        if let Tail::CutOff { good_up_to, in_multi } = scanner.tail() {
+        if let Tail::CutOff { good_up_to, in_multi } = log.scanner.tail() {
             if in_multi {
                 self.platform.warning(log_text::aof::reverted(&name));
             }
             // A damaged length makes the rest of the file look like one unfinished argument.
             if !may_truncate
                 || is_member
-                    && !tail::is_torn(&*self.platform.disk, path, &scanner)?
+                    && !tail::is_torn(&*self.platform.disk, path, &log.scanner)?
                     && self.contradicts_position(config)?
             {
                 return Err(LoadError::Truncated { name, good_up_to, is_last });
@@ -294,20 +275,20 @@ impl<'a> Reader<'a> {
         Ok(resume::find(&*self.platform.disk, (dir, &names, &manifest), 0, &mut || self.importer.pause(0))?.is_altered)
     }
 
-    /// An unknown command is as bad as a corrupt file, unless `propagation-error-behavior` is `ignore`. `offset` is where its
-    /// transaction starts. Returns the number of commands that ran.
-    fn execute(&mut self, args: Args<'_>, name: &str, offset: u64) -> Result<u64, LoadError> {
-        let refused = match self.importer.execute(args) {
-            Ok(has_run) => return Ok(u64::from(has_run)),
-            Err(refused) => refused,
-        };
-        self.is_incomplete = true;
-        match (refused, self.server.config().replication.propagation_error_behavior) {
-            (Refused::Unknown(error), PropagationErrorBehavior::Ignore) | (Refused::Failed(error), _) => {
-                self.platform.warning(log_text::aof::refused(name, &error.escape_ascii().to_string()));
-                Ok(0)
+    /// An unknown command is as bad as a corrupt file, unless `propagation-error-behavior` is `ignore`. Returns the number of
+    /// commands that ran.
+    fn apply(&mut self, commands: &[Logged<'_>], name: &str) -> Result<u64, LoadError> {
+        self.importer.apply(commands, &mut |command, refused| {
+            self.is_incomplete = true;
+            match (refused, self.server.config().replication.propagation_error_behavior) {
+                (Refused::Unknown(error), PropagationErrorBehavior::Ignore) | (Refused::Failed(error), _) => {
+                    self.platform.warning(log_text::aof::refused(name, &error.escape_ascii().to_string()));
+                    Ok(())
+                }
+                (Refused::Unknown(error), _) => {
+                    Err(LoadError::UnknownCommand { name: name.to_owned(), offset: command.start.first_command, error })
+                }
             }
-            (Refused::Unknown(error), _) => Err(LoadError::UnknownCommand { name: name.to_owned(), offset, error }),
-        }
+        })
     }
 }

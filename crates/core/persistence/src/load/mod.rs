@@ -6,11 +6,13 @@
 //! | Decoding and inserting keys on several threads | `keys.rs` |
 //! | Sizing the tables | `sizing.rs` |
 //! | Reading a snapshot file, or the files of a manifest | `files.rs` |
+//! | The commands of a log, in batches of whole operations | `batches.rs` |
 //! | What a start loads, and how the AOF continues | `recover.rs` |
 //! | In a group: which errors are damage, and which only a torn tail | `damage.rs`, `tail.rs` |
 //!
 //! The server provides a [`Context`], and for files an [`Importer`] that holds the global lock and executes commands.
 
+mod batches;
 mod damage;
 mod error;
 mod files;
@@ -26,9 +28,9 @@ use std::sync::Arc;
 
 use config::Config;
 use keyspace::{AccessClock, Space, UnixMillis};
-use resp::args::Args;
 use value::Limits;
 
+pub use self::batches::{Batches, Logged, Next, Start};
 pub use self::damage::DamagedFile;
 pub use self::error::{LoadError, SnapshotError};
 pub use self::files::Reader;
@@ -68,8 +70,8 @@ pub trait Importer {
     fn space(&mut self) -> Space<'_>;
     /// A file of commands starts, with database 0 selected.
     fn begin_file(&mut self);
-    /// Executes a command. False if it is one that loading skips.
-    fn execute(&mut self, args: Args<'_>) -> Result<bool, Refused>;
+    /// Applies commands, and reports each that has had no effect. Returns how many have run; loading skips some.
+    fn apply(&mut self, commands: &[Logged<'_>], refused: OnRefusal<'_, LoadError>) -> Result<u64, LoadError>;
     /// The data now come from this writer.
     fn inherit(&mut self, writer: Writer);
     /// A snapshot has been loaded that has the keys of these imports.
@@ -93,6 +95,10 @@ pub enum Refused {
     /// The command replied with this error.
     Failed(Vec<u8>),
 }
+
+/// Gets each refused command of a log, in order. An error ends the load. Nothing after an unknown command has run then, but
+/// commands after one that has failed may have.
+pub type OnRefusal<'r, E> = &'r mut dyn FnMut(&Logged<'_>, Refused) -> Result<(), E>;
 
 /// The microseconds that so many keys take under `key-load-delay`: a negative one says how many keys share one.
 pub fn delay_micros(delay: i32, keys: u64) -> u128 {

@@ -1,6 +1,6 @@
 //! Parts of one atomic operation that run on different threads, each with its own keys.
 //!
-//! A part runs with an undo log and publishes nothing. When all parts have ended, all are kept or all are rolled back. The
+//! A part publishes nothing. If the parts have undo logs, all are kept or all are rolled back when they have ended. The
 //! operation then absorbs what they have gathered, and commits as usual.
 
 use command::context::Random;
@@ -24,6 +24,14 @@ pub struct Part {
     garbage: Vec<Value>,
 }
 
+/// A command of a part that has changed nothing.
+pub struct Failure {
+    /// Its reply.
+    pub error: Vec<u8>,
+    /// Its lines for the server's log.
+    pub log: Vec<String>,
+}
+
 /// A part at work.
 pub struct RunningPart<'p> {
     operation: Operation<'p>,
@@ -32,19 +40,22 @@ pub struct RunningPart<'p> {
 }
 
 impl Part {
-    /// Runs the `count` commands of a part. No client may be blocked in `space`, and `sink` must have no reader.
+    /// Runs the commands of a part, with an undo log for about `undo` keys or without one. No client may be blocked in `space`,
+    /// and `sink` must have no reader.
     pub fn run(
         space: &mut Space<'_>,
         sink: &dyn Sink,
         seed: u64,
-        count: usize,
+        undo: Option<usize>,
         commands: impl FnOnce(&mut RunningPart<'_>),
     ) -> Part {
         debug_assert!(!sink.is_awake(), "the records of parts would be in no order");
         let (mut part, mut scratch, mut random) = (Part::default(), Scratch::default(), Random::new(seed));
         let (mut events, mut places) = (Vec::new(), Vec::new());
-        scratch.open();
-        scratch.undo.iter_mut().for_each(|undo| undo.reserve(count));
+        if let Some(keys) = undo {
+            scratch.open();
+            scratch.undo.iter_mut().for_each(|undo| undo.reserve(keys));
+        }
         // A view that lives no longer than the scratch.
         let space = space.with_index(&mut places);
         let operation = Operation::resume(space, sink, &mut scratch, &mut random);
@@ -82,21 +93,24 @@ impl Part {
 
 impl<'p> RunningPart<'p> {
     /// Its shards.
-    pub fn space(&self) -> &Space<'p> {
-        &self.operation.space
+    pub fn space(&mut self) -> &mut Space<'p> {
+        &mut self.operation.space
     }
 
-    /// Runs the command at this position of the whole operation. Returns the length of its reply, or `None` if it has failed.
+    /// Runs the command at this position of the whole operation. Returns the length of its reply.
     #[inline]
-    pub fn call(&mut self, position: usize, call: &Call<'_>) -> Option<usize> {
-        let mark = self.reply.mark();
+    pub fn call(&mut self, position: usize, call: &Call<'_>) -> Result<usize, Failure> {
+        let (mark, lines) = (self.reply.mark(), self.operation.scratch.effects.log.len());
         let has_run = self.operation.call(call, &mut self.reply).is_ok() && self.reply.error_at(0).is_none();
         if !self.operation.scratch.events.is_empty() {
             self.events.extend(self.operation.scratch.events.drain(..).map(|event| (position, event)));
         }
-        let len = self.reply.len();
+        let result = has_run.then(|| self.reply.len()).ok_or_else(|| Failure {
+            error: self.reply.error_at(0).unwrap_or_default().to_vec(),
+            log: self.operation.scratch.effects.log.split_off(lines),
+        });
         self.reply.truncate(mark);
-        has_run.then_some(len)
+        result
     }
 }
 

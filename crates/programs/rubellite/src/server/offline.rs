@@ -1,4 +1,4 @@
-//! A server without threads, sockets or a log, into which `rubellite restore` loads data.
+//! A server without event loops, sockets or a log, into which `rubellite restore` loads data.
 
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;

@@ -107,7 +107,13 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
 /// A server that only works on data. It ignores the state files of the working directory, which may be another's.
 pub fn offline(config: Arc<Config>, registry: Registry, mut platform: Platform) -> Result<Server, String> {
     let monitor = DiskMonitor::install(&mut platform);
-    build(Control::new(config, Arc::default()), registry, (1, 1), &platform, monitor)
+    // No locks are contended, and a command that runs alone visits every shard. So there are only enough to divide a load.
+    // On a site every command runs alone.
+    let shards = match platform.host.parallelism().threads {
+        threads if threads == 1 || config.site.name.is_some() => 1,
+        threads => 4 * threads.min(8).next_power_of_two(),
+    };
+    build(Control::new(config, Arc::default()), registry, (1, shards), &platform, monitor)
 }
 
 pub(super) fn build(

@@ -1,23 +1,26 @@
-//! Restores one shard of an archive into a server that has no clients and no threads. Nothing expires meanwhile.
+//! Restores one shard of an archive into a server that has no clients and no event loops. Nothing expires meanwhile.
 
 mod selection;
 
 use ::archive::format::BaseInfo;
 use ::archive::read::Target;
 use ::cluster::Slot;
-use aof::{Item, Place, Scanner};
 use engine::lease::Taken;
 use keyspace::shadow::{Layer, Note, Shadow};
 use keyspace::{DbIndex, Shard, Space, View};
 use node::import::{Loading, Replay, inherit_origin};
+use node::run::execution::busy::NoOtherClients;
 use node::run::{Executor, OwnTask};
 use node::server::Server;
-use persistence::load::{Loader, Options, Refused};
+use persistence::load::{Batches, Loader, Logged, Next, Options, Refused, Start};
 use rdb::encode::Form;
 use resp::args::{Args, OwnedArgs};
 
 pub use self::selection::{Dumped, Selection, Ttls};
 use crate::commands;
+
+/// So many of the restore's own commands are applied together.
+const BATCH: usize = 4096;
 
 /// A key that belongs to another shard's data.
 pub struct MovedKey {
@@ -33,9 +36,7 @@ pub struct Restore<'s> {
     /// Until the snapshot has ended.
     loader: Option<Loader>,
     replay: Replay,
-    scanner: Scanner,
-    /// The commands of a transaction whose `EXEC` has not come yet.
-    transaction: Vec<OwnedArgs>,
+    log: Batches,
 }
 
 impl<'s> Restore<'s> {
@@ -45,13 +46,7 @@ impl<'s> Restore<'s> {
         let mut attempt = executor.new_attempt(OwnTask::Load);
         while executor.lease.take_global_lock(&mut attempt) != Taken::Yes {}
         let loader = Loader::new(&Loading(server), Options { keep_expired: true, ..Options::default() });
-        Restore {
-            executor,
-            loader: Some(loader),
-            replay: Replay::default(),
-            scanner: Scanner::new(0),
-            transaction: Vec::new(),
-        }
+        Restore { executor, loader: Some(loader), replay: Replay::default(), log: Batches::new(0) }
     }
 
     /// Checks that the snapshot is complete.
@@ -69,7 +64,7 @@ impl<'s> Restore<'s> {
 
     /// The offset after the last operation that was applied.
     pub fn offset(&self) -> u64 {
-        self.scanner.good_up_to()
+        self.log.scanner.good_up_to()
     }
 
     /// Makes the saved file record this position, from which a server can continue the archive without a new base.
@@ -127,10 +122,7 @@ impl<'s> Restore<'s> {
                 }
             }
         }
-        for (db, command) in removals {
-            self.select(db.0)?;
-            self.execute(command.as_args())?;
-        }
+        self.execute_all(removals.into_iter())?;
         Ok(moved)
     }
 
@@ -155,11 +147,25 @@ impl<'s> Restore<'s> {
     }
 
     fn select(&mut self, db: u16) -> Result<(), String> {
-        self.execute(OwnedArgs::from_slices(&[b"SELECT", db.to_string().as_bytes()]).as_args())
+        let command = select_command(db);
+        self.replay.execute(&mut self.executor, command.as_args()).map_err(|why| refused(command.as_args(), why))
     }
 
-    fn execute(&mut self, args: Args<'_>) -> Result<(), String> {
-        self.replay.execute(&mut self.executor, args).map_err(|refusal| refused(args, refusal))
+    fn execute_all(&mut self, mut commands: impl Iterator<Item = (DbIndex, OwnedArgs)>) -> Result<(), String> {
+        let mut selected = None;
+        loop {
+            let mut batch = Vec::new();
+            for (db, command) in commands.by_ref().take(BATCH) {
+                batch.extend((selected.replace(db) != Some(db)).then(|| select_command(db.0)));
+                batch.push(command);
+            }
+            if batch.is_empty() {
+                return Ok(());
+            }
+            let logged = Vec::from_iter(batch.iter().map(|it| Logged { args: it.as_args(), start: Start::default() }));
+            let mut fail = |command: &Logged<'_>, refusal| Err(refused(command.args, refusal));
+            self.replay.apply(&mut self.executor, &logged, &mut NoOtherClients, &mut fail)?;
+        }
     }
 }
 
@@ -181,6 +187,10 @@ fn restore_command(view: &View<'_>) -> Result<OwnedArgs, String> {
     Ok(OwnedArgs::from_slices(&[b"RESTORE", view.key(), expiry.as_bytes(), &dump(view)?[..], b"ABSTTL"]))
 }
 
+fn select_command(db: u16) -> OwnedArgs {
+    OwnedArgs::from_slices(&[b"SELECT", db.to_string().as_bytes()])
+}
+
 fn note_command(note: &[u8]) -> OwnedArgs {
     OwnedArgs::from_slices(&journal::Record::command(note))
 }
@@ -199,28 +209,23 @@ impl Target for Restore<'_> {
 
     fn begin_stream(&mut self, info: &BaseInfo, offset: u64) -> Result<(), String> {
         self.end_snapshot()?;
-        self.scanner = Scanner::new(offset);
+        self.log = Batches::new(offset);
         self.select(info.stream_db)
     }
 
     fn stream(&mut self, bytes: &[u8]) -> Result<(), String> {
-        let Restore { executor, replay, scanner, transaction, .. } = self;
-        scanner.feed(bytes);
+        let Restore { executor, replay, log, .. } = self;
+        let mut fail = |command: &Logged<'_>, refusal| {
+            Err(format!("at offset {}: {}", command.start.operation, refused(command.args, refusal)))
+        };
+        log.scanner.feed(bytes);
         loop {
-            let offset = scanner.good_up_to();
-            let mut execute = |args: Args<'_>| {
-                replay
-                    .execute(executor, args)
-                    .map_err(|refusal| format!("at offset {offset}: {}", refused(args, refusal)))
-            };
-            match scanner.next().map_err(|_| format!("the stream has no valid command at offset {offset}"))? {
-                Some(Item::Command(args, Place::Alone)) => execute(args)?,
-                Some(Item::Command(args, Place::Inside)) => transaction.push(args.to_owned_args()),
-                Some(Item::Command(_, Place::Closes)) => {
-                    transaction.drain(..).try_for_each(|it| execute(it.as_args()))?
+            match log.apply(|batch| replay.apply(executor, batch, &mut NoOtherClients, &mut fail))? {
+                Next::Input => return Ok(()),
+                Next::Writer(_) => {}
+                Next::Damage(_) => {
+                    return Err(format!("the stream has no valid command at offset {}", log.scanner.good_up_to()));
                 }
-                Some(Item::Command(_, Place::Opens) | Item::Annotation(_)) => {}
-                None => return Ok(()),
             }
         }
     }

@@ -208,7 +208,7 @@ pub(super) fn is(args: &Args<'_>, at: usize, word: &[u8]) -> bool {
     args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word))
 }
 
-fn changes_no_data(operation: &Operation<'_>) -> bool {
+pub(super) fn changes_no_data(operation: &Operation<'_>) -> bool {
     operation
         .commands()
         .all(|args| [&b"ping"[..], b"replconf", b"select", b"publish"].iter().any(|it| is(&args, 0, it)))

@@ -5,11 +5,13 @@
 //! is left to `stream.rs`.
 
 use node::control::{Pause, PauseReason};
+use node::import::Source;
 use node::import::parallel::Plan;
 use replication::follower::LinkError;
 use replication::stream::Batch;
 
 use super::Applier;
+use super::intake::changes_no_data;
 
 /// After a batch could not be divided, the next attempt comes after this many times the least number of operations.
 const BACKOFF: usize = 16;
@@ -26,8 +28,18 @@ impl Applier<'_> {
         if batch.operations().len() < self.grain || !self.may_divide() {
             return Ok(None);
         }
-        let mut plan = Plan::new(self.server, batch.operations().len());
-        let operations = batch.operations().take_while(|operation| plan.add(operation.commands())).count();
+        let (mut plan, mut ends) = (Plan::new(self.server, Source::Primary, self.client.db), Vec::new());
+        let (mut size, mut operations) = (0, 0);
+        for operation in batch.operations() {
+            if !plan.add(operation.commands()) {
+                break;
+            }
+            size += operation.size();
+            ends.push((size, Some(plan.db)));
+            operations = if changes_no_data(&operation) { operations } else { ends.len() };
+        }
+        // A `SELECT` at the end is journaled alone, so that its bytes do not count as data.
+        ends.drain(operations..).for_each(|_| plan.pop_select());
         // A single operation that cannot be divided, such as a `PING`, delays only itself.
         let backoff = match operations < batch.operations().len() && self.has_divided {
             true if operations < self.grain => operations + 1,
@@ -38,9 +50,10 @@ impl Applier<'_> {
             self.wait_for(|executor, client| division.lock(executor, client));
             self.check_current()?;
             if self.executor.present().pauses[PauseReason::Client as usize].what == Pause::None {
-                self.has_divided = division.run(&mut self.executor, &self.client);
+                self.has_divided = division.run(&mut self.executor, &mut self.client);
                 if self.has_divided {
-                    self.journal(batch, operations);
+                    let end = self.intake.applied(batch, &ends);
+                    self.executor.lease.all_shards().for_each(|shard| shard.last_offset = end);
                 }
                 let committed = self.executor.commit(self.client.db);
                 self.executor.settle(&mut self.client, committed);
@@ -50,16 +63,6 @@ impl Applier<'_> {
         }
         self.operations_serial = if self.has_divided { 0 } else { backoff };
         Ok(self.has_divided.then_some(operations))
-    }
-
-    fn journal(&mut self, batch: &Batch, operations: usize) {
-        let (mut size, db) = (0, Some(self.client.db));
-        let ends = batch.operations().take(operations).map(|operation| {
-            size += operation.size();
-            (size, db)
-        });
-        let end = self.intake.applied(batch, &Vec::from_iter(ends));
-        self.executor.lease.all_shards().for_each(|shard| shard.last_offset = end);
     }
 }
 
@@ -79,7 +82,9 @@ mod tests {
         for n in 1..500 {
             let (a, b) = (random.below(60), random.below(60));
             let line = match random.below(100) {
-                0 => format!("SELECT {}", a % 2),
+                0 | 97 | 98 => format!("SELECT {}", a % 2),
+                95 => format!("MULTI;INCR n{a};SELECT {};INCR n{a};EXEC", b % 2),
+                96 => format!("MOVE s{a} 2"),
                 1 => format!("PUBLISH c {n}"),
                 2 => format!("MSET s{a} {n} s{b} {n}"),
                 3 => format!("LMOVE l{a} l{b} LEFT RIGHT"),
@@ -140,7 +145,8 @@ mod tests {
         }
         let mut heard: Vec<_> = node.heard(other).lines().map(str::to_owned).collect();
         heard.sort();
-        let counts = [end, totals.changes, totals.processed, totals.errors, totals.hits, totals.misses];
+        let keepalive = node.server.replication.keepalive_bytes();
+        let counts = [end, keepalive, totals.changes, totals.processed, totals.errors, totals.hits, totals.misses];
         let mut seen = vec![node.heard(listener), heard.concat(), format!("{result:?} {counts:?} {boundaries:?}")];
         let questions = ["DEBUG DIGEST", "INFO keyspace", "INFO commandstats", "COMMANDLOG GET 100 large-request"];
         seen.extend(questions.map(|line| node.say(client, line)));
@@ -163,6 +169,14 @@ mod tests {
             assert_eq!((divided, none), (serial, 0), "{first}");
             assert_eq!(commands > 100, is_divided, "{first}: {commands}");
         }
+    }
+
+    #[test]
+    fn select_does_not_end_a_batch() {
+        let write = |n: usize| [format!("SELECT {}", n % 3), format!("APPEND s{} {n}", n % 50)];
+        let stream: Vec<_> = (0..200).flat_map(write).chain(["SELECT 5".to_owned()]).collect();
+        let ((divided, commands), (serial, _)) = (observed("", "PING", &stream, 401), observed("", "PING", &stream, 1));
+        assert_eq!((divided, commands), (serial, 400));
     }
 
     #[test]

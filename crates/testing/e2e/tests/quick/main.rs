@@ -7,6 +7,7 @@
 mod support;
 
 mod advisories;
+mod aof_load;
 mod archive;
 mod archive_lineage;
 mod backup;

@@ -124,17 +124,6 @@ impl Restore<'_> {
             visible.flat_map(|(db, keys)| keys.views().map(move |view| (db, view)))
         })
     }
-
-    fn execute_all(&mut self, commands: impl Iterator<Item = (DbIndex, OwnedArgs)>) -> Result<(), String> {
-        let mut selected = None;
-        for (db, command) in commands {
-            if selected.replace(db) != Some(db) {
-                self.select(db.0)?;
-            }
-            self.execute(command.as_args())?;
-        }
-        Ok(())
-    }
 }
 
 fn fields_expiry(view: &View<'_>) -> Option<i64> {
