@@ -10,7 +10,8 @@
 //! | Threads wait for a CPU, and get little of one each | Two merge, and the next split is delayed |
 //!
 //! After long or frequent slow commands the threads stay apart for a while, since the next one would delay the other
-//! loops until it is noticed.
+//! loops until it is noticed. While busy threads wait for CPUs, only commands of [`LONGEST_PREEMPTION`] count, because
+//! a command is also slow if its thread was preempted.
 
 mod split;
 #[cfg(test)]
@@ -24,6 +25,8 @@ use self::split::{Average, Split};
 const STALL: Duration = Duration::from_millis(1);
 /// The same for other work in an iteration, such as sending all replies. A command is long if it takes this time.
 const LONG_STALL: Duration = Duration::from_millis(8);
+/// A wait for a CPU does not explain a command that takes this long.
+const LONGEST_PREEMPTION: Duration = Duration::from_millis(50);
 /// Slow commands are frequent if they follow each other within this many times their length.
 const FREQUENT_FACTOR: u32 = 50;
 /// After a long or frequent slow command, or a move, no threads merge for this many times its length, and at most for
@@ -103,9 +106,18 @@ pub(super) struct Load {
     pub(super) connections: Vec<usize>,
     /// The commands per second of all loops.
     pub(super) throughput: f32,
-    /// How long the threads in use ran on a CPU, and waited for one, in all. Both are 0 where the system does not say.
+    /// How long the threads in use ran on a CPU, and waited for one, in all. Both are 0 if that is not known.
     pub(super) cpu: f32,
     pub(super) cpu_wait: f32,
+}
+
+impl Load {
+    /// The work of all loops, without the time in which their threads were preempted.
+    fn work(&self) -> f32 {
+        let busy: f32 = self.loops.iter().sum();
+        // Some of the waiting follows a wakeup, and is no part of the work.
+        (busy - self.cpu_wait).max(self.cpu.min(busy))
+    }
 }
 
 #[derive(Debug)]
@@ -127,6 +139,8 @@ pub(super) struct Balance {
     /// Another slow command is expected until then.
     alert_until: Duration,
     no_merge_before: Duration,
+    /// The same without the causes that preemption can explain.
+    firm_hold_until: Duration,
     no_split_before: Duration,
     backoff: Duration,
     shuffles: usize,
@@ -146,6 +160,7 @@ impl Balance {
             last_slow_command: None,
             alert_until: Duration::ZERO,
             no_merge_before: Duration::ZERO,
+            firm_hold_until: Duration::ZERO,
             no_split_before: Duration::ZERO,
             backoff: FIRST_BACKOFF,
             shuffles: 0,
@@ -162,6 +177,11 @@ impl Balance {
         threads.sort_unstable();
         threads.dedup();
         threads
+    }
+
+    /// Whether the next window needs the CPU times of the threads. Reading them takes system calls.
+    pub(super) fn needs_cpu_times(&self) -> bool {
+        !self.is_light || self.in_use().len() > 1
     }
 
     /// Whether checks may be rare: the load is light, and no stall is in sight.
@@ -184,6 +204,9 @@ impl Balance {
         let is_frequent = self.last_slow_command.replace(now).is_some_and(|last| now - last < took * FREQUENT_FACTOR);
         if took >= LONG_STALL || is_frequent {
             self.no_merge_before = self.no_merge_before.max(end_of_hold(now, took));
+        }
+        if took >= LONGEST_PREEMPTION {
+            self.firm_hold_until = self.firm_hold_until.max(end_of_hold(now, took));
         }
     }
 
@@ -210,6 +233,7 @@ impl Balance {
             let cost = ROUND_TRIP * waiting.iter().map(|it| connections(*it) as u32).sum::<u32>();
             if stall >= cost && self.move_to_free_thread(&waiting) {
                 self.no_merge_before = self.no_merge_before.max(end_of_hold(now, cost));
+                self.firm_hold_until = self.firm_hold_until.max(end_of_hold(now, cost));
             }
         }
     }
@@ -223,7 +247,8 @@ impl Balance {
                 self.move_to_free_thread(&leaving);
             }
         }
-        let may_merge = now >= self.no_merge_before;
+        let is_preempted = load.cpu_wait >= STARVED_WAIT * self.in_use().len() as f32 && load.work() > FITS;
+        let may_merge = now >= if is_preempted { self.firm_hold_until } else { self.no_merge_before };
         if let Some(pair) = self.lightest_pair(load) {
             let fits = pair.iter().map(|thread| self.load_of(*thread, load)).sum::<f32>() <= FITS;
             if fits && may_merge {

@@ -5,7 +5,8 @@
 //!
 //! The *gain* of a split is counted in threads: 1 means that it has added as many commands per second as a fully loaded
 //! thread ran before. Further threads make no command cheaper, so the gain is at most the added load. That bound also
-//! protects against a first measurement that was too low.
+//! protects against a first measurement that was too low. Waiting for a CPU is no load: two threads that share the cores with
+//! their clients are always busy.
 
 use super::{Load, SMOOTHING};
 
@@ -29,7 +30,7 @@ impl Average {
         self.windows = self.windows.saturating_add(1);
         let weight = (self.windows as f32).recip().max(SMOOTHING);
         self.throughput += (window.throughput - self.throughput) * weight;
-        self.load += (window.loops.iter().sum::<f32>() - self.load) * weight;
+        self.load += (window.work() - self.load) * weight;
     }
 
     /// `None` if no command has ended.

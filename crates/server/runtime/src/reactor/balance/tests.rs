@@ -137,6 +137,32 @@ fn without_a_free_cpu_a_split_is_rare_and_brief() {
 }
 
 #[test]
+fn a_thread_that_mostly_takes_cpu_from_the_clients_is_given_up() {
+    // The first window has the start of the load, so the second thread seems to add much.
+    let mut first = Some(500.0);
+    let throughput = |threads: usize, _| first.take().unwrap_or([1000.0, 850.0][threads - 1]);
+    let threads = run_with(&mut Balance::new(2, 3), 0..20_000, &[1.0; 2], 1.2, throughput);
+    assert!(threads.iter().filter(|count| **count > 1).count() * 12 < threads.len(), "{threads:?}");
+}
+
+#[test]
+fn only_long_commands_keep_a_useless_thread_while_the_threads_wait_for_cpus() {
+    for (cpus, took, is_kept) in [(1.5, 3, false), (1.5, 200, true), (2.0, 3, true)] {
+        let (mut balance, mut split_windows) = (Balance::new(2, 3), 0);
+        for now in (0..20_000).step_by(20) {
+            balance.note_command(ms(now), ms(took));
+            split_windows += run_with(&mut balance, now..now + 1, &[1.0; 2], cpus, |_, _| 1000.0)[0] - 1;
+        }
+        assert!(if is_kept { split_windows == 1000 } else { split_windows < 90 }, "{cpus} {took}: {split_windows}");
+    }
+}
+
+#[test]
+fn a_thread_that_adds_throughput_is_kept_on_shared_cpus() {
+    assert_eq!(run(&mut Balance::new(2, 3), 0..10_000, &[1.0; 2], 1.5), [2; 500]);
+}
+
+#[test]
 fn a_split_survives_a_brief_lack_of_cpu() {
     let mut balance = Balance::new(2, 3);
     assert_eq!(run(&mut balance, 0..100, &[0.7; 2], 2.0), [2; 5]);

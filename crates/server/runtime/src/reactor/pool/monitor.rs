@@ -103,7 +103,7 @@ impl<H> Pool<H> {
         }
         let commands = workload.commands();
         let read = |thread: &usize| self.threads[*thread].scheduler.get()?.read();
-        let scheduled = if in_use.len() > 1 { in_use.iter().map(read).collect() } else { None };
+        let scheduled = if balance.needs_cpu_times() { in_use.iter().map(read).collect() } else { None };
         let connections = self.loops.iter().map(|it| it.inbox.connections()).collect();
         Sample { at, busy, commands, connections, scheduled }
     }
@@ -124,7 +124,7 @@ struct Sample {
     busy: Vec<Duration>,
     commands: u64,
     connections: Vec<usize>,
-    /// Of the threads in use, if there are several.
+    /// Of the threads in use, unless one has a light load.
     scheduled: Option<Vec<Scheduled>>,
 }
 
