@@ -8,6 +8,9 @@
 //!
 //! It holds names, not values, so an outage costs memory in proportion to the cells that change, however often they do. A shadow
 //! stores each cell's stamp in the list, by which a binary search finds the change to replace.
+//!
+//! In a long list that search misses the cache several times. So changes are replaced [`DEFERRED`] at a time, and their misses overlap.
+//! That happens before a link, the collector or a report could meet one. Only estimates see a cell twice meanwhile.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,6 +19,7 @@ use crate::crdt::{Stamp, Writer};
 use keyspace::Space;
 use newtypes::{DbIndex, Slot};
 use structures::packed::size_class;
+use structures::prefetch;
 
 /// So many replaced changes are never worth a compaction.
 const FEW: usize = 32;
@@ -25,6 +29,10 @@ const LEAST_ROOM: usize = 16;
 
 /// Changes for each entry of the sparse index.
 const BLOCK: usize = 4;
+
+/// So many replacements are made together, in a list of at least [`LONG`] changes.
+const DEFERRED: usize = 16;
+const LONG: usize = 256;
 
 /// About what a tombstone takes in its shadow, beside its name.
 const TOMBSTONE_BYTES: usize = 64;
@@ -162,6 +170,10 @@ pub(crate) struct ChangeList {
     index: VecDeque<Stamp>,
     /// Changes of the first block that have been removed.
     removed: usize,
+    /// The stamps and cells of changes that are still to be replaced.
+    deferred: Vec<(Stamp, DbIndex, Name, Name)>,
+    /// The stamp of the last change that is not direct.
+    last_indirect: Stamp,
     /// Later changes get greater stamps.
     latest: Stamp,
     /// The stamp of the last change.
@@ -176,13 +188,22 @@ impl ChangeList {
     /// Adds a change in place of the same cell's one at `previous`, and returns its stamp. All peers have the changes up to
     /// `delivered`.
     pub fn push(&mut self, mut change: Change, previous: Stamp, delivered: Stamp) -> Stamp {
-        if let Some(was_direct) = self.remove(previous, (change.db, change.key(), change.name())) {
+        // The change at `previous` is no tombstone, and cannot alter `is_direct`.
+        let can_wait =
+            self.tombstones == 0 && (!change.is_direct || previous <= delivered || previous > self.last_indirect);
+        if can_wait && self.changes.len() >= LONG && (self.index[0]..=self.newest).contains(&previous) {
+            self.deferred.push((previous, change.db, change.key.clone(), change.name.clone()));
+            if self.deferred.len() == DEFERRED {
+                self.replace_deferred();
+            }
+        } else if let Some(was_direct) = self.remove(previous, (change.db, change.key(), change.name())) {
             // A change that this node must deliver is not left to another.
             change.is_direct &= was_direct || previous <= delivered;
         }
         self.tombstone_bytes += change.tombstone_bytes();
         self.latest = change.stamp.max(self.latest.next());
         (change.stamp, self.newest) = (self.latest, self.latest);
+        self.last_indirect = if change.is_direct { self.last_indirect } else { change.stamp };
         self.tombstones += usize::from(change.garbage == Garbage::Tombstone);
         let is_shared = self.changes.back().is_some_and(|last| change.continues(last));
         change.bytes = (change.name.allocated() + if is_shared { 0 } else { change.key.allocated() }) as u32;
@@ -196,6 +217,32 @@ impl ChangeList {
         }
         self.changes.push_back(change);
         self.latest
+    }
+
+    /// Makes [`ChangeList::after`] exact for this stamp.
+    pub fn replace_after(&mut self, stamp: Stamp) {
+        if self.deferred.iter().any(|(deferred, ..)| *deferred > stamp) {
+            self.replace_deferred();
+        }
+    }
+
+    fn replace_deferred(&mut self) {
+        let (mut blocks, mut len) = ([0; DEFERRED], self.index.len());
+        // These searches only fill the cache. They advance in step, and without a branch that would wait for memory.
+        while len > 1 {
+            let half = len / 2;
+            for (block, (stamp, ..)) in blocks.iter_mut().zip(&self.deferred) {
+                *block = std::hint::select_unpredictable(self.index[*block + half] <= *stamp, *block + half, *block);
+            }
+            len -= half;
+        }
+        for block in &blocks[..self.deferred.len()] {
+            let changes = self.changes.range((block * BLOCK).saturating_sub(self.removed)..).take(BLOCK + 1);
+            changes.for_each(prefetch::for_write);
+        }
+        while let Some((stamp, db, key, name)) = self.deferred.pop() {
+            self.remove(stamp, (db, key.bytes(), name.bytes()));
+        }
     }
 
     /// Removes the change at `stamp` if it is that of this cell. Returns whether it was direct.
@@ -291,6 +338,7 @@ impl ChangeList {
 
     /// The oldest change.
     pub fn oldest(&mut self) -> Option<&Change> {
+        self.replace_after(Stamp::NEVER);
         while self.changes.front().is_some_and(|change| change.is_replaced) {
             self.pop();
             self.replaced -= 1;
@@ -317,6 +365,7 @@ impl ChangeList {
 
     /// Removes the oldest changes while they have no garbage and meet the condition. Returns how many, up to `most`.
     pub fn drop_while(&mut self, most: usize, mut condition: impl FnMut(&Change) -> bool) -> usize {
+        self.replace_after(Stamp::NEVER);
         let (mut dropped, mut replaced) = (0, 0);
         for change in &self.changes {
             if change.is_replaced {
@@ -377,6 +426,44 @@ mod tests {
         assert_eq!(list.after(cold).map(Change::key).collect::<Vec<_>>(), [b"hot"]);
         assert_eq!(list.pop_if(|_| true).map(|change| change.stamp), Some(cold));
         assert_eq!(list.oldest().map(|change| change.stamp), Some(hot));
+    }
+
+    #[test]
+    fn a_long_list_shows_each_cell_once_and_keeps_what_must_be_delivered() {
+        const KEYS: usize = 2 * LONG;
+        let (mut random, mut list) = (structures::random::Random::new(1), ChangeList::default());
+        let (mut model, mut delivered, mut deferred) = ([None::<(Stamp, bool, Garbage)>; KEYS], Stamp::NEVER, 0);
+        for step in 0..20_000 {
+            let (key, phase) = (random.below(KEYS), step / 2000);
+            let garbage = if phase == 7 && step % 50 == 0 { Garbage::Tombstone } else { Garbage::None };
+            let mut change =
+                Change::new(Stamp(1), DbIndex(0), Name::new(&key.to_be_bytes()), b"", Writer::NONE, garbage);
+            change.is_direct = random.below(2) < phase % 3;
+            let is_direct =
+                change.is_direct && model[key].is_none_or(|(at, was_direct, _)| was_direct || at <= delivered);
+            // A shadow from another node may name any stamp, even the next one.
+            let previous = model[key].map_or(list.latest().next(), |(at, ..)| at);
+            model[key] = Some((list.push(change, previous, delivered), is_direct, garbage));
+            deferred += usize::from(!list.deferred.is_empty());
+            assert_eq!(list.tombstones(), model.iter().flatten().filter(|it| it.2 == Garbage::Tombstone).count());
+            assert!(list.changes.len() <= 2 * (KEYS + DEFERRED));
+            if step % 37 == 0 {
+                delivered = Stamp(list.latest().0.saturating_sub(random.below(KEYS) as u64));
+                let mut expected = Vec::from_iter(model.iter().flatten().filter(|it| it.0 > delivered).copied());
+                expected.sort();
+                list.replace_after(delivered);
+                assert_eq!(
+                    Vec::from_iter(list.after(delivered).map(|it| (it.stamp, it.is_direct, it.garbage))),
+                    expected
+                );
+            }
+            if step % 41 == 0 {
+                let oldest = model.iter_mut().filter(|it| it.is_some()).min().and_then(Option::take);
+                assert_eq!(list.pop_if(|_| true).map(|it| it.stamp), oldest.map(|it| it.0));
+                assert_eq!(list.len(), model.iter().flatten().count());
+            }
+        }
+        assert!(deferred > 10_000, "{deferred}");
     }
 
     #[test]

@@ -104,7 +104,8 @@ impl Site {
             peers: settings.peers.iter().map(|(name, _)| self.report_peer(name)).collect(),
             ..Report::default()
         };
-        for list in self.lists.iter().map(|list| list.lock()) {
+        for mut list in self.lists.iter().map(|list| list.lock()) {
+            list.replace_after(Stamp::NEVER);
             report.memory += list.memory();
             report.unsettled += list.len();
             report.tombstones += list.tombstones();
@@ -115,7 +116,8 @@ impl Site {
     fn report_peer(&self, name: &str) -> PeerReport {
         let link = self.links.lock().get(name).cloned().unwrap_or_default();
         let (mut pending, mut oldest) = (0, link.pending_since.unwrap_or(Stamp::END));
-        for list in self.lists.iter().map(|list| list.lock()) {
+        for mut list in self.lists.iter().map(|list| list.lock()) {
+            list.replace_after(link.delivered);
             pending += list.count_after(link.delivered);
             oldest = list.first_after(link.delivered).map_or(oldest, |first| oldest.min(first));
         }

@@ -6,6 +6,7 @@
 //! A cell is read when it is sent, so a cell that changes often is sent less often than it changes.
 
 use crate::crdt::{Stamp, Writer};
+use keyspace::shadow::shadows_of;
 use keyspace::{ShardId, Space};
 use smallvec::SmallVec;
 
@@ -17,6 +18,9 @@ use crate::changes::Change;
 
 /// The most changes that are read in one hold of a shard.
 const PER_HOLD: usize = 1024;
+
+/// So many keys are prefetched together.
+const PREFETCHED: usize = 16;
 
 /// Passes over the shards before other work gets its turn.
 const PASSES: usize = 16;
@@ -188,7 +192,8 @@ impl Feed {
 
     /// Returns false if it has met a key of a long script.
     fn read_shard(&mut self, id: ShardId, until: Stamp, outlet: &mut Outlet<'_>, space: &mut Space<'_>) -> bool {
-        let list = outlet.site.lists[id.index()].lock();
+        let mut list = outlet.site.lists[id.index()].lock();
+        list.replace_after(self.cursors[id.index()].0);
         let (mut changes, mut next) = (SmallVec::<[_; 8]>::new(), None);
         for change in list.after(self.cursors[id.index()].0) {
             if changes.len() == PER_HOLD || change.stamp > until {
@@ -197,7 +202,11 @@ impl Feed {
             }
             changes.push(change);
         }
-        for run in changes.chunk_by(|one, next| (one.db, one.key()) == (next.db, next.key())) {
+        let mut runs = changes.chunk_by(|one, next| (one.db, one.key()) == (next.db, next.key()));
+        for (number, run) in runs.clone().enumerate() {
+            if number.is_multiple_of(PREFETCHED) {
+                prefetch(space, id, runs.by_ref().take(PREFETCHED).map(|run| run[0]));
+            }
             let (key, mut source) = ((run[0].db, run[0].key()), None);
             if is_uncommitted(space, id, key.1) {
                 return false;
@@ -224,6 +233,15 @@ impl Feed {
         }
         true
     }
+}
+
+/// Requests the keys and the shadows of changes in one shard.
+fn prefetch<'c>(space: &Space<'_>, id: ShardId, changes: impl Iterator<Item = &'c Change>) {
+    let Some(shard) = space.shard_ref(id) else { return };
+    keyspace::prefetch(changes.flat_map(|change| {
+        let hash = space.key(change.key()).hash;
+        [change.db, shadows_of(change.db)].map(|db| (shard.db(db), hash))
+    }));
 }
 
 fn source_of(change: &Change) -> Source {
