@@ -2,7 +2,7 @@
 """Builds target/dist/rubellite with profile-guided optimisation: an instrumented build, a training run, and the final build.
 
   rustup component add llvm-tools
-  benches/pgo.py [-- RUSTC-FLAGS]
+  benches/pgo.py [--package DIRECTORY] [-- RUSTC-FLAGS]
 
 The training plays the rows of scenarios.py. It leaves out the libraries of libraries.py, on which the gain is measured.
 """
@@ -13,6 +13,7 @@ import argparse
 import contextlib
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -28,11 +29,25 @@ UNPIPELINED = ("lone", "blocked", "queue")
 UNPIPELINED_WEIGHT = 6
 
 
+def llvm_version(*command: str) -> str | None:
+    """The major version of LLVM that a command prints."""
+    output = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False).stdout
+    found = re.search(r"LLVM version:? (\d+)", output)
+    return found[1] if found else None
+
+
 def find_profdata() -> str:
-    """Prefers the compiler's own llvm-profdata, because the format of profiles depends on the version of LLVM."""
+    """Finds an llvm-profdata of the compiler's LLVM version, on which the format of profiles depends."""
+    version = llvm_version("rustc", "-vV")
     libraries = pathlib.Path(subprocess.check_output(["rustc", "--print", "target-libdir"], cwd=ROOT, text=True).strip())
-    found = shutil.which("llvm-profdata", path=libraries.with_name("bin")) or shutil.which("llvm-profdata")
-    return found or sys.exit("llvm-profdata is missing: run `rustup component add llvm-tools`")
+    for directory in str(libraries.with_name("bin")), *os.get_exec_path():
+        for name in "llvm-profdata", f"llvm-profdata-{version}":
+            if (found := shutil.which(name, path=directory)) and llvm_version(found, "merge", "--version") == version:
+                return found
+    sys.exit(
+        f"llvm-profdata of LLVM {version} is missing: run `rustup component add llvm-tools`, "
+        f"or install `llvm-tools={version}` from conda-forge and put it on PATH"
+    )
 
 
 def build(target: pathlib.Path, profile_flag: str, flags: list[str]) -> pathlib.Path:
@@ -60,11 +75,26 @@ def train(binary: pathlib.Path, counts: str) -> None:
                 sys.exit(f"{name}: the server ended with status {server.process.returncode}")
 
 
+def package(binary: pathlib.Path, directory: pathlib.Path) -> None:
+    for script in "utils/debian/build", "utils/container/build":
+        if subprocess.run([ROOT / script, binary, directory], check=False).returncode:
+            sys.exit(f"{script} has failed. To repeat only that step, run: {script} {binary} {directory}")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("flags", nargs="*", help="for the compiler, when it builds the binary")
-    flags = parser.parse_args().flags
-    profdata = find_profdata()
+    parser.add_argument("--package", metavar="DIRECTORY", type=pathlib.Path, help="also write the Debian package and the container image there")
+    options = parser.parse_args()
+    # The builds take long, so what can fail afterwards is checked first.
+    flags, profdata = options.flags, find_profdata()
+    if options.package:
+        if missing := [tool for tool in ("dpkg-deb", "strip") if not shutil.which(tool)]:
+            sys.exit(f"--package needs {' and '.join(missing)}")
+        try:
+            options.package.mkdir(parents=True, exist_ok=True)
+        except OSError as error:
+            sys.exit(f"--package: {error}")
     target = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
     instrumented = target / "pgo"
     profile = instrumented / "rubellite.profdata"
@@ -74,8 +104,11 @@ def main() -> None:
         train(binary, counts)
         # Without --sparse, functions that the training never calls, such as those of search, are optimised for size.
         if subprocess.run([profdata, "merge", "--sparse", "-o", profile, counts], check=False).returncode:
-            sys.exit(f"{profdata} cannot read the counts: run `rustup component add llvm-tools`")
-    print(build(target, f"-Cprofile-use={profile}", flags))
+            sys.exit(f"{profdata} cannot read the counts")
+    binary = build(target, f"-Cprofile-use={profile}", flags)
+    print(binary, flush=True)
+    if options.package:
+        package(binary, options.package)
 
 
 if __name__ == "__main__":
