@@ -26,6 +26,7 @@ use node::server::{LogLevel, Server};
 use node::worker::Worker;
 use node::worker::{NoTurn, Turn};
 use parking_lot::Mutex;
+use platform::background::Parallelism;
 use platform::disk::Disk;
 use platform::process::{CpuFacts, Crash, MemoryFacts, ProcessFacts};
 use platform::sockets::{Order, Sent};
@@ -86,6 +87,10 @@ pub struct Notes {
     pub hung_up: Mutex<Vec<i32>>,
     /// Migrations that wait for their target.
     pub migrations: Mutex<Vec<Begun>>,
+    /// The threads between which work is divided, if not 2.
+    pub threads: Mutex<Option<usize>>,
+    /// The most parts that a job has had.
+    pub most_parts: AtomicUsize,
     drawn: AtomicU64,
 }
 
@@ -158,6 +163,15 @@ impl Background for TestHost {
 
     fn free_dbs(&self, dbs: Vec<Db>) {
         drop(dbs);
+    }
+
+    fn parallelism(&self) -> Parallelism {
+        Parallelism { threads: self.notes.threads.lock().unwrap_or(2), grain: 4 }
+    }
+
+    fn run_parts(&self, parts: usize, work: &(dyn Fn(usize) + Sync)) {
+        self.notes.most_parts.fetch_max(parts, Ordering::Relaxed);
+        (0..parts).rev().for_each(work);
     }
 
     fn wake_control(&self) {

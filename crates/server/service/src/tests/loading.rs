@@ -1,8 +1,11 @@
-//! Tests of `persistence::load`: a load that is divided between threads gives what one decoder gives.
+//! Tests of `persistence::load`: a load that is divided between threads gives what one thread gives.
 
+use archive::read::Target;
+use persistence::load::LoadError;
 use rdb::{Checksum, Form, Version};
 use structures::random::Random;
 
+use crate::drive::restore::Restore;
 use crate::testing::{Node, Peer, START_MS};
 
 fn start(config: &str, shards: usize) -> (Node<'static>, Peer) {
@@ -233,4 +236,90 @@ fn expiries_and_messages_do_not_move_the_data_offset_of_a_restarted_primary() {
     node.say(client, "SET k v");
     let (data_end, end) = offsets(&mut node, client);
     assert_eq!(data_end, end);
+}
+
+fn encoded(lines: impl IntoIterator<Item = String>) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    lines.into_iter().for_each(|line| resp::encode::command(&mut bytes, &Vec::from_iter(line.split(' '))));
+    bytes
+}
+
+fn appends(numbers: std::ops::Range<usize>) -> impl Iterator<Item = String> {
+    numbers.map(|n| format!("APPEND k{} {n},", n % 20))
+}
+
+#[test]
+fn a_restore_applies_whole_transactions_however_its_log_is_cut() {
+    let transaction = |numbers| ["MULTI".to_owned()].into_iter().chain(appends(numbers)).chain(["EXEC".to_owned()]);
+    let good = encoded(appends(0..50).chain(transaction(50..5000)).chain(appends(5000..5050)));
+    let open = encoded(transaction(0..30).take(31));
+    let failing = encoded(["INCR k1", "LPOP k2", "EXEC"].map(str::to_owned));
+    let (mut node, client) = start("", 1);
+    node.send(client, &encoded(appends(0..5050)));
+    node.heard(client);
+    let digest = node.say(client, "DEBUG DIGEST");
+    for chunk in [1, 1000, usize::MAX] {
+        let restored = |log: &[u8]| {
+            let (mut node, client) = start("", 8);
+            let mut restore = Restore::new(node.server);
+            let result = log.chunks(chunk).try_for_each(|bytes| restore.stream(bytes)).map(|()| restore.offset());
+            drop(restore);
+            (result, node.say(client, "DEBUG DIGEST"))
+        };
+        let end = good.len();
+        assert_eq!(restored(&[&good[..], &open].concat()), (Ok(end as u64), digest.clone()), "{chunk}");
+        let damaged = format!("the stream has no valid command at offset {end}");
+        assert_eq!(restored(&[&good[..], &open, b"!"].concat()), (Err(damaged), digest.clone()), "{chunk}");
+        let failed = format!("at offset {end}: cannot replay INCR: ERR value is not an integer or out of range");
+        assert_eq!(restored(&[&good[..], &open, &failing].concat()).0, Err(failed), "{chunk}");
+    }
+}
+
+#[test]
+fn an_aof_is_loaded_in_order_up_to_an_unknown_command() {
+    let (mut node, client) = start("appendonly yes\nnotify-keyspace-events K$", 8);
+    let listener = node.connect();
+    node.say(listener, "PSUBSCRIBE *");
+    node.send(client, &encoded(appends(0..100)));
+    node.heard(client);
+    let (events, digest) = (node.heard(listener), node.say(client, "DEBUG DIGEST"));
+    node.say(client, "FLUSHALL");
+
+    let known = encoded(appends(0..90).chain(["MULTI".to_owned()]));
+    let rest = appends(90..100).chain(["NOSUCH", "EXEC"].map(str::to_owned)).chain(appends(100..200));
+    node.disk.put("appendonly.aof", &[known.clone(), encoded(rest)].concat());
+    let error = crate::drive::assemble::recover(node.server, 1).expect_err("an unknown command");
+    assert!(matches!(error, LoadError::UnknownCommand { offset, .. } if offset == known.len() as u64), "{error}");
+    node.settle();
+    assert_eq!((node.heard(listener), node.say(client, "DEBUG DIGEST")), (events, digest));
+}
+
+/// A real server has no more threads than cores.
+#[test]
+fn an_aof_gives_the_data_of_a_client_in_any_number_of_groups() {
+    let mut random = Random::new(3);
+    let log = encoded((0..10_000).map(|n| {
+        let (a, b) = (random.below(2000), random.below(2000));
+        match random.below(40) {
+            0 => format!("SELECT {}", a % 3),
+            1 => format!("LMOVE l{a} l{b} LEFT RIGHT"),
+            2 => format!("COPY s{a} s{b} DB 3 REPLACE"),
+            3 => format!("MOVE s{a} 3"),
+            4 => format!("MSET s{a} {n} s{b} {n}"),
+            5..20 => format!("RPUSH l{a} {n}"),
+            _ => format!("APPEND s{a} {n}"),
+        }
+    }));
+    let (mut writer, client) = start("", 1);
+    writer.send(client, &log);
+    writer.heard(client);
+    let digest = writer.say(client, "DEBUG DIGEST");
+    for (threads, groups) in [(1, 1), (2, 8), (16, 64)] {
+        let (mut node, client) = start("appendonly yes", crate::drive::assemble::shards_for(threads));
+        *node.notes.threads.lock() = Some(threads);
+        node.disk.put("appendonly.aof", &log);
+        crate::drive::assemble::recover(node.server, 1).expect("a good file");
+        assert_eq!(node.notes.most_parts.load(std::sync::atomic::Ordering::Relaxed), groups);
+        assert_eq!(node.say(client, "DEBUG DIGEST"), digest, "{threads} threads");
+    }
 }
