@@ -1,4 +1,4 @@
-//! A server without threads, sockets or a log, into which `rubellite restore` loads data.
+//! A server without event loops, sockets or a log, into which `rubellite restore` loads data.
 
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
@@ -26,16 +26,16 @@ pub fn offline(registry: Registry, info: &BaseInfo, dump: &Path, scratch: Option
         config.general.loglevel = LogLevel::Nothing;
         log::set(settings::log_settings(&config));
     });
-    beside_server(registry, info, dump, scratch, 0)
+    beside_server(registry, info, dump, scratch, (0, usize::MAX))
 }
 
-/// The same in a process that already has its hash seed and its log. Values are compressed as far as `maxmemory` requires.
+/// The same in a process that already has its hash seed and its log, and whose `maxmemory` and `threads` apply.
 pub fn beside_server(
     registry: Registry,
     &BaseInfo { databases, is_site, compresses_values, .. }: &BaseInfo,
     dump: &Path,
     scratch: Option<&Path>,
-    maxmemory: u64,
+    (maxmemory, threads): (u64, usize),
 ) -> Result<Server, String> {
     let mut config = Config::default();
     (config.general.databases, config.cluster.databases) = (databases.max(1).into(), databases.max(1).into());
@@ -50,7 +50,7 @@ pub fn beside_server(
         config.cluster.config_file = scratch.join("nodes.conf").as_os_str().as_bytes().to_vec();
     }
     let waker = Reactor::new().map_err(|error| error.to_string())?.inbox().waker().clone();
-    let host = Arc::new(ProcessHost::new(waker, Arc::default(), None, usize::MAX));
+    let host = Arc::new(ProcessHost::new(waker, Arc::default(), None, threads));
     let platform = Platform { disk: Arc::new(SystemDisk), clock: Arc::new(SystemClock), host };
     assemble::offline(Arc::new(config), registry, platform)
 }

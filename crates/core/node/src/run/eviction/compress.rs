@@ -13,8 +13,10 @@ use crate::server::counted_memory::level;
 const SLICE_NANOS: u64 = 500_000;
 const SLICE_STEPS: usize = 1024;
 
-/// A batch of a log waits for this many slices at most, so that a replica keeps applying after its limit was lowered.
+/// A batch of a log waits for this many slices at most, and one more for so many of its bytes. So a replica keeps applying after
+/// its limit was lowered.
 const LOG_SLICES: usize = 40;
+const BYTES_PER_SLICE: usize = 2048;
 
 /// Short values shrink only with a dictionary. Writes wait this long at most for the first one.
 const TRAINING_TIMEOUT_NANOS: u64 = 1_000_000_000;
@@ -33,14 +35,14 @@ impl Executor<'_> {
         let compression = &self.server.engine.compression;
         if compression.is_on() && level(self.server, compression.limit()) > compression.limit() {
             compression.sweep.grant(bytes as u64);
-            self.compress_slices(compression.limit());
+            self.compress_slices(compression.limit(), LOG_SLICES + bytes / BYTES_PER_SLICE);
         }
     }
 
     #[cold]
-    fn compress_slices(&mut self, limit: u64) {
+    fn compress_slices(&mut self, limit: u64, slices: usize) {
         let (is_global, mut attempt) = (self.lease.global().is_some(), self.new_attempt(OwnTask::InPassing));
-        for _ in 0..LOG_SLICES {
+        for _ in 0..slices {
             let has_entered = is_global || self.lease.enter(&mut attempt) == Taken::Yes;
             let goes_on = has_entered && self.compress(limit) == Some(Attempt::Gone);
             if !is_global {
