@@ -82,6 +82,8 @@ fn a_file_that_was_cut_short_is_put_right() {
         file.set_modified(copy.modified().unwrap()).unwrap();
     };
     for left in [0, whole.len() / 3, whole.len() - 3] {
+        // The Sentinel may have saved a later state, or have been killed between its two writes.
+        std::fs::write(sentinel.file("sentinel.conf.saved"), &whole).unwrap();
         std::fs::write(sentinel.file("sentinel.conf"), &whole[..left]).unwrap();
         written_with_its_copy(&sentinel.file("sentinel.conf"));
         sentinel.boot();
