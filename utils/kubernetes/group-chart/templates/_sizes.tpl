@@ -1,4 +1,4 @@
-{{- /* The defaults that follow "Size the memory" and "Size the disks" in docs/guide/production.md. */}}
+{{- /* The defaults that follow "Size the memory" and "Size the disks" in docs/guide/memory.md. */}}
 
 {{- /* A quantity of the values or of the API server, which writes 0.1Gi as 107374182400m. */}}
 {{- define "rubellite.bytes" }}

@@ -69,9 +69,11 @@ pub struct Deployment {
 }
 
 impl Deployment {
-    /// Installs this binary on the hosts, and follows the page until the group runs and has its user.
+    /// Installs this binary on the hosts, and follows the page until the group runs and has its user. The tasks of
+    /// `operate.md` can follow in the same shell.
     pub fn start(binary: &Path) -> Deployment {
         let mut deployment = Deployment::prepare("production.md", &["db1", "db2", "db3", "db4", "dr1"], binary);
+        deployment.unread.extend(blocks("operate.md").into_iter().filter(|block| block.is_command));
         deployment.follow_and_compare("Start the group");
         deployment
     }

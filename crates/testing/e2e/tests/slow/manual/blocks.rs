@@ -86,7 +86,8 @@ fn every_block_of_the_manual_runs_as_it_is_printed() {
     let mut pages: Vec<PathBuf> = guide.map(|page| page.expect("a page").path()).collect();
     pages.push(root.join("README.md"));
     // The areas `kubernetes` and `group` run these pages.
-    pages.retain(|page| !["kubernetes.md", "production.md", "cluster.md"].iter().any(|name| page.ends_with(name)));
+    let elsewhere = ["kubernetes.md", "production.md", "operate.md", "cluster.md"];
+    pages.retain(|page| !elsewhere.iter().any(|name| page.ends_with(name)));
     if let Some(name) = std::env::var_os("RUBELLITE_PAGE") {
         pages.retain(|page| page.ends_with(&name));
     }
