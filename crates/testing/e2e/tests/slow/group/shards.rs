@@ -29,6 +29,13 @@ fn prepare(hosts: &[&'static str], binary: &Path) -> Deployment {
     deployment
 }
 
+/// The group's HAProxy configuration, with this page's `server` lines in place of its own.
+fn balancer_of_proxies() -> String {
+    let of_group = file_in("production.md", "Through a load balancer");
+    let (common, _) = of_group.split_once("    server ").expect("a server line");
+    format!("{common}{}", file_in(PAGE, "With any other client"))
+}
+
 /// Client libraries, and the load balancer that the plain ones use.
 struct Applications {
     processes: Vec<(String, Shell)>,
@@ -87,7 +94,7 @@ fn the_cluster_guide_runs_as_it_is_printed() {
         deployment.follow_and_compare(heading);
     }
     deployment.run("check_formed");
-    let balancer = file_in(PAGE, "With any other client");
+    let balancer = balancer_of_proxies();
     let mut applications = Applications::start(&deployment, &["cluster", "plain"], &balancer, None);
     let errors_before = applications.work_after("forming");
 
@@ -141,7 +148,7 @@ fn three_shards_on_three_hosts_survive_each_host_vanishing() {
     fs::write(deployment.on_workstation("example.py"), file_in(PAGE, "redis-py")).unwrap();
     fs::write(deployment.on_workstation("example.js"), file_in(PAGE, "ioredis")).unwrap();
     deployment.run(&format!("check_examples {}", require::virtual_environment("celery").get_program().display()));
-    let balancer = file_in(PAGE, "With any other client");
+    let balancer = balancer_of_proxies();
     let mut applications = Applications::start(&deployment, &["cluster", "plain"], &balancer, Some("15"));
     for host in &HOSTS[..3] {
         deployment.lose(host, Loss::Silent);
