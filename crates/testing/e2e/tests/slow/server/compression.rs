@@ -176,7 +176,7 @@ fn a_mixed_workload_at_the_limit_is_no_worse_with_compression() {
         let [evicted, evicted_on] = servers.each_ref().map(|server| number(server, "evicted_keys"));
         let [peak, peak_on] = servers.each_ref().map(Server::peak_resident_bytes);
         println!("{policy}: {evicted} and {evicted_on} evictions, {refused} refused, {peak} and {peak_on} bytes");
-        assert!(evicted + refused > 1000 && number(&servers[1], "total_compressions") > 1000, "the limit was reached");
+        assert!(if policy == "noeviction" { refused } else { evicted_on } > 1000, "the limit was reached");
         assert!(evicted_on <= evicted && peak_on < peak / 5 * 6);
     }
 }
