@@ -3,6 +3,7 @@
 
 use structures::footprint::Footprint;
 
+use super::sweep::REWARD;
 use crate::{Key, Space};
 
 /// Edits may exceed the memory limit by this fraction of it.
@@ -18,6 +19,9 @@ impl Space<'_> {
         let is_short = used.saturating_sub(compression.limit()) > compression.limit() / EXCESS_SHARE;
         let left_plain = shard
             .represent(db, key, |entry| if is_short && compression.shrink(entry) > 0 { 0 } else { entry.footprint() });
-        self.expanded += left_plain.unwrap_or(0) as u64;
+        let left_plain = left_plain.unwrap_or(0) as u64;
+        // This saving is certain, so the sweep gets its credit in advance. It would otherwise evict on its way there.
+        compression.sweep.grant(left_plain * REWARD);
+        self.expanded += left_plain;
     }
 }
