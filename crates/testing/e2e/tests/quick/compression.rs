@@ -27,7 +27,8 @@ fn compressing_a_value_is_neither_a_write_nor_a_read() {
 
     client.expect("CONFIG SET value-compression yes", "OK");
     dataset::compress(&mut client);
-    assert_eq!(number(&server, "compressed_values"), 200);
+    // A value that the background compresses again counts twice for a moment.
+    server.wait_for_info("compressed_values", "200");
     assert_eq!(counters(), before);
     assert!(idle() >= 2);
     assert_eq!(client.run_all(&reads).unwrap(), replies);
