@@ -166,7 +166,7 @@ struct Reader {
     filter: Vec<u8>,
     /// The addresses of the console's polling connections and of Sentinels, whose commands are left out.
     hidden: Vec<String>,
-    /// The origin that last took the console's name. The checks connect anew each time, and send one `INFO`.
+    /// The origin that last took the console's name. The checks reconnect each time, and send one `INFO`.
     newest: Vec<u8>,
     shows_hello: bool,
 }
