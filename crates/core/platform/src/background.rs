@@ -40,6 +40,11 @@ pub trait Background: Send + Sync {
     fn run_parts(&self, parts: usize, work: &(dyn Fn(usize) + Sync)) {
         (0..parts).rev().for_each(work);
     }
+    /// Calls `main` on this thread, and `side` perhaps in parallel on another, and waits for both. `main` may call `run_parts`.
+    fn run_beside(&self, main: &mut dyn FnMut(), side: &mut (dyn FnMut() + Send)) {
+        main();
+        side();
+    }
     /// Runs disk I/O of the replication backlog and of other temporary files, in order, on a thread that does nothing else.
     fn for_backlog(&self, job: Box<dyn FnOnce() + Send>) {
         let _blocking = crate::event_loop::exempt(crate::event_loop::Exemption::Simulated);

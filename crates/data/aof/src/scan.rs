@@ -207,6 +207,18 @@ impl Scanner {
         &self.buffer[(offset - self.base) as usize..self.at]
     }
 
+    /// Removes the bytes of the items that [`Scanner::next`] has returned since the last call of this. If input was fed between
+    /// those items, the first may be missing.
+    pub fn take_bytes(&mut self) -> Vec<u8> {
+        // A long argument is not copied again for each of its chunks.
+        if self.at == 0 {
+            return Vec::new();
+        }
+        let rest = self.buffer.split_off(self.at);
+        self.base += std::mem::take(&mut self.at) as u64;
+        std::mem::replace(&mut self.buffer, rest)
+    }
+
     /// Where the last complete unit ends, annotations behind it included.
     pub fn good_up_to(&self) -> u64 {
         self.good_up_to
@@ -269,6 +281,7 @@ impl Scanner {
     }
 
     /// Reads a line of a count at `self.partial.at`: its prefix, a number, its end. `None` if its end has not come.
+    #[inline(always)]
     fn count_line(&mut self, prefix: u8) -> Result<Option<i64>, Error> {
         let at = self.partial.at;
         let rest = &self.buffer[self.at + at..];
@@ -277,15 +290,18 @@ impl Scanner {
             return Err(self.error(at, Fault::Prefix { expected: prefix, got }));
         }
         let line = &rest[1..rest.len().min(MAX_COUNT_LINE)];
-        let sign = usize::from(line.first() == Some(&b'-'));
-        let digits = sign + line[sign..].iter().take_while(|byte| byte.is_ascii_digit()).count();
+        let (mut digits, unit) = if line.first() == Some(&b'-') { (1, -1) } else { (0, 1) };
+        let mut number = Some(0i64);
+        while let Some(digit @ b'0'..=b'9') = line.get(digits) {
+            number = number.and_then(|it| it.checked_mul(10)?.checked_add(unit * i64::from(digit - b'0')));
+            digits += 1;
+        }
         match line.get(digits..digits + 2) {
             Some(b"\r\n") => {}
             Some(&[a, b]) => return Err(self.error(at, Fault::LineEnd([a, b]))),
             _ if rest.len() >= MAX_COUNT_LINE => return Err(self.error(at, Fault::LongLine)),
             _ => return Ok(None),
         }
-        let number = std::str::from_utf8(&line[..digits]).ok().and_then(|text| text.parse().ok());
         self.partial.at += 1 + digits + 2;
         self.lines += 1;
         Ok(Some(number.unwrap_or(0)))

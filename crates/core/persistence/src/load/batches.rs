@@ -2,23 +2,22 @@
 //!
 //! ```text
 //!   SET a │ MULTI · SET b · SET c · EXEC │ SET d │ MULTI · SET e ‡ the end of the input so far
-//!   └────────── one batch, without MULTI and EXEC ┘         └ copied, and kept until its EXEC
+//!   └────────── one batch, without MULTI and EXEC ┘         └ kept until its EXEC
 //! ```
 //!
-//! A batch borrows the scanner's buffer. So memory is that of the input so far, and of one open transaction.
+//! A batch owns its bytes, so it can be applied while more input is scanned. Memory is that of the batches that have not been
+//! dropped, and of one open transaction.
 
-use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
 
 use ::aof::{Item, Place, Scanner};
-use resp::args::{Args, OwnedArgs};
+use resp::args::{ArgRange, Args};
 
 use crate::origin::Writer;
 
 /// A batch ends after the operation with which it has this many commands.
 const BATCH: usize = 4096;
-/// The copy of a transaction is applied and freed in parts of about this many bytes.
-const COPIED_BYTES: usize = 1 << 20;
 
 /// A command of a log.
 #[derive(Clone, Copy)]
@@ -38,14 +37,35 @@ pub struct Start {
     pub first_command: u64,
 }
 
-/// What follows the operations that [`Batches::apply`] has passed on.
-pub enum Next {
-    /// An incomplete operation, or nothing.
-    Input,
+/// A part of a log.
+pub enum Scanned {
+    /// Commands whose operations are complete.
+    Commands(Batch),
     /// An annotation that names the writer of the following commands.
     Writer(Writer),
-    /// Bytes that are no command.
+    /// Bytes that are no command. Nothing follows.
     Damage(::aof::scan::Error),
+}
+
+/// Consecutive commands.
+pub struct Batch(Arc<Input>, Range<usize>);
+
+/// What one call of [`Batches::scan`] has read.
+#[derive(Default)]
+struct Input {
+    bytes: Vec<u8>,
+    ranges: Vec<ArgRange>,
+    /// Each command's part of `bytes` and of `ranges`.
+    commands: Vec<(Range<usize>, Range<usize>, Start)>,
+}
+
+impl Batch {
+    /// The commands, in order.
+    pub fn commands(&self) -> Vec<Logged<'_>> {
+        let Input { bytes, ranges, commands } = &*self.0;
+        let found = commands[self.1.clone()].iter().cloned();
+        found.map(|(at, args, start)| Logged { args: Args::new(&bytes[at], &ranges[args], true), start }).collect()
+    }
 }
 
 /// See the module's documentation.
@@ -53,77 +73,60 @@ pub struct Batches {
     /// The caller feeds it.
     pub scanner: Scanner,
     /// The commands of the open transaction that earlier calls have read.
-    open: VecDeque<OwnedArgs>,
+    open: Vec<Batch>,
     start: Start,
 }
-
-/// A command as its bytes in a batch, and its part of the batch's argument ranges.
-struct Found(Range<usize>, Range<usize>, Start);
 
 impl Batches {
     /// For a log whose input begins at this offset.
     pub fn new(offset: u64) -> Self {
-        Batches { scanner: Scanner::new(offset), open: VecDeque::new(), start: Start::default() }
+        Batches { scanner: Scanner::new(offset), open: Vec::new(), start: Start::default() }
     }
 
-    /// Passes the complete operations of the input to `apply`, in order. After an error it must not be called again.
-    pub fn apply<E>(&mut self, mut apply: impl FnMut(&[Logged<'_>]) -> Result<(), E>) -> Result<Next, E> {
-        let (mut found, mut ranges) = (Vec::new(), Vec::new());
-        loop {
-            let (base, mut complete) = (self.scanner.offset(), 0);
-            let next = loop {
-                let offset = self.scanner.offset();
-                if complete == found.len() && self.open.is_empty() {
-                    self.start = Start { operation: self.scanner.good_up_to(), first_command: offset };
+    /// Returns the parts that the input so far has completed, in order.
+    pub fn scan(&mut self) -> Vec<Scanned> {
+        // Each end of a batch is a number of commands, and the part that follows them.
+        let (mut input, mut ends) = (Input::default(), Vec::new());
+        let (base, mut batched, mut complete) = (self.scanner.offset(), 0, 0);
+        let last = loop {
+            let offset = self.scanner.offset();
+            if complete == input.commands.len() && self.open.is_empty() {
+                self.start = Start { operation: self.scanner.good_up_to(), first_command: offset };
+            }
+            let (args, place) = match self.scanner.next() {
+                Ok(Some(Item::Command(args, place))) => (args, place),
+                Ok(Some(Item::Annotation(annotation))) => {
+                    ends.extend(Writer::of_annotation(annotation).map(|it| (complete, Some(Scanned::Writer(it)))));
+                    continue;
                 }
-                let (args, place) = match self.scanner.next() {
-                    Ok(Some(Item::Command(args, place))) => (args, place),
-                    Ok(Some(Item::Annotation(annotation))) => match Writer::of_annotation(annotation) {
-                        Some(writer) => break Some(Next::Writer(writer)),
-                        None => continue,
-                    },
-                    Ok(None) => break Some(Next::Input),
-                    Err(error) => break Some(Next::Damage(error)),
-                };
-                if matches!(place, Place::Alone | Place::Inside) {
-                    let first = ranges.len();
-                    ranges.extend_from_slice(args.ranges());
-                    let bytes = (offset - base) as usize..(self.scanner.offset() - base) as usize;
-                    found.push(Found(bytes, first..ranges.len(), self.start));
-                }
-                if matches!(place, Place::Alone | Place::Closes) {
-                    self.apply_copied(&mut apply)?;
-                    complete = found.len();
-                    if complete >= BATCH {
-                        break None;
-                    }
-                }
+                Ok(None) => break None,
+                Err(error) => break Some(Scanned::Damage(error)),
             };
-            let bytes = self.scanner.bytes_since(base);
-            let logged = |Found(at, args, start)| Logged { args: Args::new(&bytes[at], &ranges[args], true), start };
-            let commands = Vec::from_iter(found.drain(..).map(logged));
-            apply(&commands[..complete])?;
-            // An operation whose EXEC a crash has cut off must not be half executed.
-            self.open.extend(commands[complete..].iter().map(|it| it.args.to_owned_args()));
-            ranges.clear();
-            if let Some(next) = next {
-                return Ok(next);
+            if matches!(place, Place::Alone | Place::Inside) {
+                let first = input.ranges.len();
+                input.ranges.extend_from_slice(args.ranges());
+                let bytes = (offset - base) as usize..(self.scanner.offset() - base) as usize;
+                input.commands.push((bytes, first..input.ranges.len(), self.start));
             }
-        }
-    }
-
-    /// A transaction has ended. What earlier calls have read of it precedes all other commands of this call.
-    fn apply_copied<E>(&mut self, apply: &mut impl FnMut(&[Logged<'_>]) -> Result<(), E>) -> Result<(), E> {
-        while !self.open.is_empty() {
-            let (mut part, mut bytes) = (Vec::new(), 0);
-            while bytes < COPIED_BYTES
-                && let Some(args) = self.open.pop_front()
-            {
-                bytes += args.heap_bytes();
-                part.push(args);
+            if matches!(place, Place::Alone | Place::Closes) {
+                ends.extend(self.open.drain(..).map(|earlier| (0, Some(Scanned::Commands(earlier)))));
+                complete = input.commands.len();
+                if complete - batched >= BATCH {
+                    batched = complete;
+                    ends.push((complete, None));
+                }
             }
-            apply(&Vec::from_iter(part.iter().map(|args| Logged { args: args.as_args(), start: self.start })))?;
-        }
-        Ok(())
+        };
+        ends.push((complete, last));
+        input.bytes = self.scanner.take_bytes();
+        let (count, input) = (input.commands.len(), Arc::new(input));
+        let batch = |commands: Range<usize>| (!commands.is_empty()).then(|| Batch(input.clone(), commands));
+        // An operation whose EXEC a crash has cut off must not be half executed.
+        self.open.extend(batch(complete..count));
+        let mut first = 0;
+        let parts = ends.into_iter().map(|(end, next)| {
+            batch(std::mem::replace(&mut first, end)..end).map(Scanned::Commands).into_iter().chain(next)
+        });
+        parts.flatten().collect()
     }
 }

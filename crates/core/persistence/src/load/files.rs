@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use ::aof::{Manifest, Names, Role, Scanner, Tail, begins_with_snapshot};
+use ::aof::{Manifest, Names, Role, Tail, begins_with_snapshot};
 use config::Config;
 use config::directives::aof::AppendFsync;
 use config::directives::replication::PropagationErrorBehavior;
@@ -10,7 +10,8 @@ use journal::{ReplId, ReplOffset};
 use platform::Platform;
 use platform::disk::{self, DiskError};
 
-use super::{Batches, Context, Importer, LoadError, Loader, Logged, Next, Options, Refused, Summary, tail};
+use super::pieces::Pieces;
+use super::{Batches, Context, Importer, LoadError, Loader, Logged, Options, Refused, Scanned, Summary, tail};
 use crate::Persistence;
 use crate::aof::verify::Verifier;
 use crate::aof::{outlasts_failures, read_manifest, resume};
@@ -184,59 +185,46 @@ impl<'a> Reader<'a> {
             rest = Some(behind);
         }
         self.importer.begin_file();
-        let mut commands = 0;
         let may_truncate = is_last && config.aof.aof_load_truncated;
-        let feed = if may_truncate { Scanner::feed_padded } else { Scanner::feed };
         let is_member = config.has_group_guarantees();
-        // Other servers keep the whole commands of a torn tail, as Redis does: an edit of unsynced bytes looks the same.
-        let cuts_torn_flushes =
-            may_truncate && (is_member || outlasts_failures(config) && config.aof.appendfsync != AppendFsync::No);
-        let (mut read, mut torn_at) = (0, None);
-        'file: while torn_at.is_none() {
-            if let Some((verifier, number)) = self.verifier.as_mut().zip(increment) {
-                let pause = &mut || self.importer.pause(0);
-                verifier.advance(number, read + n as u64, pause)?;
-                if cuts_torn_flushes {
-                    torn_at = verifier.torn_before(read + n as u64, pause)?;
-                }
-                n = torn_at.map_or(n, |at| at.saturating_sub(read) as usize);
-                read += n as u64;
+        let mut pieces = Pieces {
+            name: name.clone(),
+            file,
+            buffer,
+            unscanned: Some(n),
+            after_snapshot: rest,
+            log,
+            may_be_padded: may_truncate,
+            verifier: self.verifier.take(),
+            increment,
+            // Other servers keep the whole commands of a torn tail, as Redis does: an edit of unsynced bytes looks the same.
+            cuts_torn_flushes: may_truncate
+                && (is_member || outlasts_failures(config) && config.aof.appendfsync != AppendFsync::No),
+            verified: 0,
+            torn_at: None,
+        };
+        let damage = self.apply_pieces(&mut pieces, &name);
+        let Pieces { log, verifier, torn_at, .. } = pieces;
+        self.verifier = verifier;
+        if let Some(error) = damage?
+            && !(may_truncate
+                && is_member
+                && tail::is_torn(&*self.platform.disk, path, &log.scanner)?
+                && !self.contradicts_position(config)?)
+        {
+            let allowed = 1..=config.aof.aof_load_corrupt_tail_max_size;
+            if is_last
+                && let Tail::CutOff { good_up_to, .. } = log.scanner.tail()
+                && let Some(lost) = self.platform.disk.len(path).and_then(|len| len.checked_sub(good_up_to))
+                && allowed.contains(&lost)
+            {
+                self.platform.warning(log_text::aof::truncating(&name, good_up_to));
+                self.platform.disk.cut(path, good_up_to).map_err(fail)?;
+                self.platform.warning(log_text::aof::damaged_tail(&name, lost));
+                self.found_aof = false;
+                return Ok(());
             }
-            match rest.take() {
-                Some(bytes) => feed(&mut log.scanner, &bytes),
-                None if n == 0 => break,
-                None => feed(&mut log.scanner, &buffer[..n]),
-            }
-            loop {
-                match log.apply(|batch| self.apply(batch, &name).map(|count| commands += count))? {
-                    Next::Writer(writer) => self.importer.inherit(writer),
-                    Next::Input => break,
-                    Next::Damage(error) => {
-                        if may_truncate
-                            && is_member
-                            && tail::is_torn(&*self.platform.disk, path, &log.scanner)?
-                            && !self.contradicts_position(config)?
-                        {
-                            break 'file;
-                        }
-                        let allowed = 1..=config.aof.aof_load_corrupt_tail_max_size;
-                        if is_last
-                            && let Tail::CutOff { good_up_to, .. } = log.scanner.tail()
-                            && let Some(lost) = self.platform.disk.len(path).and_then(|len| len.checked_sub(good_up_to))
-                            && allowed.contains(&lost)
-                        {
-                            self.platform.warning(log_text::aof::truncating(&name, good_up_to));
-                            self.platform.disk.cut(path, good_up_to).map_err(fail)?;
-                            self.platform.warning(log_text::aof::damaged_tail(&name, lost));
-                            self.found_aof = false;
-                            return Ok(());
-                        }
-                        return Err(LoadError::Corrupt { name, error, is_last });
-                    }
-                }
-            }
-            self.pause(n, std::mem::take(&mut commands))?;
-            n = file.read(&mut buffer).map_err(fail)?;
+            return Err(LoadError::Corrupt { name, error, is_last });
         }
         let mut end = torn_at;
         if let Tail::CutOff { good_up_to, in_multi } = log.scanner.tail() {
@@ -266,6 +254,39 @@ impl<'a> Reader<'a> {
             self.platform.warning(log_text::aof::truncated(&name));
         }
         Ok(())
+    }
+
+    /// Applies the commands of a file, up to its end or to the damage that it returns.
+    fn apply_pieces(&mut self, pieces: &mut Pieces<'_>, name: &str) -> Result<Option<::aof::scan::Error>, LoadError> {
+        let (host, mut ahead) = (&*self.platform.host, None);
+        while let Some((len, parts)) = ahead.take().unwrap_or_else(|| pieces.next(&mut || self.importer.pause(0)))? {
+            if let Some(&Scanned::Damage(error)) = parts.last() {
+                return self.apply_parts(parts, name).map(|_| Some(error));
+            }
+            let (may_have_more, mut parts, mut applied) = (len == self.piece, parts, Ok(()));
+            let mut apply = || {
+                applied = self.apply_parts(std::mem::take(&mut parts), name).and_then(|count| self.pause(len, count));
+            };
+            match may_have_more {
+                true => host.run_beside(&mut apply, &mut || ahead = pieces.ahead()),
+                false => apply(),
+            }
+            applied?;
+        }
+        Ok(None)
+    }
+
+    /// Returns the number of commands that ran.
+    fn apply_parts(&mut self, parts: Vec<Scanned>, name: &str) -> Result<u64, LoadError> {
+        let mut count = 0;
+        for part in parts {
+            match part {
+                Scanned::Commands(batch) => count += self.apply(&batch.commands(), name)?,
+                Scanned::Writer(writer) => self.importer.inherit(writer),
+                Scanned::Damage(_) => {}
+            }
+        }
+        Ok(count)
     }
 
     /// See [`resume::Found::is_altered`]. It reads the increments again.

@@ -6,6 +6,7 @@
 //! | Decoding and inserting keys on several threads | `keys.rs` |
 //! | Sizing the tables | `sizing.rs` |
 //! | Reading a snapshot file, or the files of a manifest | `files.rs` |
+//! | Preparing the next piece of an AOF while one is applied | `pieces.rs` |
 //! | The commands of a log, in batches of whole operations | `batches.rs` |
 //! | What a start loads, and how the AOF continues | `recover.rs` |
 //! | In a group: which errors are damage, and which only a torn tail | `damage.rs`, `tail.rs` |
@@ -19,6 +20,7 @@ mod error;
 mod files;
 mod keys;
 pub mod peek;
+mod pieces;
 mod progress;
 mod recover;
 mod sizing;
@@ -31,7 +33,7 @@ use config::Config;
 use keyspace::{AccessClock, Space, UnixMillis};
 use value::Limits;
 
-pub use self::batches::{Batches, Logged, Next, Start};
+pub use self::batches::{Batch, Batches, Logged, Scanned, Start};
 pub use self::damage::DamagedFile;
 pub use self::error::{LoadError, SnapshotError};
 pub use self::files::Reader;

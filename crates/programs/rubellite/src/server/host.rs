@@ -274,6 +274,10 @@ impl Background for ProcessHost {
         self.crew.run(parts, work);
     }
 
+    fn run_beside(&self, main: &mut dyn FnMut(), side: &mut (dyn FnMut() + Send)) {
+        self.crew.run_beside(main, side);
+    }
+
     fn for_backlog(&self, job: Box<dyn FnOnce() + Send>) {
         self.backlog.submit(job);
     }

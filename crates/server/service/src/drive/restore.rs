@@ -12,7 +12,7 @@ use node::import::{Loading, Replay, inherit_origin};
 use node::run::execution::busy::NoOtherClients;
 use node::run::{Executor, OwnTask};
 use node::server::Server;
-use persistence::load::{Batches, Loader, Logged, Next, Options, Refused, Start};
+use persistence::load::{Batches, Loader, Logged, Options, Refused, Scanned, Start};
 use rdb::encode::Form;
 use resp::args::{Args, OwnedArgs};
 
@@ -219,14 +219,10 @@ impl Target for Restore<'_> {
             Err(format!("at offset {}: {}", command.start.operation, refused(command.args, refusal)))
         };
         log.scanner.feed(bytes);
-        loop {
-            match log.apply(|batch| replay.apply(executor, batch, &mut NoOtherClients, &mut fail))? {
-                Next::Input => return Ok(()),
-                Next::Writer(_) => {}
-                Next::Damage(_) => {
-                    return Err(format!("the stream has no valid command at offset {}", log.scanner.good_up_to()));
-                }
-            }
-        }
+        log.scan().into_iter().try_for_each(|part| match part {
+            Scanned::Commands(batch) => replay.apply(executor, &batch.commands(), &mut NoOtherClients, &mut fail),
+            Scanned::Writer(_) => Ok(()),
+            Scanned::Damage(_) => Err(format!("the stream has no valid command at offset {}", log.scanner.good_up_to())),
+        })
     }
 }
