@@ -84,13 +84,13 @@ registry! {
         contents: "The server's copy ID, the newest roster, and the proof that it survives a restart",
         format: Format::Sealed(Envelope { name: "rubellite-durability", version: 1 }),
         on_damage: OnDamage::Warn,
-        if_lost: "This server is no member until it has synced",
+        if_lost: "This server does not count as in sync until it has synced",
         identity: Identity::Directory,
     }
     WITNESS {
         name: "<sentinel.conf, group.state or cluster-config-file>.witness",
         feature: "Durability",
-        contents: "A witness's promises about the rosters of its groups",
+        contents: "A witness's promises about the rosters of its shards",
         format: Format::Sealed(Envelope { name: "rubellite-witness", version: 1 }),
         on_damage: OnDamage::Warn,
         if_lost: "This witness has no vote until each primary has added it again",

@@ -39,7 +39,7 @@ impl Cluster {
         } else if !is_own && self.may_have_successor(t.now) {
             format!(" for epoch {}: my own replica may have replaced me", header.current_epoch)
         } else if self.is_outside_roster(candidate) {
-            format!(" for epoch {}: it is not a member of its shard's durability roster", header.current_epoch)
+            format!(" for epoch {}: it is not in sync with its shard", header.current_epoch)
         } else if let Some((slot, owner)) = self.newer_claim(header) {
             let (epoch, told) = (self.nodes[owner].config_epoch, header.config_epoch);
             t.verbose(|| text::old_slots(&self.called(candidate), &self.called(owner)));

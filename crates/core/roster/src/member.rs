@@ -252,14 +252,16 @@ impl Member {
         }
         if member.stored.roster.is_some() && !member.stored.survives(found) {
             if member.is_member() {
-                member.warn("this server may have lost acknowledged writes in its restart, and is no longer a member");
+                member.warn(
+                    "this server may have lost acknowledged writes in its restart, and no longer counts as in sync",
+                );
             }
             member.discard_copy(started);
         }
         debug_assert!(!member.is_member() || member.stored.survives(found), "rule 7: a member restarts with a proof");
         if member.roster().is_some() && !settings.is_replicated {
             member.warn(
-                "the configuration says async, but this server's group is in the mode, and stays in it. To switch it off, run \
+                "the configuration says async, but this server's shard is in the mode, and stays in it. To switch it off, run \
                  CONFIG SET durability async, on the primary first",
             );
         }
@@ -497,7 +499,7 @@ impl Member {
         let leaves = turns_off && !self.leads();
         if leaves {
             if self.roster().is_some() {
-                self.warn("this server has left its group; writes to it are no longer protected");
+                self.warn("this server has left its shard; writes to it are no longer protected");
             }
             self.leave(at.now);
         }

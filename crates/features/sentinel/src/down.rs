@@ -111,7 +111,7 @@ impl Sentinel {
             }
             if deposed {
                 let why = self.startup_failure(self.instance(id).group);
-                let why = why.unwrap_or("cannot lead under the durability roster of its group");
+                let why = why.unwrap_or("cannot be confirmed as the primary of its shard");
                 self.log(LogLevel::Warning, text!(self.described(id), " counts as down: it ", why), out);
                 self.draw_first_candidate(self.instance(id).group);
             }

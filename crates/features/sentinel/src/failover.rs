@@ -296,7 +296,7 @@ impl Sentinel {
             Candidates::Waiting => return,
             Candidates::Chosen(chosen) => chosen,
             Candidates::OnlyEmpty => {
-                let what = "No reachable replica has this group's data: waiting for the primary to return. To \
+                let what = "No reachable replica has this deployment's data: waiting for the primary to return. To \
                             discard its data instead, run SENTINEL FAILOVER ";
                 self.log(LogLevel::Warning, text!(what, self.group(id).name, " FORCE"), out);
                 self.group_mut(id).failover.found_only_empty = true;
@@ -307,7 +307,7 @@ impl Sentinel {
         let in_place = elected && self.has_last_replica_at_primary(id, chosen);
         if in_place {
             let primary = self.group(id).primary;
-            let what = " is the only replica with this group's data, and is promoted at the primary's address";
+            let what = " is the only replica with this deployment's data, and is promoted at the primary's address";
             self.log(LogLevel::Warning, text!(self.described(primary), what), out);
         }
         let Some(replica) = chosen.filter(|_| !in_place) else {

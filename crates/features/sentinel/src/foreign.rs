@@ -50,7 +50,7 @@ impl Sentinel {
         if instance.foreign != foreign {
             instance.foreign = foreign;
             let (name, what) = match foreign {
-                true => ("+foreign", " #its replication history is another group's"),
+                true => ("+foreign", " #its replication history is another deployment's"),
                 false => ("-foreign", ""),
             };
             self.notify(LogLevel::Warning, name, id, what, out);

@@ -146,10 +146,10 @@ impl Sentinel {
             if let Some(id) = heard_on {
                 self.instance_mut(id).claimed_at = Some(self.now);
             }
-            return self.ignore_hello("an unknown Sentinel names a primary outside this group", payload, out);
+            return self.ignore_hello("an unknown Sentinel names a primary outside this deployment", payload, out);
         }
         let Some(id) = self.meet(group, hello.runid, sender, out) else {
-            return self.ignore_hello("there are too many Sentinels in this group", payload, out);
+            return self.ignore_hello("there are too many Sentinels for this primary", payload, out);
         };
         self.instance_mut(id).last_hello = self.now;
         self.raise_epoch(group, hello.current_epoch, out);

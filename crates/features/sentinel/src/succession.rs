@@ -164,7 +164,7 @@ impl Sentinel {
         }
         match self.is_of_group(primary) {
             Some(true) => return (Verdict::Verified, Vec::new()),
-            Some(false) => return (Verdict::Stranger, "has the roster of another group. It counts as down".into()),
+            Some(false) => return (Verdict::Stranger, "belongs to another deployment. It counts as down".into()),
             None => {}
         }
         let passed = self.now - it.since;

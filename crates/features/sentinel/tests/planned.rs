@@ -361,7 +361,7 @@ fn a_server_that_came_back_with_nothing_is_not_promoted_while_the_primary_may_re
     assert!(
         it.nodes
             .iter()
-            .any(|node| node.logs.iter().any(|line| line.contains("No reachable replica has this group's data")))
+            .any(|node| node.logs.iter().any(|line| line.contains("No reachable replica has this deployment's data")))
     );
     it.restart(1);
     it.run(200_000);

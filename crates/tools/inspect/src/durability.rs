@@ -89,7 +89,7 @@ pub fn stall(info: &Fields) -> Option<Problem> {
         ),
         "behind" => (
             "a replica has data that this server lacks".to_owned(),
-            "Let that replica be promoted. If it is outside the in-sync set, or the group has no witnesses, run \
+            "Let that replica be promoted. If it is outside the in-sync set, or there are no Sentinels or cluster nodes, run \
              DURABILITY FORCE on it.",
         ),
         "not-a-member" => (
@@ -106,8 +106,8 @@ pub fn stall(info: &Fields) -> Option<Problem> {
             "Run REPLICAOF NO ONE on its target, or DURABILITY FORCE on this server if the target is down.",
         ),
         "other-group" => (
-            "the witnesses know another group of this name".to_owned(),
-            "If that group is gone for good, run DURABILITY FORCE on this server.",
+            "the voting servers know another deployment of this name".to_owned(),
+            "If that deployment is gone for good, run DURABILITY FORCE on this server.",
         ),
         other => (shown(other), "See DURABILITY STATUS and the server's log."),
     };
@@ -139,7 +139,7 @@ pub fn witness_shortage(info: &Fields) -> Option<Problem> {
     }
     if all == 0 {
         let remedy = "For automatic failover, monitor it with at least three Rubellite Sentinels.";
-        return Some(Problem { cause: "the group has no witnesses".to_owned(), remedy });
+        return Some(Problem { cause: "no Sentinel or cluster node can confirm a primary".to_owned(), remedy });
     }
     let outlook = if up < majority { "which is no majority" } else { "the fewest that make a majority" };
     Some(Problem { cause: format!("{}, {outlook}", witnesses_up(info)), remedy: RESTORE_WITNESSES })

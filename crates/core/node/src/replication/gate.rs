@@ -42,7 +42,7 @@ pub fn update(executor: &mut Executor<'_>) {
         executor.lease.all_shards().for_each(|shard| shard.last_offset = end);
         let text = match server.host.logs_as_member() {
             true => "Group: this server is now the primary",
-            false => "Durability: this server leads its group",
+            false => "Durability: this server is now the confirmed primary",
         };
         server.host.log(LogLevel::Notice, text);
     }

@@ -151,7 +151,7 @@ impl Member {
             self.learn(at, roster);
             if self.leads() && self.proposer.is_none() && self.is_rival(roster) {
                 self.warn(
-                    "a replica has another primary in this roster version, so a member's directory was rolled back. \
+                    "a replica has another primary in this roster version, so an in-sync copy's directory was rolled back. \
                      This server may lack acknowledged writes, which that replica keeps in diverged-files",
                 );
                 self.renew_roster(at);
@@ -313,14 +313,14 @@ impl Member {
             Some(Premise::NewGroup)
                 if theirs.group != own.group && claim.is_some_and(|it| it.data_end > 0 && !it.is_redirected) =>
             {
-                "a replica has the data of an earlier group at this address, so this server is no longer a member"
+                "a replica has the data of an earlier deployment at this address, so this server no longer counts as in sync"
             }
             Some(Premise::LastRoster(rank))
                 if theirs.primary == self.stored.copy
                     && theirs.rank() > rank
                     && (theirs.reign != own.reign || own.rank() == rank) =>
             {
-                "this server's directory was rolled back, so it is no longer a member"
+                "this server's directory was rolled back, so it no longer counts as in sync"
             }
             _ => return,
         };

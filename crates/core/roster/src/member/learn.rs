@@ -20,7 +20,7 @@ impl Member {
             return;
         }
         if self.is_outdated_by(roster) {
-            self.warn("this server's directory was cloned or rolled back, so it is no longer a member");
+            self.warn("this server's directory was cloned or rolled back, so it no longer counts as in sync");
             self.discard_copy(at.now);
         }
         let before = self.stored.roster.replace(roster.clone());
@@ -65,7 +65,7 @@ impl Member {
                 } else if is_replaced && !self.is_deposed {
                     self.warn("another copy has been made the primary; this server refuses commands on data");
                 } else if !self.is_primary && !matches!(self.state, State::Idle) {
-                    self.warn("takeover refused: this copy is no member, or another has taken over");
+                    self.warn("takeover refused: this copy is not in sync, or another has taken over");
                 }
                 self.is_deposed |= is_replaced;
                 self.premise = None;
@@ -87,7 +87,7 @@ impl Member {
         let Roster { version, primary, .. } = roster;
         let (copies, witnesses) = (roster.members.len(), roster.witnesses.len());
         let has_shrunk = before.is_some_and(|before| before.members.len() > copies);
-        let me = if self.is_member() { "a member" } else { "no member" };
+        let me = if self.is_member() { "in sync" } else { "not in sync" };
         let text = match roster.is_active {
             true => format!("primary {primary}, {copies} in-sync copies, {witnesses} witnesses; this copy is {me}"),
             false => "the mode is switched off, and replication is asynchronous".to_owned(),

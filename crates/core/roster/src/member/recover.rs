@@ -304,14 +304,14 @@ impl Member {
         };
         let best = best_copy(all.filter(is_eligible).map(|(address, it)| ((address, it), it.info.clone())));
         let Some((address, best)) = best.map(|(address, it)| (address.to_owned(), it.clone())) else {
-            return self.explain("the copies cannot be ranked, so the group waits for DURABILITY FORCE");
+            return self.explain("the copies cannot be ranked, so the shard waits for DURABILITY FORCE");
         };
         let may_have_more = |it: &Report| {
             let is_unranked = !stands_for_member(it, &roster) && it.info.offset > best.info.offset;
             is_unranked && roster.members.iter().any(|copy| answers_for(it, *copy, &roster))
         };
         if grounds == Grounds::IntactMember && self.reports(at.now).any(|(_, it)| may_have_more(it)) {
-            return self.explain("a copy with more data cannot be ranked, so the group waits for DURABILITY FORCE");
+            return self.explain("a copy with more data cannot be ranked, so the shard waits for DURABILITY FORCE");
         }
         // The files of a damaged member may have all the data.
         let is_damaged = |it: &Report| !it.may_resume && !it.info.contents.has_keys;
@@ -321,7 +321,7 @@ impl Member {
         if self.settings.is_group && grounds == Grounds::Directive && !is_recent && may_be_damaged {
             return self.explain("no in-sync member has loaded its data, so the group waits; see INFO group");
         }
-        let found = format!("all members are back, and {address} has the best copy");
+        let found = format!("all in-sync copies are back, and {address} has the best copy");
         if !best.may_resume {
             self.explain(&format!("{found}. Its settings keep it from resuming, so run DURABILITY FORCE there"));
         } else if best.copy == own.copy {
@@ -351,7 +351,7 @@ impl Member {
             }
             Grounds::Directive => self.warn_of_loss(at),
             Grounds::IntactMember => {
-                self.warn("all members are back, and this copy has all the data of an intact one, so it resumes")
+                self.warn("all in-sync copies are back, and this copy has all the data of an intact one, so it resumes")
             }
         }
         if self.is_unverified() {
@@ -372,8 +372,8 @@ impl Member {
 
     fn warn_of_loss(&mut self, at: Moment) {
         self.warn(&format!(
-            "all members are back, and this copy is the best, so it resumes at offset {} (durability-recovery). Acknowledged \
-             writes that no member had on disk are lost: with appendfsync everysec about the last two seconds, and without an \
+            "all in-sync copies are back, and this copy is the best, so it resumes at offset {} (durability-recovery). Acknowledged \
+             writes that no copy had on disk are lost: with appendfsync everysec about the last two seconds, and without an \
              AOF all since the last snapshot",
             self.copy_info(at).offset
         ));

@@ -52,7 +52,7 @@ impl Member {
             let members = leader.complete_successors().chain([self.stored.copy]).collect();
             let generation = terms.roster.generation.max(1) + 1;
             let next = Roster { generation, members, witnesses, ..terms.roster.next() };
-            self.warn("a majority of the witnesses is lost, and all members have agreed to replace them");
+            self.warn("a majority of the witnesses is lost, and all in-sync copies have agreed to replace them");
             self.learn(at, &next);
         } else if others.iter().all(|copy| leader.can_resign(at.now, *copy, terms)) {
             // Writes wait from the first resignation to the last, so all are asked or none.

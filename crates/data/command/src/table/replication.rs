@@ -58,7 +58,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::LOADING, F::STALE]),
     Row::new("durability|status", Group::Server, "9.1.0", 2)
         .summary("Show the roster: the in-sync copies and the witnesses")
-        .complexity("O(N), N = members and witnesses.")
+        .complexity("O(N), N = in-sync copies and witnesses.")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE])
         .tips(&["nondeterministic_output"]),
     Row::new("durability|witness", Group::Server, "9.1.0", -5)

@@ -49,7 +49,7 @@ choice! {
     DurabilityRecovery {
         /// An operator, with `DURABILITY FORCE`.
         Manual = "manual",
-        /// The servers, once all members are back.
+        /// The servers, once all in-sync copies are back.
         Automatic = "automatic",
     }
 }
@@ -130,13 +130,13 @@ section! {
     /// Maximum lag, in seconds, of a replica that counts for `min-replicas-to-write`.
     min_replicas_max_lag: u32 = 10 => "min-replicas-max-lag" | "min-slaves-max-lag", int(0, INT_MAX), [shared];
     /// With `replicated`, a reply is sent only when every in-sync replica has the writes that it reveals, and a failover loses none
-    /// of them. Set it on every server of the group or cluster.
+    /// of them. Set it on every server of the deployment.
     durability: Durability = Durability::Async => "durability", choice();
     /// With `durability replicated`: how many in-sync copies, including the primary, a commit needs. Unless it is set, a
     /// group needs half of its members, rounded up.
     durability_min_copies: u32 = 1 => "durability-min-copies", int(1, 32), [shared];
-    /// With `durability replicated`: what a group does when no copy can prove that it is complete, as after a power failure of all
-    /// members. With `manual` it waits for `DURABILITY FORCE`. With `automatic` the best copy resumes once all members are back, and
+    /// With `durability replicated`: what a shard does when no copy can prove that it is complete, as after a power failure of all
+    /// its servers. With `manual` it waits for `DURABILITY FORCE`. With `automatic` the best copy resumes once all in-sync copies are back, and
     /// acknowledged writes that none of them had on disk are lost. Set it on every server.
     durability_recovery: DurabilityRecovery = DurabilityRecovery::Manual => "durability-recovery", choice(), [shared];
     /// With `durability replicated`: milliseconds after which a replica that owes an acknowledgement is no longer in sync.

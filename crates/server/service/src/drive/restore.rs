@@ -222,7 +222,9 @@ impl Target for Restore<'_> {
         log.scan().into_iter().try_for_each(|part| match part {
             Scanned::Commands(batch) => replay.apply(executor, &batch.commands(), &mut NoOtherClients, &mut fail),
             Scanned::Writer(_) => Ok(()),
-            Scanned::Damage(_) => Err(format!("the stream has no valid command at offset {}", log.scanner.good_up_to())),
+            Scanned::Damage(_) => {
+                Err(format!("the stream has no valid command at offset {}", log.scanner.good_up_to()))
+            }
         })
     }
 }

@@ -171,7 +171,8 @@ pub(crate) fn finish(executor: &mut Executor<'_>) {
         end_link(server);
         executor.lease.all_shards().for_each(|shard| shard.last_offset = end);
         server.replication.set_keepalive_bytes(0);
-        let text = format!("Durability: fetched {} bytes of the stream that another member was ahead", end - start);
+        let text =
+            format!("Durability: fetched {} bytes of the stream that another in-sync copy was ahead", end - start);
         server.host.log(LogLevel::Notice, &text);
     }
 }

@@ -116,7 +116,7 @@ fn a_winner_fetches_what_another_member_has_beyond_its_log() {
     wait::until("the write to be stored", || aof(third, "appendonlydir").contains("fetched"));
     primary.signal("STOP");
     admin.run_all(&["CLIENT KILL TYPE master", "CLIENT UNPAUSE", "REPLICAOF NO ONE"]).unwrap();
-    heir.wait_for_log("bytes of the stream that another member was ahead");
+    heir.wait_for_log("bytes of the stream that another in-sync copy was ahead");
     primary.signal("CONT");
     group.wait_for_successor(roles[0]);
     assert_all_have(&group, "committed fetched");

@@ -363,7 +363,7 @@ fn force_names_a_better_copy_unless_it_insists() {
 #[test]
 fn a_primary_recovers_the_data_of_a_better_replica_and_stays_the_primary() {
     let (primary, replica) = pair_with_a_better_replica(&["--durability-recovery", "automatic"]);
-    replica.wait_for_log("no member had on disk are lost");
+    replica.wait_for_log("no copy had on disk are lost");
     primary.wait_for_info("durability_state", "leading");
     wait::until("a read", || primary.run("EXISTS early late").to_string() == "(integer) 2");
     replica.wait_for_info("durability_member", "1");

@@ -169,7 +169,7 @@ def unsynced_replica() -> None:
     def has_waited(db: Deployment) -> bool:
         assert db.ask(replica, "ROLE")[0] == "slave"
         # In a cache, the second attempt promotes the replica.
-        return logs(db).count("No reachable replica has this group's data") >= 3
+        return logs(db).count("No reachable replica has this deployment's data") >= 3
 
     with namespace("stored") as stored, namespace("archived") as archived:
         archived.put_secret("s3", s3.ENVIRONMENT)

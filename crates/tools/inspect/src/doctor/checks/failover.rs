@@ -21,9 +21,9 @@ const MANUAL: &str =
     "Primary down, and there is no automatic failover. Restart it, or promote a replica with REPLICAOF NO ONE.";
 const NO_MEMBER: &str = "Primary down, and no reachable replica is in the in-sync set. Restart the primary. DURABILITY \
                          FORCE on a replica would lose the writes that it lacks.";
-const NO_WITNESSES: &str = "Primary down, and the group has no witnesses. Restart it, or make sure that it stays down \
+const NO_WITNESSES: &str = "Primary down, and no Sentinel or cluster node can confirm a successor. Restart it, or make sure that it stays down \
                             and run DURABILITY FORCE on the replica that recovery-needed names.";
-const NO_LEADER: &str = "Its primary does not lead the group, so it refuses to sync and keeps its data. If that lasts, \
+const NO_LEADER: &str = "Its primary is not confirmed, so it refuses to sync and keeps its data. If that lasts, \
                          promote a replica of the in-sync set, or see recovery-needed.";
 
 /// Whether a remedy of `link-down` is the outlook for a primary that is down.

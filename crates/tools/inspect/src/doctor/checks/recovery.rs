@@ -14,14 +14,14 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "recovery-needed",
         gravity: Danger,
-        title: "No server of a durable group can take over",
-        why: "The group serves nothing until its members and witnesses are back, or one copy is declared complete.",
+        title: "No server can take over without the risk of losing writes",
+        why: "The shard serves nothing until its in-sync copies and most voting servers are back, or one copy is declared complete.",
         look: Look::Member(recovery_needed),
     },
     Check {
         name: "power-failure-needs-operator",
         gravity: Warning,
-        title: "After a power failure of all its servers, a durable group would wait for DURABILITY FORCE",
+        title: "After a power failure of all its servers, a shard would wait for DURABILITY FORCE",
         why: "Without appendfsync always, no copy could prove that it is complete.",
         look: Look::Member(would_wait),
     },
@@ -29,7 +29,7 @@ pub const CHECKS: &[Check] = &[
         name: "diverged-files",
         gravity: Warning,
         title: "A server has discarded writes that may have been acknowledged",
-        why: "Its group went on without them, after DURABILITY FORCE, a recovery or a restored directory.",
+        why: "The other servers went on without them, after DURABILITY FORCE, a recovery or a restored directory.",
         look: Look::Member(diverged_files),
     },
 ];
@@ -122,7 +122,7 @@ fn recovery_needed(picture: &Picture, server: &Server) -> Option<Case> {
     if !down.is_empty() {
         case = case.say(format!("First start {}, which may have more, and run doctor again.", names(&down)));
     }
-    let when = "If the missing members or witnesses are gone for good, or no copy is complete,";
+    let when = "If the missing servers are gone for good, or no copy is complete,";
     Some(match best {
         Some(best) => {
             case.say(format!("{when} run this. Writes that it lacks are lost.")).tell(best, "DURABILITY FORCE")

@@ -269,8 +269,8 @@ fn a_lost_link_is_explained_by_the_state_of_the_failover() {
         (DOWN, format!("{cluster}; {owner} 0"), "no majority"),
         (DOWN, format!("{}; {sentinel} flags=master", durable(1, 3)), "failover pending"),
         (DOWN, format!("{}; {sentinel} flags=master", durable(0, 3)), "in the in-sync set"),
-        ("", "durability_reason:no-leader".to_owned(), "does not lead"),
-        (DOWN, durable(1, 0), "no witnesses"),
+        ("", "durability_reason:no-leader".to_owned(), "is not confirmed"),
+        (DOWN, durable(1, 0), "can confirm a successor"),
     ] {
         let text = remedies("link-down", primary, &rest);
         assert!(text.contains(expected), "{primary}; {rest}: {text}");
