@@ -163,12 +163,17 @@ fn down(picture: &Picture) -> Vec<Case> {
     let down: Vec<&Server> = picture.servers.iter().filter(|server| is_down(picture, server)).collect();
     let has_roster = members(picture).any(|member| member.info.number("durability_version") > 0);
     let can_vote = members(picture).all(|member| member.info.get("dir_status").is_none_or(|status| status == "ok"));
-    let is_passing = !members(picture).any(leads) && has_roster && can_vote && down.len() * 2 < picture.listed().len();
+    let has_majority = down.len() * 2 < picture.listed().len();
+    let is_passing = !members(picture).any(leads) && has_roster && can_vote && has_majority;
+    let if_gone = match has_majority {
+        true => "start a server on another one, and run rubellite group replace",
+        false => "a minority cannot replace it: see Recovery in docs/guide/failures.md",
+    };
     let case = |server: &&Server| {
-        let case = at(server, server.silence()).say(
+        let case = at(server, server.silence()).say(format!(
             "Start it. If its disk is lost, start it with an empty directory, never with a backup. If its host is \
-             gone, start a server on another one, and run rubellite group replace.",
-        );
+             gone, {if_gone}."
+        ));
         if is_passing { case.say("The others are a majority, so run doctor again in a few seconds.") } else { case }
     };
     down.iter().map(case).collect()

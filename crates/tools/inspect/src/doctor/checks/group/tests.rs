@@ -154,6 +154,14 @@ fn a_group_whose_primary_refuses_writes_is_down() {
 }
 
 #[test]
+fn only_a_majority_is_advised_to_replace_a_member() {
+    let gone = |host| away(host, Failure::NotListening);
+    assert!(report(&picture([member("a", MISSES_C), member("b", MISSES_C), gone("c")])).1.contains("group replace"));
+    let (_, text) = report(&picture([member("a", MISSES_C), gone("b"), gone("c")]));
+    assert!(text.contains("see Recovery") && !text.contains("group replace"), "{text}");
+}
+
+#[test]
 fn names_are_matched_as_clients_do() {
     assert_eq!(report(&certified(["a b c own", "a b c", "a b c"])).0, [""; 0]);
     let names = ["*.example.com", "fd00::1"].map(str::to_owned);
