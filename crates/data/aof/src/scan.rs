@@ -188,10 +188,13 @@ impl Scanner {
     }
 
     /// The same for a file that counts as cut off where only zeros follow. After a power failure a file can be longer than its data.
+    /// All items of the earlier input must have been read.
     pub fn feed_padded(&mut self, chunk: &[u8]) {
         let end = chunk.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         if end > 0 {
-            self.buffer.resize(self.buffer.len() + std::mem::take(&mut self.zeros), 0);
+            // Only an argument can have a long run of zeros. Any other item is damaged within a line of them.
+            let readable = self.partial.len.unwrap_or(0).saturating_add(MAX_LINE);
+            self.buffer.resize(self.buffer.len() + std::mem::take(&mut self.zeros).min(readable), 0);
             self.feed(&chunk[..end]);
         }
         self.zeros += chunk.len() - end;
@@ -207,8 +210,7 @@ impl Scanner {
         &self.buffer[(offset - self.base) as usize..self.at]
     }
 
-    /// Removes the bytes of the items that [`Scanner::next`] has returned since the last call of this. If input was fed between
-    /// those items, the first may be missing.
+    /// Removes the bytes of the items that [`Scanner::next`] has returned. A caller that wants all of them calls it before each feed.
     pub fn take_bytes(&mut self) -> Vec<u8> {
         // A long argument is not copied again for each of its chunks.
         if self.at == 0 {
@@ -371,6 +373,24 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn a_hole_is_damage_and_takes_no_memory() {
+        for (before, fault) in [
+            (&b""[..], Fault::Beginning(0)),
+            (b"#note", Fault::LongLine),
+            (b"*1\r\n$9000\r\nname", Fault::LineEnd([0, 0])),
+        ] {
+            let mut scanner = Scanner::new(0);
+            for chunk in [before].into_iter().chain([&[0; 4096][..]; 1000]) {
+                scanner.feed_padded(chunk);
+                assert!(matches!(scanner.next(), Ok(None)));
+            }
+            scanner.feed_padded(b"\r\n");
+            assert_eq!(scanner.next().err().map(|error| error.fault), Some(fault));
+            assert!(scanner.buffer.len() < 10_000 + MAX_LINE);
+        }
+    }
 
     fn command(words: &[&str]) -> Vec<u8> {
         let mut out = Vec::new();

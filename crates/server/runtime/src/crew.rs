@@ -1,7 +1,7 @@
-//! Threads that help their caller with the parts of one job, which may borrow from the caller's stack.
+//! Threads that help their caller with the parts of a job, and with one side job. Both may borrow from the caller's stack.
 //!
 //! The caller takes parts too, and waits only for helpers that have joined. A helper that gets no CPU in time therefore costs
-//! nothing. The threads start with the first job that has several parts.
+//! nothing. The threads start with the first job that can use them.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   SET a │ MULTI · SET b · SET c · EXEC │ SET d │ MULTI · SET e ‡ the end of the input so far
-//!   └────────── one batch, without MULTI and EXEC ┘         └ kept until its EXEC
+//!   └────────── one batch, without MULTI and EXEC ┘         └ copied, and kept until its EXEC
 //! ```
 //!
 //! A batch owns its bytes, so it can be applied while more input is scanned. Memory is that of the batches that have not been
@@ -66,6 +66,23 @@ impl Batch {
         let found = commands[self.1.clone()].iter().cloned();
         found.map(|(at, args, start)| Logged { args: Args::new(&bytes[at], &ranges[args], true), start }).collect()
     }
+
+    /// The same commands, without keeping the rest of their input in memory.
+    fn copy(&self) -> Batch {
+        let (from, found) = (&*self.0, &self.0.commands[self.1.clone()]);
+        let mut to = Input {
+            bytes: Vec::with_capacity(found.iter().map(|(at, ..)| at.len()).sum()),
+            ranges: Vec::with_capacity(found.iter().map(|(_, args, _)| args.len()).sum()),
+            commands: Vec::with_capacity(found.len()),
+        };
+        for (at, args, start) in found.iter().cloned() {
+            let (byte, range) = (to.bytes.len(), to.ranges.len());
+            to.bytes.extend_from_slice(&from.bytes[at]);
+            to.ranges.extend_from_slice(&from.ranges[args]);
+            to.commands.push((byte..to.bytes.len(), range..to.ranges.len(), start));
+        }
+        Batch(Arc::new(to), 0..found.len())
+    }
 }
 
 /// See the module's documentation.
@@ -122,11 +139,66 @@ impl Batches {
         let (count, input) = (input.commands.len(), Arc::new(input));
         let batch = |commands: Range<usize>| (!commands.is_empty()).then(|| Batch(input.clone(), commands));
         // An operation whose EXEC a crash has cut off must not be half executed.
-        self.open.extend(batch(complete..count));
+        self.open.extend(batch(complete..count).as_ref().map(Batch::copy));
         let mut first = 0;
         let parts = ends.into_iter().map(|(end, next)| {
             batch(std::mem::replace(&mut first, end)..end).map(Scanned::Commands).into_iter().chain(next)
         });
         parts.flatten().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn log(lines: &[&str]) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for line in lines {
+            match line.starts_with('#') {
+                true => bytes.extend(line.bytes().chain(*b"\r\n")),
+                false => resp::encode::command(&mut bytes, &Vec::from_iter(line.split(' ').map(str::as_bytes))),
+            }
+        }
+        bytes
+    }
+
+    #[test]
+    fn the_parts_are_the_same_for_input_of_any_size() {
+        let writer = format!("#{}:7.2.0", crate::origin::FIELD);
+        let bytes = log(&["INCR a", "MULTI", "INCR b", &writer, "INCR c", "EXEC", "INCR d", "MULTI", "INCR e"]);
+        for size in 1..=bytes.len() {
+            let (mut batches, mut seen) = (Batches::new(0), Vec::new());
+            for chunk in bytes.chunks(size).chain([&b"?"[..]]) {
+                batches.scanner.feed(chunk);
+                for part in batches.scan() {
+                    match part {
+                        Scanned::Commands(batch) => seen.extend(
+                            batch
+                                .commands()
+                                .iter()
+                                .map(|it| format!("{} {}", it.args.at(1).escape_ascii(), it.start.operation)),
+                        ),
+                        Scanned::Writer(_) => seen.push("writer".to_owned()),
+                        Scanned::Damage(_) => seen.push("damage".to_owned()),
+                    }
+                }
+            }
+            let after = 92 + writer.len() + 2;
+            assert_eq!(seen, ["a 0", "writer", "b 21", "c 21", &format!("d {after}"), "damage"], "{size}");
+        }
+    }
+
+    #[test]
+    fn an_open_transaction_keeps_only_its_commands() {
+        let (mut batches, note) = (Batches::new(0), format!("#{}", "n".repeat(100)));
+        for lines in [["MULTI", "INCR a", &note], [&note, "INCR b", &note]] {
+            batches.scanner.feed(&log(&lines));
+            assert!(batches.scan().is_empty());
+        }
+        assert_eq!(
+            batches.open.iter().map(|batch| batch.0.bytes.capacity()).sum::<usize>(),
+            2 * log(&["INCR a"]).len()
+        );
     }
 }

@@ -218,13 +218,21 @@ impl Target for Restore<'_> {
         let mut fail = |command: &Logged<'_>, refusal| {
             Err(format!("at offset {}: {}", command.start.operation, refused(command.args, refusal)))
         };
-        log.scanner.feed(bytes);
-        log.scan().into_iter().try_for_each(|part| match part {
-            Scanned::Commands(batch) => replay.apply(executor, &batch.commands(), &mut NoOtherClients, &mut fail),
-            Scanned::Writer(_) => Ok(()),
-            Scanned::Damage(_) => {
-                Err(format!("the stream has no valid command at offset {}", log.scanner.good_up_to()))
+        // Scanned commands take more memory than their bytes.
+        for chunk in bytes.chunks(1 << 20) {
+            log.scanner.feed(chunk);
+            for part in log.scan() {
+                match part {
+                    Scanned::Commands(batch) => {
+                        replay.apply(executor, &batch.commands(), &mut NoOtherClients, &mut fail)?;
+                    }
+                    Scanned::Writer(_) => {}
+                    Scanned::Damage(_) => {
+                        return Err(format!("the stream has no valid command at offset {}", log.scanner.good_up_to()));
+                    }
+                }
             }
-        })
+        }
+        Ok(())
     }
 }

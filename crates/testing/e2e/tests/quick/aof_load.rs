@@ -145,3 +145,24 @@ fn failing_commands_and_a_cut_transaction_have_the_effects_of_a_load_one_by_one(
         assert_eq!(observed(&aof, threads, true), expected, "{threads} threads");
     }
 }
+
+#[test]
+fn a_flush_of_many_pieces_is_loaded_whole_or_not_at_all() {
+    e2e::rubellite_only!("threads");
+    let value = "v".repeat(500_000);
+    let set = |name: &str, n| words(&format!("SET {name}:{n} {value}"));
+    for threads in ["1", "2"] {
+        let mut server = Server::start(&[&AOF[..], &["--appendfsync", "always", "--threads", threads]].concat());
+        let mut commands = Vec::from_iter((0..5).map(|n| set("alone", n)));
+        commands.extend([words("MULTI")].into_iter().chain((0..16).map(|n| set("inside", n))).chain([words("EXEC")]));
+        server.connect().pipeline(&commands).expect("the server answers");
+        let digest = dataset::digest(&server);
+        server.kill_and_restart();
+        assert_eq!(dataset::digest(&server), digest, "{threads} threads");
+        server.kill();
+        let file = std::fs::File::options().write(true).open(server.file("appendonlydir/appendonly.aof.1.incr.aof"));
+        file.and_then(|file| file.set_len(10_000_000)).expect("the increment is cut");
+        server.boot();
+        assert_eq!(server.run("DBSIZE").integer(), 5, "{threads} threads");
+    }
+}
