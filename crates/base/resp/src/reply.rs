@@ -19,6 +19,7 @@
 //! Costs: small integers, statuses and short bulks reserve once and are a few fixed-size stores; a
 //! deferred header of ten or more elements moves what stands in its block once.
 
+use std::hint::cold_path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -109,7 +110,10 @@ impl Reply {
     #[inline]
     pub fn error_at(&self, at: usize) -> Option<&[u8]> {
         match self.bytes.piece(at) {
-            [b'-', text @ ..] => text.split(|byte| *byte == b'\r').next(),
+            [b'-', text @ ..] => {
+                cold_path();
+                text.split(|byte| *byte == b'\r').next()
+            }
             _ => None,
         }
     }

@@ -14,6 +14,7 @@
 //! - [`crc16`], [`crc64`], [`lzf`]: the checksums and the compression of the formats.
 //! - [`defrag`]: moving allocations out of sparsely used pages, in bounded steps.
 //! - [`footprint`]: the memory that a structure owns, as a running sum.
+//! - [`hint`]: branch hints.
 //! - [`hyperloglog`]: cardinality estimation.
 //! - [`murmur`]: the fixed hashes of HyperLogLogs, filters and sketches.
 //! - [`pace`]: yielding while a huge value is freed.
@@ -46,6 +47,7 @@ pub mod footprint;
 pub mod frames;
 pub mod glob;
 pub mod hash;
+pub mod hint;
 pub mod hyperloglog;
 pub mod intset;
 pub mod item;

@@ -9,6 +9,8 @@ use std::hash::{BuildHasher, Hash};
 
 use smallvec::{Array, SmallVec};
 
+use crate::hint::unlikely;
+
 /// A sequence with room for at most this many elements is left alone.
 const SMALL: usize = 256;
 /// The same for hash tables, of which every shard has several.
@@ -25,7 +27,7 @@ macro_rules! trim {
         impl<$($generics)*> Trim for $collection {
             #[inline]
             fn trim(&mut self) {
-                if self.capacity() > $small && self.len() < self.capacity() / 4 {
+                if unlikely(self.capacity() > $small) && self.len() < self.capacity() / 4 {
                     self.shrink_to(2 * self.len());
                 }
             }

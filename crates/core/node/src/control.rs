@@ -16,6 +16,7 @@ use config::directives::replication::Durability;
 use config::directives::snapshot::{RdbCompatibleWith, RdbVersionCheck};
 use keyspace::{ShardMap, UnixMillis};
 use session::pubsub::Subscriber;
+use structures::hint::unlikely_some;
 use value::Limits;
 
 pub use replication::Role;
@@ -290,7 +291,7 @@ impl Control {
     /// Whether an atomic slot migration holds back the writes to some slot.
     #[inline]
     pub fn holds_slots(&self) -> bool {
-        self.cluster.as_ref().is_some_and(|view| view.jobs().iter().any(|job| job.hold.is_some()))
+        unlikely_some(self.cluster.as_ref()).is_some_and(|view| view.jobs().iter().any(|job| job.hold.is_some()))
     }
 
     /// Has accesses of keys counted as the configuration says.

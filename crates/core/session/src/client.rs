@@ -8,6 +8,7 @@ use acl::UserId;
 use keyspace::{DbIndex, UnixMillis};
 use resp::reply::{Proto, Reply};
 use structures::hash::Set;
+use structures::hint::{unlikely, unlikely_some};
 
 use crate::pubsub::Kind;
 use crate::{ClientInfo, Flag, Input, Multi, Obstacle, ReplyQueue, Request, Tracks, Wait, WatchSet};
@@ -177,9 +178,9 @@ impl Client {
     }
 
     /// What its request waits for, if it is suspended.
-    #[inline]
+    #[inline(always)]
     pub fn wait(&self) -> Option<&Wait> {
-        self.request.wait.as_ref()
+        unlikely_some(self.request.wait.as_ref())
     }
 
     /// The same together with the output, for a caller that may answer the request.
@@ -297,8 +298,10 @@ impl Client {
     /// The same as soon as its output has been sent.
     #[inline]
     pub fn will_rest(&self) -> bool {
-        let expects =
-            self.info.is(Flag::PubSub) || self.info.is(Flag::Monitor) || self.tracks.is_some() || self.waits_for_keys();
+        let expects = self.info.is(Flag::PubSub)
+            || self.info.is(Flag::Monitor)
+            || unlikely(self.tracks.is_some())
+            || self.waits_for_keys();
         expects && self.reply_mode == ReplyMode::On && !self.close_after_reply && !self.close_asap
     }
 

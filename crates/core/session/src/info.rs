@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, Ordering};
 use crate::pubsub::{Line, Subscriber};
 use keyspace::WaitEntry;
 use parking_lot::Mutex;
+use structures::hint::unlikely;
 
 /// What sort of peer a client is; the letter in CLIENT LIST and the class of its output buffer limit follow from it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -204,8 +205,9 @@ impl ClientInfo {
     }
 
     /// Whether a fact holds.
+    #[inline(always)]
     pub fn is(&self, flag: Flag) -> bool {
-        self.flags.load(Ordering::Relaxed) & flag as u32 != 0
+        unlikely(self.flags.load(Ordering::Relaxed) & flag as u32 != 0)
     }
 
     /// States a fact; true when it did not hold before. Of several threads one is told so.

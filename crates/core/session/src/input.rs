@@ -5,6 +5,7 @@ use std::ops::{Deref, DerefMut};
 use keyspace::UnixMillis;
 use resp::args::ArgRange;
 use resp::request::Parser;
+use structures::hint::cold_path;
 
 use crate::import_window::ImportWindow;
 
@@ -65,6 +66,7 @@ impl Input {
         if consumed == bytes.len() {
             bytes.clear();
         } else {
+            cold_path();
             bytes.drain(..consumed);
         }
         (self.counted, self.bytes) = (bytes.len(), bytes);

@@ -17,6 +17,7 @@ use std::sync::{Arc, OnceLock};
 use journal::{Level, Levels, Progress};
 use resp::error::Error;
 use resp::reply::Reply;
+use structures::hint::unlikely_some;
 
 /// Set by the disk thread if the file that a reply waits for cannot be written.
 pub type SaveFailure = Arc<OnceLock<Error>>;
@@ -141,8 +142,9 @@ impl ReplyQueue {
     /// How many bytes may be sent from an output buffer of `len` bytes.
     #[inline]
     pub fn sendable(&self, len: usize) -> usize {
-        let len = self.files.front().map_or(len, |hold| len.min(hold.reply.start.saturating_sub(self.sent) as usize));
-        self.holds.front().map_or(len, |hold| len.min(hold.start.saturating_sub(self.sent) as usize))
+        let len = unlikely_some(self.files.front())
+            .map_or(len, |hold| len.min(hold.reply.start.saturating_sub(self.sent) as usize));
+        unlikely_some(self.holds.front()).map_or(len, |hold| len.min(hold.start.saturating_sub(self.sent) as usize))
     }
 
     /// `n` bytes were sent and removed from the output buffer.

@@ -25,6 +25,7 @@ use engine::lease::Attempt;
 use engine::wait_queue::Conflict;
 use keyspace::{ShardId, UnixMillis, WaitEntry};
 use resp::args::OwnedArgs;
+use structures::hint::unlikely_some;
 
 /// Why a request is suspended. The client's further input is not executed meanwhile.
 #[derive(Debug)]
@@ -132,9 +133,9 @@ impl Request {
     }
 
     /// What earlier tries have left, if anything.
-    #[inline]
+    #[inline(always)]
     pub fn progress(&self) -> Option<&Progress> {
-        self.progress.as_deref()
+        unlikely_some(self.progress.as_deref())
     }
 
     /// The same, for a change.

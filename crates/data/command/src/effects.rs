@@ -18,6 +18,7 @@ use journal::{Kind, Operation};
 use keyspace::DbIndex;
 use resp::args::Args;
 use resp::reply::Reply;
+use structures::hint::{unlikely, unlikely_some};
 
 use crate::row::Row;
 
@@ -154,7 +155,7 @@ impl Effects {
     pub fn begin(&mut self, args: &Args<'_>, awake: bool) {
         self.first = self.operation.len();
         self.asleep = !awake;
-        if let Some(memory) = args.memory() {
+        if let Some(memory) = unlikely_some(args.memory()) {
             self.memory = Some(memory.clone());
         }
     }
@@ -219,7 +220,7 @@ impl Effects {
             Propagate::Verbatim if self.dirty > 0 || self.forced => self.record_verbatim(db, row, args),
             Propagate::Verbatim => {}
         }
-        if self.memory.is_some() {
+        if unlikely(self.memory.is_some()) {
             self.memory = None;
         }
         self.first

@@ -17,6 +17,7 @@
 //! [`Registry::by_fullname`], which is how replication and AOF loading understand it.
 
 use resp::Args;
+use structures::hint::{cold_path, unlikely};
 
 use crate::row::{Flags, Row};
 use crate::table;
@@ -179,6 +180,7 @@ impl Registry {
         if !self.containers[id.index()] {
             return Lookup::Found(id);
         }
+        cold_path();
         match args.get(1) {
             None => Lookup::Found(id),
             Some(name) => match self.subcommand(id, name) {
@@ -274,7 +276,7 @@ impl Registry {
         let mut at = place(parent, name, word);
         loop {
             let slot = self.slots[at];
-            if slot.id == EMPTY {
+            if unlikely(slot.id == EMPTY) {
                 return None;
             }
             let id = usize::from(slot.id);

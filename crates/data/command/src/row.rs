@@ -25,6 +25,8 @@
 
 pub mod arg;
 
+use structures::hint::unlikely;
+
 use crate::keyspec::{Channels, Databases, KeyRule, KeySpec, Legacy, Plan};
 use crate::traits::{Permit, Traits};
 
@@ -533,9 +535,9 @@ impl Row {
         self.flags.contains(flag)
     }
 
-    #[inline]
+    #[inline(always)]
     pub const fn is(&self, what: Traits) -> bool {
-        self.traits.contains(what)
+        unlikely(self.traits.contains(what))
     }
 
     /// All ACL categories: the written ones and those that the flags imply.

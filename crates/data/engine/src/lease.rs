@@ -17,6 +17,7 @@
 use std::sync::Arc;
 
 use keyspace::{DbIndex, Shard, Space, UnixMillis};
+use structures::hint::{cold_path, unlikely};
 
 use crate::Engine;
 pub use crate::attempt::Attempt;
@@ -132,7 +133,7 @@ impl<'e> Lease<'e> {
 
     #[inline(never)]
     fn come_in(&mut self, attempt: &mut Attempt) -> Taken {
-        if self.global.is_some() && !self.batch.is_open || attempt.waits_for_global_lock() {
+        if unlikely(self.global.is_some() && !self.batch.is_open || attempt.waits_for_global_lock()) {
             return self.lock_globally(attempt, attempt.pins_journal);
         }
         if self.batch.is_open || self.entered && self.engine.gate.global_lock_wanted() {
@@ -155,6 +156,7 @@ impl<'e> Lease<'e> {
                 self.entered = true;
                 return Taken::Yes;
             }
+            cold_path();
             if pass.is_none() {
                 attempt.move_to(Queue::Gate(gate.clone()));
             }
@@ -167,7 +169,7 @@ impl<'e> Lease<'e> {
     /// Takes shards, in ascending order; the lease has entered, and has not left the gate when the answer is `Yes`.
     pub fn take(&mut self, ids: &[ShardId], attempt: &mut Attempt) -> Taken {
         attempt.heat.note_use(ids);
-        if self.global.is_some() {
+        if unlikely(self.global.is_some()) {
             attempt.leave();
             return Taken::Yes;
         }
@@ -179,7 +181,7 @@ impl<'e> Lease<'e> {
             return Taken::Yes;
         }
         self.drop_shards();
-        if attempt.parked >= FEW_PARKS && self.is_starved(attempt) {
+        if unlikely(attempt.parked >= FEW_PARKS) && self.is_starved(attempt) {
             return self.take_global_lock_after_all(attempt);
         }
         let turn = attempt.turn();
@@ -312,7 +314,7 @@ impl<'e> Lease<'e> {
 
     /// The long operation is over; the lease keeps what it has.
     pub fn end_long(&mut self) {
-        if std::mem::take(&mut self.long) {
+        if unlikely(std::mem::take(&mut self.long)) {
             self.engine.gate.end_long(self.me);
             // The next long operation of a pipeline is younger than the requests for the global lock that wait now.
             self.wishes = self.engine.gate.wishes();
@@ -570,7 +572,7 @@ impl<'e> Lease<'e> {
     #[inline(always)]
     fn tick(&mut self) {
         self.operations += 1;
-        if self.operations >= UNITS_PER_CLOCK {
+        if unlikely(self.operations >= UNITS_PER_CLOCK) {
             self.operations = 0;
             self.now = self.engine.now();
         }

@@ -28,6 +28,7 @@ use journal::{Journal, Kind};
 use keyspace::{Changes, Db, DbIndex, Deletion, Key, OnExpired, Space, SpaceStats, Undo, UnixMillis, WaitEntry};
 use resp::args::Args;
 use resp::reply::Reply;
+use structures::hint::{cold_path, unlikely, unlikely_some};
 use structures::trim::Trim;
 use value::Value;
 
@@ -266,15 +267,15 @@ impl<'u> Operation<'u> {
 
     /// Goes on with the operation that `scratch` holds.
     #[inline(always)]
-    pub fn resume(space: Space<'u>, sink: &'u dyn Sink, scratch: &'u mut Scratch, random: &'u mut Random) -> Self {
-        let mut operation = Operation { space, sink, is_logged: sink.is_awake(), scratch, random };
-        if operation.space.clock.lfu {
-            operation.space.coin = operation.random.draw() as u32;
+    pub fn resume(mut space: Space<'u>, sink: &'u dyn Sink, scratch: &'u mut Scratch, random: &'u mut Random) -> Self {
+        // The result is built last, because changing it afterwards would copy it.
+        if unlikely(space.clock.lfu) {
+            space.coin = random.draw() as u32;
         }
-        if operation.scratch.undo.is_some() {
-            std::mem::swap(&mut operation.space.undo, &mut operation.scratch.undo);
+        if scratch.undo.is_some() {
+            std::mem::swap(&mut space.undo, &mut scratch.undo);
         }
-        operation
+        Operation { is_logged: sink.is_awake(), space, sink, scratch, random }
     }
 
     /// Interrupts the operation: what it has gathered stays in its scratch.
@@ -310,13 +311,13 @@ impl<'u> Operation<'u> {
             env: call.env,
             random: self.random,
         };
-        let done: Done = match &call.env.interceptor {
+        let done: Done = match unlikely_some(call.env.interceptor.as_ref()) {
             None => (call.handler)(&mut context),
             Some(interceptor) => interceptor.call(call.handler, &mut context),
         };
         context.gather_notes();
         let first = effects.settle(self.space.db, call.row, &call.args);
-        if !self.space.expired.is_empty() {
+        if unlikely(!self.space.expired.is_empty()) {
             // Keys whose time had come: their end comes before what the command has done.
             let own = effects.operation.len();
             note_expired(&mut self.space, &mut effects.operation, events, ready, call.env, self.is_logged);
@@ -329,11 +330,13 @@ impl<'u> Operation<'u> {
             Ok(()) => Ok(()),
             Err(Stop::Error(error)) => {
                 debug_assert!(effects.dirty == 0, "{} answered an error after a change", call.row.fullname);
+                cold_path();
                 reply.truncate(mark);
                 reply.error(&error);
                 Ok(())
             }
             Err(Stop::Block(block)) => {
+                cold_path();
                 debug_assert!(
                     effects.dirty == 0 || effects.propagate != Propagate::Verbatim,
                     "{} blocked after a change that nobody is told of",
@@ -343,12 +346,12 @@ impl<'u> Operation<'u> {
                 Err(block)
             }
         };
-        if later.is_some() || effects.later.is_some() {
+        if unlikely(later.is_some() || effects.later.is_some()) {
             *later = effects.later.take();
         }
         if !effects.is_empty() {
             *dirty += effects.dirty;
-            if !effects.events.is_empty() || !effects.ready.is_empty() {
+            if unlikely(!effects.events.is_empty() || !effects.ready.is_empty()) {
                 events.append(&mut effects.events);
                 ready.append(&mut effects.ready);
             }
@@ -507,7 +510,7 @@ impl<'u> Operation<'u> {
     /// The same for an operation that is not to be moved; what it holds goes with it.
     #[inline(always)]
     pub fn commit_in_place(&mut self, hooks: &mut dyn Hooks) -> Committed {
-        if self.space.undo.is_some() {
+        if unlikely(self.space.undo.is_some()) {
             self.keep();
         }
         // As in Redis, a client's cached copy is invalidated before the client gets the events and messages about the
@@ -515,7 +518,7 @@ impl<'u> Operation<'u> {
         let mut end = self.append(hooks);
         self.tell_changes(hooks, end, None);
         self.notify(hooks, end);
-        if !self.scratch.ready.is_empty() {
+        if unlikely(!self.scratch.ready.is_empty()) {
             self.serve(hooks, &mut end);
         }
         self.tidy(hooks);
@@ -598,7 +601,7 @@ impl<'u> Operation<'u> {
     /// Sends the events and messages of what has been appended up to `end`.
     #[inline(always)]
     fn notify(&mut self, hooks: &mut dyn Hooks, end: Option<u64>) {
-        if self.scratch.has_notifications() {
+        if unlikely(self.scratch.has_notifications()) {
             self.scratch.send_notifications(hooks, end.unwrap_or_else(|| self.sink.end()));
         }
     }

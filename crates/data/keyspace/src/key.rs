@@ -1,6 +1,7 @@
 //! Names of keys and places: which shard, which slot.
 
 use structures::crc16;
+use structures::hint::unlikely;
 use structures::table::reverse_cursor;
 
 /// A shard's number, `0 .. shards`.
@@ -73,7 +74,7 @@ impl ShardMap {
     #[inline(always)]
     pub(crate) fn hash(self, name: &[u8]) -> u64 {
         let hash = structures::hash::hash(name);
-        if self.by_slot { hash & !SLOT_BITS | u64::from(crc16::slot(name)) } else { hash }
+        if unlikely(self.by_slot) { hash & !SLOT_BITS | u64::from(crc16::slot(name)) } else { hash }
     }
 
     /// The shard of the key with this name.

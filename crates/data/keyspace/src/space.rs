@@ -11,6 +11,7 @@ use bytes::Bytes;
 use resp::error::{self, Error};
 use smallvec::SmallVec;
 use structures::entry::{Entry, Payload};
+use structures::hint::unlikely;
 use structures::table::Found;
 use value::{StringRef, Typed, Value};
 
@@ -512,7 +513,7 @@ impl<'a> Space<'a> {
             Ok(view) => Some(view),
             Err(space) => {
                 space.stats.misses += 1;
-                if space.wanted.misses {
+                if unlikely(space.wanted.misses) {
                     space.notes.push((Note::Miss, space.db, key.bytes.into()));
                 }
                 None
@@ -600,7 +601,7 @@ impl<'a> Space<'a> {
             |space| {
                 let table = space.shards[space.position_of(key)].1.dbs[space.db.index()].tables.of(key.hash);
                 let view = View(table.find_inline(key.hash, key.bytes).ok_or(false)?);
-                if view.is_expired(space.now) && space.on_expired != OnExpired::Obey {
+                if unlikely(view.is_expired(space.now)) && space.on_expired != OnExpired::Obey {
                     return Err(true);
                 }
                 space.stats.hits += hits;

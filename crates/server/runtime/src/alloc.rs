@@ -191,7 +191,7 @@ unsafe impl GlobalAlloc for Allocator {
         block.cast()
     }
 
-    #[inline]
+    #[inline(never)]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         // SAFETY: the caller promises that the block came from here with this layout.
         unsafe { je::sdallocx(block.cast(), layout.size(), flags(layout) | RELOCATING.get()) };

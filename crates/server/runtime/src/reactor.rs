@@ -51,6 +51,7 @@ use std::os::fd::{AsFd, AsRawFd};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use structures::hint::{unlikely, unlikely_some};
 use tls::Caller;
 
 pub use balance::Placement;
@@ -240,7 +241,7 @@ fn mark(
     let token = event.socket.token;
     let Some(Some(conn)) = conns.get_mut(token) else { return };
     // A TLS handshake also continues on input.
-    if conn.connecting || (event.may_write && conn.full) {
+    if unlikely(conn.connecting || (event.may_write && conn.full)) {
         conn.full = false;
         flush.push(token);
     }
@@ -278,7 +279,7 @@ impl Core {
     /// Serves what the last poll has found, and what is due.
     fn turn<H: Handler + ?Sized>(&mut self, handler: &mut H) {
         self.take_events();
-        let woken = self.inbox.waker().take();
+        let woken = unlikely(self.inbox.waker().take());
         if woken {
             self.crowd.iter_mut().for_each(Crowd::hurry);
             self.welcome(handler);
@@ -292,7 +293,7 @@ impl Core {
         }
         if let Some(deadline) = handler.deadline() {
             let now = clock::unix_ms();
-            if deadline <= now {
+            if unlikely(deadline <= now) {
                 handler.timeout(now, self);
             }
         }
@@ -310,11 +311,11 @@ impl Core {
     fn timeout<H: Handler + ?Sized>(&mut self, handler: &H) -> Option<Duration> {
         let until = |at: i64| Duration::from_millis(at.saturating_sub(clock::unix_ms()).max(0) as u64);
         let mut timeout = handler.deadline().map(until);
-        if self.low_water.is_some() {
+        if unlikely(self.low_water.is_some()) {
             self.mind_mark();
             timeout = Some(timeout.map_or(low_water::LONGEST, |timeout| timeout.min(low_water::LONGEST)));
         }
-        if !self.lingering.is_empty() {
+        if unlikely(!self.lingering.is_empty()) {
             self.lingering.sweep(Instant::now());
             timeout = Some(timeout.map_or(linger::PERIOD, |timeout| timeout.min(linger::PERIOD)));
         }
@@ -422,24 +423,24 @@ impl Core {
         self.lower_mark(token);
         let Some(Some(conn)) = self.conns.get_mut(token) else { return };
         conn.queued = false;
-        if let Some(crowd) = &mut self.crowd {
+        if let Some(crowd) = unlikely_some(self.crowd.as_mut()) {
             crowd.serve(&mut conn.served);
         }
         let mut is_lent = false;
         let mut read = 0;
         loop {
             let Some(Some(conn)) = self.conns.get_mut(token) else { return };
-            if conn.broken.is_some() && !handler.drains_input(token) {
+            if unlikely(conn.broken.is_some()) && !handler.drains_input(token) {
                 break;
             }
-            if !handler.wants_input(token) {
+            if unlikely(!handler.wants_input(token)) {
                 conn.paused = true;
                 break;
             }
             let resumes = std::mem::take(&mut conn.paused);
             let want = handler.want(token);
             let limit = if want > 0 { BIG_TURN_LIMIT } else { TURN_LIMIT };
-            if conn.readable && !conn.eof && read >= limit {
+            if unlikely(conn.readable && !conn.eof && read >= limit) {
                 conn.queued = true;
                 self.ready.push_back(token);
                 break;
@@ -467,10 +468,10 @@ impl Core {
         if let Some(Some(conn)) = self.conns.get_mut(token) {
             let want = handler.want(token);
             self.streams |= want > 0;
-            if conn.eof {
+            if unlikely(conn.eof) {
                 handler.input_ended(token);
             }
-            let has_ended = conn.eof || conn.broken.is_some();
+            let has_ended = unlikely(conn.eof || conn.broken.is_some());
             if has_ended || conn.hung_up && conn.paused {
                 handler.peer_closed(token);
             }
@@ -503,13 +504,13 @@ impl Core {
 
     fn settle<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) {
         let Some(Some(conn)) = self.conns.get_mut(token) else { return };
-        if token == self.running {
+        if unlikely(token == self.running) {
             self.flush.push(token);
             return;
         }
         // An attempt that hangs can be given up.
         let is_wanted = |handler: &C| !matches!(handler.verdict(token), Verdict::CloseNow | Verdict::Abort);
-        if conn.connecting && is_wanted(handler) && !self.finish_connecting(handler, token) {
+        if unlikely(conn.connecting) && is_wanted(handler) && !self.finish_connecting(handler, token) {
             return;
         }
         let Some(Some(conn)) = self.conns.get_mut(token) else { return };
@@ -531,14 +532,14 @@ impl Core {
             all_out &= !conn.full && conn.broken.is_none();
         }
         self.streams |= conn.full;
-        if let Some(why) = conn.broken {
+        if let Some(why) = unlikely_some(conn.broken) {
             if self.drain(handler, token) {
                 return;
             }
             handler.broken(token, why);
             return self.close(handler, token);
         }
-        if conn.full != conn.watches_room && (conn.full || !conn.stream.is_quiet_when_writable()) {
+        if unlikely(conn.full != conn.watches_room) && (conn.full || !conn.stream.is_quiet_when_writable()) {
             conn.watches_room = conn.full;
             let id = SocketId { event_loop: self.index, token };
             if lent(&mut self.poller).change(conn.stream.as_raw_fd(), id, conn.full).is_err() {
@@ -553,12 +554,12 @@ impl Core {
             Verdict::LingerAfterOutput if all_out => return self.linger(handler, token),
             Verdict::CloseAfterOutput | Verdict::LingerAfterOutput => {}
             Verdict::Keep => {
-                if conn.eof && wants_input && !conn.paused && (all_out || conn.full) {
+                if unlikely(conn.eof) && wants_input && !conn.paused && (all_out || conn.full) {
                     return self.close(handler, token);
                 }
             }
         }
-        if conn.paused && wants_input && !conn.queued {
+        if unlikely(conn.paused) && wants_input && !conn.queued {
             conn.queued = true;
             self.ready.push_back(token);
         }

@@ -23,6 +23,7 @@ use mio::event::Source;
 use mio::net::{TcpStream, UnixStream};
 use mio::{Interest, Registry, Token};
 use socket2::SockRef;
+use structures::hint::cold_path;
 use tls::Session;
 
 pub use secured::Secured;
@@ -130,7 +131,9 @@ impl Stream {
     /// Whether bytes that `send` took still wait for room in the socket.
     #[inline]
     pub fn has_unsent(&self) -> bool {
-        matches!(self, Stream::Tls(stream) if stream.session().has_unsent())
+        let Stream::Tls(stream) = self else { return false };
+        cold_path();
+        stream.session().has_unsent()
     }
 
     /// Sends what `send` took and the socket did not.
@@ -264,6 +267,7 @@ fn receive_from(fd: RawFd, buf: &mut Vec<u8>, room: usize) -> io::Result<usize> 
             unsafe { buf.set_len(len) };
             return Ok(n as usize);
         }
+        cold_path();
         let error = io::Error::last_os_error();
         if error.kind() != io::ErrorKind::Interrupted {
             return Err(error);
@@ -300,6 +304,7 @@ fn send_with(fd: RawFd, slices: &[IoSlice<'_>], flags: libc::c_int) -> io::Resul
         if n >= 0 {
             return Ok(n as usize);
         }
+        cold_path();
         let error = io::Error::last_os_error();
         if error.kind() != io::ErrorKind::Interrupted {
             return Err(error);

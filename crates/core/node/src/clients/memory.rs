@@ -15,6 +15,7 @@ use config::Config;
 use keyspace::{Account, Ledger};
 use log_text::Complaint;
 use session::{Client, ClientInfo, ClientKind, ClientRegistry, Flag};
+use structures::hint::cold_path;
 
 /// Output up to this counts for no limit.
 pub const STATIC_OUTPUT: usize = 16 * 1024;
@@ -98,6 +99,7 @@ impl ClientMemory {
         if !self.is_limited() {
             return false;
         }
+        cold_path();
         let is_new = self.is_new.load(Ordering::Relaxed) && self.is_new.swap(false, Ordering::Relaxed);
         let is_over = ledger.bytes(Account::Clients) > self.limit.load(Ordering::Relaxed);
         is_new || is_over && now() >= self.rests_until.load(Ordering::Relaxed)

@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use session::Mailbox;
 use session::pubsub::{PubSub, Subscriber, What};
+use structures::hint::unlikely;
 
 /// The clients that one executor has posted to, and the keys whose changes it has not broadcast yet.
 #[derive(Default)]
@@ -82,7 +83,7 @@ impl Owed {
 
     /// Takes the clients that have new posts.
     pub fn take(&self) -> Vec<Subscriber> {
-        match self.has_any() && self.any.swap(false, Ordering::Relaxed) {
+        match unlikely(self.has_any()) && self.any.swap(false, Ordering::Relaxed) {
             true => std::mem::take(&mut *self.to.lock()),
             false => Vec::new(),
         }

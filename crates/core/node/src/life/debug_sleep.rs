@@ -12,6 +12,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Condvar, Mutex};
+use structures::hint::unlikely;
 
 /// See the head of this file.
 #[derive(Default)]
@@ -35,7 +36,7 @@ impl DebugSleep {
     /// Returns when nobody sleeps.
     #[inline]
     pub fn wait(&self) {
-        if self.on.load(Ordering::Acquire) {
+        if unlikely(self.on.load(Ordering::Acquire)) {
             let mut asleep = self.asleep.lock();
             self.over.wait_while(&mut asleep, |asleep| *asleep);
         }

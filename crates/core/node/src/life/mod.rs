@@ -7,6 +7,8 @@ pub mod switches;
 
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicUsize, Ordering};
 
+use structures::hint::unlikely;
+
 use self::activity::Activity;
 use self::debug_sleep::DebugSleep;
 use self::shutdown::Shutdown;
@@ -61,7 +63,7 @@ impl Life {
 
     #[inline]
     pub fn is_over(&self) -> bool {
-        self.over.load(Ordering::Acquire)
+        unlikely(self.over.load(Ordering::Acquire))
     }
 
     /// The exit status of the process; 0 unless it stops because of a failure.
@@ -76,6 +78,6 @@ impl Life {
 
     #[inline]
     pub fn is_mute(&self) -> bool {
-        self.mute.load(Ordering::Acquire)
+        unlikely(self.mute.load(Ordering::Acquire))
     }
 }

@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use structures::hint::unlikely;
+
 /// One switch.
 #[derive(Debug)]
 pub struct Switch(AtomicBool);
@@ -12,9 +14,9 @@ impl Switch {
     }
 
     /// Whether it is on.
-    #[inline]
+    #[inline(always)]
     pub fn is_on(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
+        unlikely(self.0.load(Ordering::Relaxed))
     }
 
     /// Turns it on or off.

@@ -38,6 +38,7 @@ use resp::args::OwnedArgs;
 use resp::error::{self, Error};
 use resp::reply::{Proto, Reply};
 use session::Message;
+use structures::hint::unlikely;
 
 use crate::control::Pause;
 use crate::feature::Event;
@@ -111,10 +112,12 @@ fn send(executor: &Executor<'_>, migration: Arc<Migration>, order: Order) {
 /// Ends the migrations whose target has answered.
 #[inline]
 pub(crate) fn end_migrations(executor: &mut Executor<'_>) {
-    if !executor.pending.unsent.is_empty() {
+    if unlikely(!executor.pending.unsent.is_empty()) {
         send_ready(executor);
     }
-    if executor.pending.migrations.iter().any(|migration| migration.sent.get().is_some()) {
+    if unlikely(!executor.pending.migrations.is_empty())
+        && executor.pending.migrations.iter().any(|it| it.sent.get().is_some())
+    {
         end_answered(executor);
     }
 }

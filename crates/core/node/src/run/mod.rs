@@ -29,6 +29,7 @@ use engine::lease::Taken;
 use resp::args::Args;
 use session::{Client, Obstacle};
 use smallvec::SmallVec;
+use structures::hint::cold_path;
 
 use crate::handlers::Bound;
 
@@ -101,6 +102,9 @@ impl Outcome {
     /// What becomes of a request unless it has got its locks.
     #[inline(always)]
     pub(crate) fn unless_taken(taken: Taken, client: &Client) -> Result<(), Outcome> {
+        if taken != Taken::Yes {
+            cold_path();
+        }
         match taken {
             Taken::Yes => Ok(()),
             Taken::Again => Err(Outcome::Retry),

@@ -102,6 +102,7 @@ impl Executor<'_> {
     }
 
     /// Runs `EXEC`, and counts it.
+    #[inline(never)]
     pub(crate) fn run_exec(
         &mut self,
         client: &mut Client,

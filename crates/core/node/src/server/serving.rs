@@ -3,6 +3,7 @@
 use authority::clocks::Finding;
 use authority::monitored::Contact;
 use authority::{Lease, Reason, Verdict};
+use structures::hint::unlikely_some;
 
 use super::Server;
 use crate::control::{Control, Role};
@@ -46,7 +47,7 @@ impl Server {
     /// The lease that writes to keys need, if any.
     #[inline]
     fn write_lease(&self, control: &Control) -> Option<&Lease> {
-        self.cluster.as_ref().filter(|_| control.authority.needs_lease()).map(|node| node.lease())
+        unlikely_some(self.cluster.as_ref()).filter(|_| control.authority.needs_lease()).map(|node| node.lease())
     }
 
     /// Whether this cluster primary may have been replaced without knowing it.

@@ -31,6 +31,7 @@ use crate::run::execution::call::ControlTable;
 use crate::run::{Executor, OwnTask};
 use crate::server::Server;
 use stats::add;
+use structures::hint::unlikely;
 
 /// How often clients are looked after, while there are some that need it: idle ones, large buffers, soft limits.
 const CARE_MS: i64 = 100;
@@ -175,11 +176,11 @@ impl<'s> Worker<'s> {
                 crate::replication::watched::check_stall(&mut worker.executor, now);
             }
             (worker.arrival, worker.has_received) = (Some(now), true);
-            if client.pending_names.is_some() {
+            if unlikely(client.pending_names.is_some()) {
                 certificate::log_in(&mut worker.executor, client);
             }
             let has_new_input = worker.count_input(client) > 0;
-            if client.input.is_owned() && worker.executor.server.clients.memory.is_limited() {
+            if unlikely(client.input.is_owned()) && worker.executor.server.clients.memory.is_limited() {
                 client.note_input(client.input.len(), client.input.capacity());
                 worker.executor.server.weigh(worker.executor.counters, client);
             }
@@ -244,11 +245,11 @@ impl<'s> Worker<'s> {
             client.info.last_seen.store(now.0, Ordering::Relaxed);
         }
         self.spare_buffers.limit(client);
-        if self.spare_buffers.is_full {
+        if unlikely(self.spare_buffers.is_full) {
             self.care_due.get_or_insert_with(|| UnixMillis(self.executor.server.engine.now().0 + CARE_MS));
         }
         client.backlog.sent(n);
-        if client.memory.total > 0 && (was_counted || self.executor.server.clients.memory.is_limited()) {
+        if client.memory.total > 0 && unlikely(was_counted || self.executor.server.clients.memory.is_limited()) {
             self.executor.server.weigh(self.executor.counters, client);
         }
         if n > 0 && matches!(client.wait(), Some(Wait::Output(_))) {
@@ -427,7 +428,7 @@ impl<'s> Worker<'s> {
         self.turn_usage = pipeline::TurnUsage::default();
         self.executor.lease.release();
         crate::migrate::end_migrations(&mut self.executor);
-        if self.expiry.is_behind(server) {
+        if unlikely(self.expiry.is_behind(server)) {
             let mut attempt = self.executor.new_attempt(OwnTask::InPassing);
             self.expiry.catch_up(&mut self.executor, &mut attempt);
         }
@@ -451,7 +452,7 @@ impl<'s> Worker<'s> {
         self.tokens.trim();
         self.messages.trim();
         self.paused.trim();
-        if !self.wants_global_lock.is_empty() {
+        if unlikely(!self.wants_global_lock.is_empty()) {
             self.wants_global_lock.retain(|id| self.tokens.contains_key(id));
         }
         self.wants_global_lock.trim();
@@ -462,7 +463,7 @@ impl<'s> Worker<'s> {
     /// otherwise fill the memory with them.
     #[inline]
     fn drop_stale_timers(&mut self) {
-        if self.timers.len() > STALE_TIMERS + 4 * self.tokens.len() {
+        if unlikely(self.timers.len() > STALE_TIMERS + 4 * self.tokens.len()) {
             let (clients, tokens) = (&self.clients, &self.tokens);
             let known = |id: &u64| clients.get(*tokens.get(id)?)?.as_deref()?.wait()?.deadline();
             self.timers.retain(|Reverse((at, id))| known(id).is_some_and(|due| due <= *at));
@@ -679,7 +680,7 @@ impl<'s> Worker<'s> {
                 client.replies.epoch = self.executor.server.journal.epoch();
             }
             let waited = client.waits_for_keys();
-            if client.rests {
+            if unlikely(client.rests) {
                 waiting::take_posts(&mut self.executor, &mut client);
             }
             let served = waited && client.is_ready();
@@ -690,7 +691,7 @@ impl<'s> Worker<'s> {
             }
             self.at_work.pop();
 
-            if self.gone.contains(&token) {
+            if unlikely(!self.gone.is_empty()) && self.gone.contains(&token) {
                 self.gone.retain(|gone| *gone != token);
                 return self.forget(token, &mut client);
             }
@@ -698,7 +699,7 @@ impl<'s> Worker<'s> {
             client.input.end_turn();
             self.spare_buffers.limit(&mut client);
             client.info.output.store(client.out.len() as u64, Ordering::Relaxed);
-            if client.input.is_owned() || client.backlog.soft_limit_since.is_some() {
+            if unlikely(client.input.is_owned() || client.backlog.soft_limit_since.is_some()) {
                 client.note_input(client.input.len(), client.input.capacity());
                 self.care_soon();
             } else {

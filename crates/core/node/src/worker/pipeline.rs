@@ -15,6 +15,7 @@ use resp::args::{Args, OwnedArgs};
 use resp::error::Error;
 use resp::request::{Parser, RequestLimits};
 use session::{Client, Flag, Message, Wait};
+use structures::hint::{unlikely, unlikely_some};
 
 use super::ahead::{LONG, Stop};
 use super::{Turn, Worker};
@@ -150,7 +151,7 @@ impl<'s> Worker<'s> {
     /// an operation runs for long.
     pub(super) fn process(&mut self, client: &mut Client, turn: Option<&mut dyn Turn<'s>>) {
         // An import gets no replies, so it cannot be answered BUSY. It continues at the next wake.
-        if turn.is_none() && client.info.is(Flag::SlotImport) {
+        if unlikely(turn.is_none()) && client.info.is(Flag::SlotImport) {
             return self.executor.server.clients.mailboxes[client.info.thread]
                 .post(Message::Post { client: client.id() });
         }
@@ -158,11 +159,11 @@ impl<'s> Worker<'s> {
             self.answer_parked_command(client);
         }
         // One read may bring megabytes, and with them the end of a request that is too long.
-        if client.input.len() >= LONG && client.is_ready() {
+        if unlikely(client.input.len() >= LONG) && client.is_ready() {
             let control = self.executor.control();
             limits::check_input(&mut self.executor, &control, client);
         }
-        if !client.is_ready() {
+        if unlikely(!client.is_ready()) {
             self.note_wait(client);
             return;
         }
@@ -179,7 +180,7 @@ impl<'s> Worker<'s> {
         let mut at = 0;
         client.input.want = 0;
         client.out.limit = limits::longest_output(&control, client);
-        if client.input.is_owned() {
+        if unlikely(client.input.is_owned()) {
             client.note_input(input.len(), input.capacity());
         }
         let mut lent = turn.is_some().then(|| self.lend_core());
@@ -189,7 +190,7 @@ impl<'s> Worker<'s> {
                 None => executor.lease.begin_run(),
             }
             executor.begin_run();
-            if let (Some(args), Some(turn)) = (parked, &mut turn) {
+            if let (Some(args), Some(turn)) = (unlikely_some(parked), &mut turn) {
                 self.run_parked(executor, client, args, &mut **turn);
             }
         }
@@ -221,7 +222,7 @@ impl<'s> Worker<'s> {
                     && client.is_ready()
                 {
                     match (&mut lent, &mut turn) {
-                        _ if args.is_empty() => {
+                        _ if unlikely(args.is_empty()) => {
                             crate::replication::primary::heard(server, client);
                             cursor.advance();
                         }
@@ -243,7 +244,7 @@ impl<'s> Worker<'s> {
                 }
                 !cursor.requests.is_empty()
             };
-            if is_unfinished || matches!(stop, Stop::Error(_)) && !client.is_ready() {
+            if unlikely(is_unfinished || matches!(stop, Stop::Error(_)) && !client.is_ready()) {
                 // The client waits: what was understood of its later requests is forgotten until they are due.
                 client.input.parser = Parser::new();
                 ranges.clear();
@@ -279,13 +280,13 @@ impl<'s> Worker<'s> {
         }
 
         // A request with very many arguments is rare: what it took is not kept for the next one.
-        if ranges.capacity() > LARGE_REQUEST {
+        if unlikely(ranges.capacity() > LARGE_REQUEST) {
             ranges.shrink_to(LARGE_REQUEST);
         }
         self.ahead = ahead;
         client.input.put_back(input, at);
         client.input.ranges = ranges;
-        if !client.input.is_empty() && client.wait().is_none() {
+        if unlikely(!client.input.is_empty()) && client.wait().is_none() {
             limits::check_input(&mut self.executor, &control, client);
         }
         self.note_wait(client);
@@ -320,7 +321,7 @@ impl<'s> Worker<'s> {
     /// Between two requests: a client with too much output is closed, one with enough waits until it has read.
     #[inline]
     fn mind_output(&mut self, client: &mut Client) {
-        if limits::may_have_too_much(self.executor.server, client) {
+        if unlikely(limits::may_have_too_much(self.executor.server, client)) {
             limits::check_output(&mut self.executor, client);
         }
         if (limits::has_enough(client) && !client.backlog.is_stalled || limits::holds_too_much(client))

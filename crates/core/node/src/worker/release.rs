@@ -18,6 +18,7 @@ use super::{Turn, Worker};
 
 use crate::run::admission::limits;
 use stats::add;
+use structures::hint::unlikely;
 
 /// What waits for the journal on one thread.
 #[derive(Default)]
@@ -90,7 +91,7 @@ impl<'s> Worker<'s> {
     /// deferred requests after the iteration.
     pub(super) fn flush_and_release(&mut self, flushes_next: bool) {
         let (server, counters) = (self.executor.server, self.executor.counters);
-        if server.clients.owed(counters).has_any() && server.engine.tells_all() {
+        if unlikely(server.clients.owed(counters).has_any()) && server.engine.tells_all() {
             server.tracker(counters).broadcast();
         }
         let owed = server.clients.owed(counters).take();

@@ -3,6 +3,7 @@
 
 use resp::args::ArgRange;
 use session::Client;
+use structures::hint::cold_path;
 
 /// What all clients of one event loop may keep. Further ones allocate their buffers again for each request.
 const MOST: usize = 2 << 20;
@@ -27,6 +28,7 @@ impl SpareBuffers {
             self.bytes += bytes;
         } else {
             self.is_full = true;
+            cold_path();
             self.free(client);
         }
     }

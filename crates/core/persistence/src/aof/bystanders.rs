@@ -5,6 +5,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use structures::hint::unlikely;
+
 const NONE: u64 = 0;
 const SEVERAL: u64 = u64::MAX;
 
@@ -23,7 +25,7 @@ impl Bystanders {
     #[inline]
     pub fn add(&self, client: u64, counts: impl FnOnce() -> bool) {
         let known = self.0.load(Relaxed);
-        if known != SEVERAL && known != client && counts() {
+        if unlikely(known != SEVERAL && known != client) && counts() {
             self.0.store(if known == NONE { client } else { SEVERAL }, Relaxed);
         }
     }

@@ -15,6 +15,7 @@ use runtime::reactor::{DiskWork, Placement, Pool, Workload};
 use runtime::{ConnInfo, Connections, Handler, LimitedHandler, Reenter, Verdict, Waker, errno, log};
 use service::drive::flush;
 use session::{ClientInfo, Flag, Notify};
+use structures::hint::unlikely;
 
 /// How often a replica is given its next piece in one turn.
 const REFILLS: usize = 8;
@@ -50,7 +51,7 @@ impl<'s> EventLoop<'s, Worker<'s>> {
     #[inline]
     fn read_mail(&mut self, io: &mut dyn Reenter) -> bool {
         let has_mail = !self.server.clients.mailboxes[self.index].is_empty();
-        if has_mail {
+        if unlikely(has_mail) {
             io.inbox().take_wakeup();
             self.worker.read_mailbox(&mut InTurn { io, server: self.server, index: self.index });
         }

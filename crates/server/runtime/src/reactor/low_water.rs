@@ -8,6 +8,8 @@
 use std::os::fd::AsRawFd;
 use std::time::{Duration, Instant};
 
+use structures::hint::unlikely;
+
 use super::{Core, Stream};
 
 /// What has to be missing, and what has to have come in one turn.
@@ -28,7 +30,7 @@ pub(super) struct Mark {
 impl Core {
     /// At the end of a turn in which a connection has sent `read` bytes of an argument that lacks `missing` more.
     pub(super) fn raise_mark(&mut self, token: usize, read: usize, missing: usize) {
-        if missing >= LEAST_MISSING
+        if unlikely(missing >= LEAST_MISSING)
             && read >= LEAST_READ
             && self.low_water.is_none()
             && let Some(Some(conn)) = self.conns.get(token)
@@ -42,7 +44,7 @@ impl Core {
     /// Before a connection is read, or removed.
     #[inline]
     pub(super) fn lower_mark(&mut self, token: usize) {
-        if self.low_water.take_if(|mark| mark.token == token).is_some()
+        if unlikely(self.low_water.take_if(|mark| mark.token == token).is_some())
             && let Some(Some(conn)) = self.conns.get_mut(token)
         {
             set(&conn.stream, 1);

@@ -33,6 +33,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use structures::hint::{cold_path, unlikely};
 
 pub use self::monitor::Workload;
 use super::balance::MOST_SHARED;
@@ -179,12 +180,12 @@ impl<H: Handler + Send> Pool<H> {
         let (mut mine, mut seen, mut thread) = (Vec::<Assigned>::new(), 0, Running { me, poller, now: 0 });
         while !self.is_over.load(SeqCst) {
             let assignments = self.assignments.load(SeqCst);
-            if std::mem::replace(&mut seen, assignments) != assignments {
+            if unlikely(std::mem::replace(&mut seen, assignments) != assignments) {
                 mine.clear();
                 mine = self.assigned_to(me);
             }
             thread.now = clock::monotonic_ns();
-            if thread.poller.as_ref().is_some_and(|poller| poller.first_of_several_loops().is_some()) {
+            if unlikely(thread.poller.as_ref().is_some_and(|poller| poller.first_of_several_loops().is_some())) {
                 self.serve_in_order(&mut thread, &mut mine);
             }
             for assigned in &mut mine {
@@ -197,7 +198,7 @@ impl<H: Handler + Send> Pool<H> {
             self.iterate_woken(&mut thread, &mut mine);
             let is_due = disk.is_due();
             let is_postponed = is_due && disk.postpone();
-            if !is_postponed && (is_due || mine.iter().any(|it| it.awaits_disk_work)) {
+            if !is_postponed && unlikely(is_due || mine.iter().any(|it| it.awaits_disk_work)) {
                 self.work_on_disk(&mut thread, &mut mine, disk);
                 self.iterate_woken(&mut thread, &mut mine);
             }
@@ -302,7 +303,7 @@ impl<H: Handler + Send> Pool<H> {
         let Some(mut state) = event_loop.state.try_lock() else { return };
         if let (Some(handler), core) = &mut *state {
             std::mem::swap(&mut core.poller, thread.poller);
-            if event_loop.inbox.waker().thread() != me {
+            if unlikely(event_loop.inbox.waker().thread() != me) {
                 core.move_sockets(me);
                 thread.now = clock::monotonic_ns();
             }
@@ -316,7 +317,7 @@ impl<H: Handler + Send> Pool<H> {
                 }
             }
             self.finish(thread, index);
-            let is_over = handler.is_over();
+            let is_over = unlikely(handler.is_over());
             if is_over {
                 core.finish(handler);
             } else if matches!(step, Step::Input) {
@@ -334,6 +335,7 @@ impl<H: Handler + Send> Pool<H> {
                 }
             }
         } else if let Some(poller) = thread.poller {
+            cold_path();
             poller.ready.retain(|event| event.socket.event_loop != index);
             event_loop.inbox.waker().take();
         }
@@ -341,7 +343,7 @@ impl<H: Handler + Send> Pool<H> {
         // Orders the unlock before the load, as `assign` orders its store before the other thread's `try_lock`.
         std::sync::atomic::fence(SeqCst);
         let owner = event_loop.assigned.load(SeqCst);
-        if owner != me {
+        if unlikely(owner != me) {
             self.assignments.fetch_add(1, SeqCst);
             self.threads[owner].alarm.ring();
         }

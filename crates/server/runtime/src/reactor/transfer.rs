@@ -3,6 +3,8 @@
 use std::io::{self, IoSlice};
 use std::os::fd::AsRawFd;
 
+use structures::hint::{cold_path, unlikely};
+
 use super::zero_copy::{self, ZeroCopySender};
 use super::{Conn, MAX_SLICES, READ_SIZE, Stream};
 use crate::stream::{part, send_first};
@@ -24,7 +26,7 @@ const SEND_STEP: usize = 192 * 1024;
 #[inline(always)]
 pub(super) fn fill(conn: &mut Conn, input: &mut Vec<u8>, want: usize) -> usize {
     let free = input.capacity() - input.len();
-    let room = if want > 0 {
+    let room = if unlikely(want > 0) {
         // Little but the argument, so that its buffer can become the value.
         let room = want.min(BIG_STEP.max(input.len() * BIG_TRUST));
         // Growing may move all that has come: it is done once the end is believed, and before that only when it must be.
@@ -36,13 +38,14 @@ pub(super) fn fill(conn: &mut Conn, input: &mut Vec<u8>, want: usize) -> usize {
     } else {
         // A long argument that is there is not moved for the few bytes behind it.
         let least = if input.len() > READ_SIZE { 1 } else { LEAST_ROOM };
-        if free < least {
+        if unlikely(free < least) {
             input.reserve(READ_SIZE);
         }
         input.capacity() - input.len()
     };
     match conn.stream.receive(input, room) {
         Ok(0) => {
+            cold_path();
             conn.eof = true;
             conn.readable = false;
             0
@@ -55,12 +58,11 @@ pub(super) fn fill(conn: &mut Conn, input: &mut Vec<u8>, want: usize) -> usize {
             }
             n
         }
-        Err(e) if e.kind() == io::ErrorKind::WouldBlock => {
-            conn.readable = false;
-            0
-        }
         Err(e) => {
-            conn.broken = Some(e.kind());
+            cold_path();
+            if e.kind() != io::ErrorKind::WouldBlock {
+                conn.broken = Some(e.kind());
+            }
             conn.readable = false;
             0
         }

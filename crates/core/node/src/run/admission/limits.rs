@@ -29,6 +29,7 @@ use crate::control::Control;
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 use stats::add;
+use structures::hint::unlikely;
 
 /// With so much output no further request is begun.
 pub const ENOUGH_OUTPUT: usize = 256 * 1024;
@@ -94,7 +95,7 @@ pub fn has_room(executor: &mut Executor<'_>, info: &ClientInfo, user: &[u8]) -> 
 #[inline]
 pub fn has_enough(client: &Client) -> bool {
     let len = client.out.len();
-    len > ENOUGH_OUTPUT && (len > ENOUGH_SHARED || client.out.bytes.own_len() > ENOUGH_OUTPUT)
+    unlikely(len > ENOUGH_OUTPUT) && (len > ENOUGH_SHARED || client.out.bytes.own_len() > ENOUGH_OUTPUT)
 }
 
 /// Whether so much of a client's output waits for the journal that its further requests must wait too.
@@ -115,7 +116,9 @@ pub fn counted_output(client: &Client) -> usize {
 #[inline]
 pub fn check_output(executor: &mut Executor<'_>, client: &mut Client) {
     let large = executor.server.life.switches.large_replies.is_on();
-    if client.out.len() > STATIC_OUTPUT || client.backlog.soft_limit_since.is_some() || large || client.out.is_cut {
+    if unlikely(
+        client.out.len() > STATIC_OUTPUT || client.backlog.soft_limit_since.is_some() || large || client.out.is_cut,
+    ) {
         check_large_output(executor, client, large);
     }
 }
@@ -145,7 +148,7 @@ fn check_large_output(executor: &mut Executor<'_>, client: &mut Client, large: b
 pub fn may_have_too_much(server: &Server, client: &Client) -> bool {
     let (len, limit) = (client.out.len(), client.out.limit);
     client.out.is_cut
-        || len > STATIC_OUTPUT && (limit > 0 && len >= limit || !client.auth.was_valid())
+        || unlikely(len > STATIC_OUTPUT) && (limit > 0 && len >= limit || !client.auth.was_valid())
         || server.life.switches.large_replies.is_on()
 }
 

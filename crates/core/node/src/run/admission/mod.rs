@@ -19,6 +19,7 @@ use resp::args::Args;
 use resp::error::{self, Error};
 use resp::reply::Proto;
 use session::{Client, Flag};
+use structures::hint::{unlikely, unlikely_some};
 
 use self::write_check::{Refusal, check_health, check_message, check_write, error_for};
 use crate::cluster::route;
@@ -59,7 +60,7 @@ pub struct Circumstances {
 
 /// Whether a client need not say who it is: it has done so, or everybody is let in.
 pub fn may_enter(control: &Control, client: &Client) -> bool {
-    client.auth.is_valid() || login::is_open_to(control, client)
+    if unlikely(!client.auth.is_valid()) { login::is_open_to(control, client) } else { true }
 }
 
 /// A command as its user's rights are looked at.
@@ -119,21 +120,21 @@ pub fn judge(
     if !flags.contains(Flags::NO_AUTH) && !may_enter(control, client) {
         return Refuse(login::required(control, client));
     }
-    if row.permit == Some(Permit::Debug)
+    if unlikely(row.permit == Some(Permit::Debug))
         && let Err(error) = may_debug(control, client, &args)
     {
         return Refuse(error);
     }
-    if client.multi.is_some() && !how.in_exec && flags.contains(Flags::NO_MULTI) {
+    if unlikely(client.multi.is_some()) && !how.in_exec && flags.contains(Flags::NO_MULTI) {
         return Refuse(error::multi::not_in_multi(row.fullname));
     }
-    if !control.users.is_free(client.user)
+    if unlikely(!control.users.is_free(client.user))
         && let Err(denied) = control.users.check(client.user, &asked(control, client, id, row, args))
         && !(row.is(Traits::WRAPS_COMMANDS) && client.peer_link.is_some())
     {
         return Admission::Deny(denied);
     }
-    if let Some(view) = &control.cluster
+    if let Some(view) = unlikely_some(control.cluster.as_ref())
         && !how.in_exec
         && route::concerns(row)
         && let Err(error) = route::route(control, view, client, row, flags, args, how.lease_has_expired)
@@ -162,10 +163,12 @@ pub fn judge(
         let failing_over = control.pauses[PauseReason::Failover as usize].what != Pause::None;
         return if failing_over { Admission::Pause } else { Refuse(error::common::redirect(host.as_bytes(), *port)) };
     }
-    if how.out_of_memory && (flags.contains(Flags::DENYOOM) || is_exec(row) && queue_has(client, Flags::DENYOOM)) {
+    if unlikely(how.out_of_memory)
+        && (flags.contains(Flags::DENYOOM) || is_exec(row) && queue_has(client, Flags::DENYOOM))
+    {
         return Refuse(error::common::OOM);
     }
-    if let Some(owner) = &server.features.shadows
+    if let Some(owner) = unlikely_some(server.features.shadows.as_ref())
         && let Some(admission) = ask_shadow_owner(&**owner, server, client, row, &args)
     {
         return admission;
@@ -173,7 +176,7 @@ pub fn judge(
     let verdict = match () {
         () if writes || exec_writes => check_write(server, control),
         () if row.is(Traits::TELLS_HEALTH) && !control.is_replica() => check_health(server, control, client),
-        () if flags.contains(Flags::PUBSUB.union(Flags::MAY_REPLICATE)) => {
+        () if unlikely(flags.contains(Flags::PUBSUB.union(Flags::MAY_REPLICATE))) => {
             check_message(control, args.get(1).unwrap_or_default())
         }
         () => Ok(()),
@@ -200,14 +203,16 @@ pub fn judge(
     {
         return Refuse(error::common::MASTERDOWN);
     }
-    if control.loading && !may_in(Flags::LOADING) || control.async_loading && has(Flags::NO_ASYNC_LOADING) {
+    if unlikely(control.loading) && !may_in(Flags::LOADING)
+        || unlikely(control.async_loading) && has(Flags::NO_ASYNC_LOADING)
+    {
         return Refuse(error::common::loading(PRODUCT));
     }
     // A pause must not be got round by calling oneself a replica, whom it does not concern.
     if client.info.is(Flag::Replica) && (has(Flags::WRITE) || has(Flags::MAY_REPLICATE) || has(Flags::READONLY)) {
         return Refuse(error::replication::REPLICA_KEYSPACE);
     }
-    if control.pause != Pause::None && !how.in_exec && !client.info.is(Flag::Replica) && !client.debugs {
+    if unlikely(control.pause != Pause::None) && !how.in_exec && !client.info.is(Flag::Replica) && !client.debugs {
         let waits = control.pause == Pause::All
             || writes
             || flags.contains(Flags::MAY_REPLICATE)
@@ -218,7 +223,7 @@ pub fn judge(
             return Admission::Pause;
         }
     }
-    if let Some(view) = control.cluster.as_ref().filter(|view| !view.jobs().is_empty()) {
+    if let Some(view) = unlikely_some(control.cluster.as_ref()).filter(|view| !view.jobs().is_empty()) {
         let is_held = match &server.cluster {
             _ if route::concerns(row) => route::is_held(control, view, client, row, flags, args),
             Some(node) if row.fullname == "cluster|nodes" && !how.in_exec => Ok(node.is_saving_claim(view)),
@@ -239,10 +244,13 @@ pub fn judge(
     {
         return Refuse(error::common::loading(PRODUCT));
     }
-    if control.is_damaged && control.cluster.is_some() && (needs_own_data(row) || is_on_data(server, client, row)) {
+    if unlikely(control.is_damaged)
+        && control.cluster.is_some()
+        && (needs_own_data(row) || is_on_data(server, client, row))
+    {
         return Refuse(error::cluster::DAMAGED);
     }
-    if matches!(control.authority.on_writes(), Verdict::Hold(_)) && starts_to_write(client, row, flags) {
+    if unlikely(matches!(control.authority.on_writes(), Verdict::Hold(_))) && starts_to_write(client, row, flags) {
         return Admission::Pause;
     }
     match control.authority.on_data() {

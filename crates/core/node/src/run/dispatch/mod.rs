@@ -33,12 +33,13 @@ use crate::run::waiting::behind_save;
 use crate::run::{Executor, Outcome, Purpose, Ready, transaction};
 use crate::server::{LogLevel, Server};
 use stats::add;
+use structures::hint::{cold_path, unlikely};
 
 impl Executor<'_> {
     /// Executes the request at the cursor, and its followers. The replies are in the client's output, unless the last one waits.
     #[inline]
     pub(crate) fn execute(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn OtherClients) {
-        if client.debugs || client.fieldsets.is_some() {
+        if unlikely(client.debugs || client.fieldsets.is_some()) {
             self.rewrite_and_execute(client, cursor, meanwhile);
         } else {
             self.execute_planned(client, cursor, meanwhile);
@@ -72,14 +73,16 @@ impl Executor<'_> {
         let outcome = self.dispatch(client, cursor, meanwhile);
         self.op.actor = 0;
         if let Outcome::Park(obstacle) = outcome {
+            cold_path();
             return client.suspend(Wait::Parked(obstacle, args.to_owned_args()));
         }
         self.queue_reply(client, start);
 
         if let Some((slot, is_exec)) = slot.or_else(|| self.slot_of_script()) {
+            cold_path();
             self.charge(client, slot, &args, is_exec, client.out.len().saturating_sub(start));
         }
-        if asked && client.multi.is_none() {
+        if unlikely(asked) && client.multi.is_none() {
             // ASKING applies to one command, or to one transaction.
             let last = client.info.last_command.load(Ordering::Relaxed) as usize;
             client.asking = self.server.registry.row(RowId(last as u16)).name() == "asking";
@@ -88,7 +91,7 @@ impl Executor<'_> {
             self.close_replica(client, start, &args);
         }
         client.end_request(start);
-        if client.tracks.is_some() {
+        if unlikely(client.tracks.is_some()) {
             self.end_tracked(client);
         }
     }
@@ -142,7 +145,7 @@ impl Executor<'_> {
         meanwhile: &mut dyn OtherClients,
     ) -> Result<(), Outcome> {
         let Ready { row, args, .. } = *ready;
-        let queues = client.multi.is_some() && !runs_in_multi(row);
+        let queues = unlikely(client.multi.is_some()) && !runs_in_multi(row);
         let runs_queue = row.is(Traits::RUNS_QUEUE);
         let class = match () {
             () if queues => Class::Free,
@@ -153,8 +156,8 @@ impl Executor<'_> {
             () => commands::class_of(ready.bound.class(), &args),
         };
         // Opening a transaction and queueing its commands take no time, and so do not end a batch.
-        let stays = self.lease.has_open_batch() && (queues || row.fullname == "multi");
-        let taken = if class != Class::Global && !stays {
+        let stays = unlikely(self.lease.has_open_batch()) && (queues || row.fullname == "multi");
+        let taken = if !unlikely(class == Class::Global || stays) {
             self.lease.enter(&mut client.request.attempt)
         } else if stays || uses_only_data(client, row) || Server::skips_pin(row.fullname) {
             self.lease.take_global_lock_for_data(&mut client.request.attempt)
@@ -171,7 +174,8 @@ impl Executor<'_> {
             return Ok(());
         }
         if !self.is_unpacked(client, row, &args, &control.env)
-            || (class == Class::Global || row.has(Flags::ADMIN)) && behind_save::must_wait(self.server, row, &args)
+            || unlikely(class == Class::Global || row.has(Flags::ADMIN))
+                && behind_save::must_wait(self.server, row, &args)
             || class == Class::Global && !self.has_file_input(client, row, &args)
         {
             client.request.attempt.reset();
@@ -220,7 +224,7 @@ impl Executor<'_> {
             let error = login::required(self.present(), client);
             return Err(self.refuse(client, Some(id), error));
         }
-        if !row.accepts(args.len()) {
+        if unlikely(!row.accepts(args.len())) {
             return Err(self.refuse(client, Some(id), error::common::wrong_arity(row.fullname)));
         }
         show_command(client, id, args);
@@ -239,7 +243,7 @@ impl Executor<'_> {
             flags: row.is(Traits::RUNS_SCRIPT).then(|| self.flags_of(row, &args)),
         };
         self.op.lacks_memory = how.out_of_memory;
-        if client.tracks.is_some() && self.server.clients.owed(self.counters).has_any() {
+        if unlikely(client.tracks.is_some()) && self.server.clients.owed(self.counters).has_any() {
             // The invalidation of an evicted key precedes the reply to this command.
             crate::run::effects::subscriptions::hear_last(self, client);
         }
@@ -296,7 +300,7 @@ impl Executor<'_> {
             self.take_shards(client, control, ready, class, cursor.current_keys())?;
         }
         self.form_group(client, control, cursor);
-        let first = if cursor.followers > 0 { self.lead_transaction(client, cursor) } else { None };
+        let first = if unlikely(cursor.followers > 0) { self.lead_transaction(client, cursor) } else { None };
         self.perform_for(Purpose::Client, client, control, first.as_ref().unwrap_or(ready), cursor, meanwhile);
         self.op.interruption.take().map_or(Ok(()), Err)
     }
@@ -332,7 +336,7 @@ impl Executor<'_> {
             shards.dedup();
         }
         Outcome::unless_taken(self.take(client, &mut shards, &commands), client)?;
-        if control.cluster.is_some()
+        if unlikely(control.cluster.is_some())
             && let Err(e) =
                 route::open_slot(&mut self.lease, control, client, &commands, &mut self.pending.rests_on_nodes)
         {

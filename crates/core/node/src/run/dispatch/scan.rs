@@ -51,6 +51,7 @@ impl Executor<'_> {
     }
 
     /// Runs one of them. The lease has entered the gate.
+    #[inline(never)]
     pub(crate) fn run_scan(
         &mut self,
         client: &mut Client,

@@ -23,6 +23,7 @@ use crate::server::LogLevel;
 use crate::server::Server;
 use stats::commandlog;
 use stats::{Counters, add};
+use structures::hint::{unlikely, unlikely_some};
 
 /// After a command that ran for so long the next one reads the time.
 pub(crate) const LONG_NANOS: u64 = 1_000_000;
@@ -102,7 +103,7 @@ impl Executor<'_> {
     /// The slot to which a request's costs are charged, if they are counted, and whether it is an EXEC, which is charged to
     /// the slot of what was queued.
     pub(crate) fn slot_to_charge(&self, client: &Client, args: &Args<'_>) -> Option<(Slot, bool)> {
-        self.server.cluster.as_ref()?;
+        unlikely_some(self.server.cluster.as_ref())?;
         if !self.seen.latest().config.cluster.slot_stats_enabled {
             return None;
         }
@@ -120,7 +121,8 @@ impl Executor<'_> {
 
     /// The same for a script that has declared no key, once it has run.
     pub(crate) fn slot_of_script(&self) -> Option<(Slot, bool)> {
-        let slot = self.op.cost.script_slot.filter(|_| self.seen.latest().config.cluster.slot_stats_enabled)?;
+        let slot =
+            unlikely_some(self.op.cost.script_slot).filter(|_| self.seen.latest().config.cluster.slot_stats_enabled)?;
         Some((Slot::new(slot)?, false))
     }
 
@@ -234,7 +236,7 @@ impl Executor<'_> {
         self.turn.input = self.turn.input.max(client.input.peak() as u64);
         self.turn.output = self.turn.output.max(client.out.len() as u64);
         let nanos = end.saturating_sub(start);
-        if nanos >= LONG_NANOS {
+        if unlikely(nanos >= LONG_NANOS) {
             self.lease.renew_now();
             self.server.life.activity[self.me].note_slow_command(nanos);
             let event = if ready.row.has(Flags::FAST) { "fast-command" } else { "command" };
@@ -242,7 +244,7 @@ impl Executor<'_> {
             self.report(0, move |executor| executor.server.stats.latency.note(event, nanos, now));
         }
         let tally = Tally::one(nanos, failed);
-        if self.scripts.withheld.is_on {
+        if unlikely(self.scripts.withheld.is_on) {
             self.scripts.withheld.count(id, tally);
         } else {
             tally.add_to(self.counters, id);
@@ -252,7 +254,7 @@ impl Executor<'_> {
         if !self.in_exec() {
             self.op.cost.ran = Some(nanos);
         }
-        if self.server.stats.hot_keys.runs() {
+        if unlikely(self.server.stats.hot_keys.runs()) {
             self.count_hot_keys(id, nanos, reply, args);
         }
         self.log_if_large(id, nanos, reply, client, args);

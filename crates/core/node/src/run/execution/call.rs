@@ -6,6 +6,7 @@ use platform::event_loop::{self, Exemption};
 use resp::args::Args;
 use resp::error::Error;
 use session::{Client, FileInput, SaveFailure};
+use structures::hint::cold_path;
 
 use super::busy::OtherClients;
 use super::feature_call::{FeatureCall, FeatureHandler};
@@ -70,7 +71,10 @@ impl Dispatch {
     pub(crate) fn run(self, mut call: Call<'_, '_>) -> Done {
         match self {
             Dispatch::Core(handler) => handler(&mut call),
-            Dispatch::Feature(handler) => handler(&mut FeatureCall::new(call)),
+            Dispatch::Feature(handler) => {
+                cold_path();
+                handler(&mut FeatureCall::new(call))
+            }
         }
     }
 }

@@ -145,7 +145,7 @@ impl Executor<'_> {
 
     /// If the leader is a `MULTI` whose transaction follows, ends the client's `WATCH` and returns the first command.
     /// If a watched key has changed or its shard is taken, the transaction is queued after all.
-    #[inline]
+    #[inline(never)]
     pub(crate) fn lead_transaction<'c>(&mut self, client: &mut Client, cursor: &mut Cursor<'c>) -> Option<Ready<'c>> {
         let [Planned { role: Role::Multi(_), .. }, first @ Planned { id: Some(id), .. }, ..] = cursor.requests else {
             return None;

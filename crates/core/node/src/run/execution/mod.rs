@@ -28,6 +28,7 @@ use engine::operation::{Call as OperationCall, Operation, expiry_policy};
 use keyspace::{Deletion, Key, Lookup as Trace, OnExpired, Space};
 use resp::args::Args;
 use session::{Client, Flag};
+use structures::hint::{cold_path, unlikely, unlikely_some};
 
 use self::busy::OtherClients;
 use self::call::Call;
@@ -92,7 +93,7 @@ impl Executor<'_> {
     ) -> usize {
         debug_assert_eq!(purpose, self.op.purpose);
         let Ready { row, bound, .. } = *ready;
-        if !control.monitors.is_empty() && purpose != Purpose::Replay && task::began(client).is_none() {
+        if unlikely(!control.monitors.is_empty()) && purpose != Purpose::Replay && task::began(client).is_none() {
             self.feed_monitors(control, client, row, ready.args);
         }
         let start = if purpose == Purpose::Replay { 0 } else { self.start_clock() };
@@ -130,13 +131,13 @@ impl Executor<'_> {
             // Unreachable: the lookup does not find a command without a handler.
             Bound::Absent => false,
         };
-        if !failed && matches!(bound, Bound::Data(_, Class::Global)) {
+        if !failed && unlikely(matches!(bound, Bound::Data(_, Class::Global))) {
             self.flush_catalog(control, row, client.db);
         }
         if purpose == Purpose::Replay {
             return last.from;
         }
-        if let Some(tracks) = &client.tracks
+        if let Some(tracks) = unlikely_some(client.tracks.as_ref())
             && row.has(Flags::READONLY)
         {
             self.remember(client, tracks, row, &ready.args);
@@ -145,7 +146,7 @@ impl Executor<'_> {
         if !client.waits_for_keys() {
             self.account(client, &last.ready, last.start, last.from, failed);
         }
-        if !failed && matches!(bound, Bound::Data(_, Class::Global)) {
+        if !failed && unlikely(matches!(bound, Bound::Data(_, Class::Global))) {
             let alone = purpose == Purpose::Client && !control.is_replica();
             self.follow_flush(control, row, client.db, alone);
         }
@@ -232,12 +233,13 @@ impl Executor<'_> {
                 operation.suspend(&mut hooks);
                 break 'operation None;
             }
-            if row.has(Flags::TOUCHES_ARBITRARY_KEYS) {
+            if unlikely(row.has(Flags::TOUCHES_ARBITRARY_KEYS)) {
                 operation.unframed();
             }
             Some(match result {
                 Ok(()) => operation.commit_in_place(&mut hooks),
                 Err(block) => {
+                    cold_path();
                     let entry = blocking::entry(client, self.me, &running.ready, &block, &operation.space);
                     blocking::begin_wait(client, entry, &mut operation, &mut hooks)
                 }
@@ -256,7 +258,7 @@ impl Executor<'_> {
     /// Completes a reply that a command has left for later, after unlocking the shards that are no longer needed.
     #[inline(always)]
     fn answer_later(&mut self, client: &mut Client) {
-        if let Some(later) = self.scratch.take_later() {
+        if let Some(later) = unlikely_some(self.scratch.take_later()) {
             if self.op.purpose.is_one_command() && self.lease.global().is_none() {
                 self.lease.drop_shards();
             }

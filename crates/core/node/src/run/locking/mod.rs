@@ -18,6 +18,7 @@ use engine::lease::Taken;
 use keyspace::{DbIndex, Key, ShardId, ShardMap};
 use resp::args::Args;
 use session::Client;
+use structures::hint::unlikely;
 use structures::number;
 
 use self::links::follows_links;
@@ -118,10 +119,12 @@ impl Executor<'_> {
         let taken = self.lease.take(shards, &mut client.request.attempt);
         let server = self.server;
         if taken == Taken::Yes
-            && (follows_links(commands)
-                || self.is_awaited(shards)
-                || !server.frozen.is_empty()
-                || !server.busy.queue.is_idle())
+            && unlikely(
+                follows_links(commands)
+                    || self.is_awaited(shards)
+                    || !server.frozen.is_empty()
+                    || !server.busy.queue.is_idle(),
+            )
         {
             return self.mind_others(client, shards, commands);
         }
