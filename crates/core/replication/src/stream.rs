@@ -78,7 +78,7 @@ impl<'b> Operation<'b> {
 impl Batch {
     /// The operations that have not been taken.
     #[inline]
-    pub fn operations(&self) -> impl ExactSizeIterator<Item = Operation<'_>> {
+    pub fn operations(&self) -> impl ExactSizeIterator<Item = Operation<'_>> + DoubleEndedIterator {
         self.all.bounds[self.taken..].windows(2).map(|pair| Operation {
             batch: &self.all,
             start: pair[0],

@@ -29,16 +29,17 @@ impl Applier<'_> {
             return Ok(None);
         }
         let (mut plan, mut ends) = (Plan::new(self.server, Source::Primary, self.client.db), Vec::new());
-        let (mut size, mut operations) = (0, 0);
+        let mut size = 0;
         for operation in batch.operations() {
             if !plan.add(operation.commands()) {
                 break;
             }
             size += operation.size();
             ends.push((size, Some(plan.db)));
-            operations = if changes_no_data(&operation) { operations } else { ends.len() };
         }
         // A `SELECT` at the end is journaled alone, so that its bytes do not count as data.
+        let last_write = batch.operations().take(ends.len()).rposition(|operation| !changes_no_data(&operation));
+        let operations = last_write.map_or(0, |last| last + 1);
         ends.drain(operations..).for_each(|_| plan.pop_select());
         // A single operation that cannot be divided, such as a `PING`, delays only itself.
         let backoff = match operations < batch.operations().len() && self.has_divided {
