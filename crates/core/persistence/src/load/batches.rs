@@ -16,8 +16,8 @@ use resp::args::{ArgRange, Args};
 
 use crate::origin::Writer;
 
-/// A batch ends after the operation with which it has this many commands.
-const BATCH: usize = 4096;
+/// So many commands are applied at once. A load answers `INFO` and signals only in between.
+const AT_ONCE: usize = 2048;
 
 /// A command of a log.
 #[derive(Clone, Copy)]
@@ -60,11 +60,11 @@ struct Input {
 }
 
 impl Batch {
-    /// The commands, in order.
-    pub fn commands(&self) -> Vec<Logged<'_>> {
+    /// The commands, in the parts that are applied at once.
+    pub fn parts(&self) -> impl Iterator<Item = Vec<Logged<'_>>> {
         let Input { bytes, ranges, commands } = &*self.0;
-        let found = commands[self.1.clone()].iter().cloned();
-        found.map(|(at, args, start)| Logged { args: Args::new(&bytes[at], &ranges[args], true), start }).collect()
+        let logged = |(at, args, start)| Logged { args: Args::new(&bytes[at], &ranges[args], true), start };
+        commands[self.1.clone()].chunks(AT_ONCE).map(move |part| part.iter().cloned().map(logged).collect())
     }
 
     /// The same commands, without keeping the rest of their input in memory.
@@ -104,7 +104,7 @@ impl Batches {
     pub fn scan(&mut self) -> Vec<Scanned> {
         // Each end of a batch is a number of commands, and the part that follows them.
         let (mut input, mut ends) = (Input::default(), Vec::new());
-        let (base, mut batched, mut complete) = (self.scanner.offset(), 0, 0);
+        let (base, mut complete) = (self.scanner.offset(), 0);
         let last = loop {
             let offset = self.scanner.offset();
             if complete == input.commands.len() && self.open.is_empty() {
@@ -128,10 +128,6 @@ impl Batches {
             if matches!(place, Place::Alone | Place::Closes) {
                 ends.extend(self.open.drain(..).map(|earlier| (0, Some(Scanned::Commands(earlier)))));
                 complete = input.commands.len();
-                if complete - batched >= BATCH {
-                    batched = complete;
-                    ends.push((complete, None));
-                }
             }
         };
         ends.push((complete, last));
@@ -175,8 +171,8 @@ mod tests {
                     match part {
                         Scanned::Commands(batch) => seen.extend(
                             batch
-                                .commands()
-                                .iter()
+                                .parts()
+                                .flatten()
                                 .map(|it| format!("{} {}", it.args.at(1).escape_ascii(), it.start.operation)),
                         ),
                         Scanned::Writer(_) => seen.push("writer".to_owned()),
@@ -187,6 +183,14 @@ mod tests {
             let after = 92 + writer.len() + 2;
             assert_eq!(seen, ["a 0", "writer", "b 21", "c 21", &format!("d {after}"), "damage"], "{size}");
         }
+    }
+
+    #[test]
+    fn a_long_transaction_is_applied_in_parts() {
+        let mut batches = Batches::new(0);
+        batches.scanner.feed(&log(&[&["MULTI"][..], &["INCR a"; AT_ONCE + 1], &["EXEC"]].concat()));
+        let [Scanned::Commands(batch)] = &batches.scan()[..] else { panic!("one batch") };
+        assert_eq!(Vec::from_iter(batch.parts().map(|part| part.len())), [AT_ONCE, 1]);
     }
 
     #[test]

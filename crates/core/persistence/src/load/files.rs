@@ -261,11 +261,11 @@ impl<'a> Reader<'a> {
         let (host, mut ahead) = (&*self.platform.host, None);
         while let Some((len, parts)) = ahead.take().unwrap_or_else(|| pieces.next(&mut || self.importer.pause(0)))? {
             if let Some(&Scanned::Damage(error)) = parts.last() {
-                return self.apply_parts(parts, name).map(|_| Some(error));
+                return self.apply_parts(parts, name).map(|()| Some(error));
             }
             let (may_have_more, mut parts, mut applied) = (len == self.piece, parts, Ok(()));
             let mut apply = || {
-                applied = self.apply_parts(std::mem::take(&mut parts), name).and_then(|count| self.pause(len, count));
+                applied = self.apply_parts(std::mem::take(&mut parts), name).and_then(|()| self.pause(len, 0));
             };
             match may_have_more {
                 true => host.run_beside(&mut apply, &mut || ahead = pieces.ahead()),
@@ -276,17 +276,18 @@ impl<'a> Reader<'a> {
         Ok(None)
     }
 
-    /// Returns the number of commands that ran.
-    fn apply_parts(&mut self, parts: Vec<Scanned>, name: &str) -> Result<u64, LoadError> {
-        let mut count = 0;
-        for part in parts {
-            match part {
-                Scanned::Commands(batch) => count += self.apply(&batch.commands(), name)?,
-                Scanned::Writer(writer) => self.importer.inherit(writer),
-                Scanned::Damage(_) => {}
+    fn apply_parts(&mut self, parts: Vec<Scanned>, name: &str) -> Result<(), LoadError> {
+        parts.into_iter().try_for_each(|part| match part {
+            Scanned::Commands(batch) => batch.parts().try_for_each(|commands| {
+                let count = self.apply(&commands, name)?;
+                self.importer.pause(count)
+            }),
+            Scanned::Writer(writer) => {
+                self.importer.inherit(writer);
+                Ok(())
             }
-        }
-        Ok(count)
+            Scanned::Damage(_) => Ok(()),
+        })
     }
 
     /// See [`resume::Found::is_altered`]. It reads the increments again.

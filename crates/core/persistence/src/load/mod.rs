@@ -84,7 +84,7 @@ pub trait Importer {
     fn restore_site(&mut self, _state: Option<&[u8]>) {}
     /// A snapshot has been loaded that has these definitions of indexes.
     fn restore_catalog(&mut self, _catalog: &StoredCatalog) {}
-    /// Called after each piece of a file, which held this many keys or commands. It may release the lock meanwhile.
+    /// Called after each piece of a file and each batch, with its number of keys or commands. It may release the lock meanwhile.
     fn pause(&mut self, keys: u64) -> Result<(), LoadError>;
     /// Whether the data were flushed during a pause, as when a cluster node joins another shard.
     fn was_flushed(&self) -> bool;

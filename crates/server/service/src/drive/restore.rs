@@ -224,7 +224,9 @@ impl Target for Restore<'_> {
             for part in log.scan() {
                 match part {
                     Scanned::Commands(batch) => {
-                        replay.apply(executor, &batch.commands(), &mut NoOtherClients, &mut fail)?;
+                        batch
+                            .parts()
+                            .try_for_each(|part| replay.apply(executor, &part, &mut NoOtherClients, &mut fail))?;
                     }
                     Scanned::Writer(_) => {}
                     Scanned::Damage(_) => {
