@@ -26,13 +26,11 @@ from collections.abc import Callable, Iterable, Iterator
 
 import apps
 import report
-from page import replace_region
 from rounds import take_turns
-from server import MARK, ROOT, Options, Server, all_servers, keep, parser, until, wire
+from server import MARK, Options, Server, all_servers, keep, parser, until, wire
 from table import AGAINST, CPU, Measure, Table
 from workloads import Turn, load
 
-GUIDE = ROOT / "docs/guide/memory.md"
 BYTES, READS = 50_000_000, 500_000
 # The exponent that YCSB uses.
 ZIPF = 0.99
@@ -129,23 +127,12 @@ def measure(options: Options) -> list[Table]:
     return [memory, cpu]
 
 
-def record(options: Options, tables: list[Table]) -> None:
-    ours, peers = report.versions(options)
-    conditions = f"Rubellite {ours}, {peers};\n{report.hardware()}; {options.rounds} rounds."
-    text = "\n\n".join([*("\n".join(table.lines) for table in tables), conditions])
-    GUIDE.write_text(replace_region(GUIDE.read_text(), "compression", text))
-
-
-class Compression(Options):
-    record: bool
-
-
 if __name__ == "__main__":
     own = parser(__doc__)
-    own.add_argument("--record", action="store_true", help="rewrite the tables of the memory guide")
+    own.add_argument("--record", action="store_true", help="rewrite its tables on the performance page")
     own.set_defaults(seconds=0.15)
     arguments = own.parse_args(namespace=Compression())
     results = measure(arguments)
     keep(arguments, [table.figures() for table in results])
     if arguments.record:
-        record(arguments, results)
+        report.record(arguments, "compression", results)

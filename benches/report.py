@@ -8,6 +8,8 @@ minutes on two cores. It changes the page only at the end, so that all figures c
 the same command continues after the last finished table, provided that the commit and the binary are the same. Options
 that differ from the defaults are printed on the page; `--scale 0.01 --rounds 1 --long-rounds 1 --seconds 0.02` is a
 quick test.
+
+With --pgo it measures only the libraries, for the table of the build that pgo.py makes.
 """
 
 from __future__ import annotations
@@ -150,6 +152,18 @@ def filled(page: str, conditions: str, tables: dict[str, list[Table]]) -> str:
     return replace_region(page, "conditions", conditions)
 
 
+def record(options: Options, region: str, tables: list[Table]) -> None:
+    """Rewrites a region that has a run of its own, and therefore states its own conditions."""
+    ours, peers = versions(options)
+    conditions = f"Rubellite {ours}, {peers};\n{hardware()}; {options.rounds} rounds."
+    text = "\n\n".join([*("\n".join(table.lines) for table in tables), conditions])
+    PAGE.write_text(replace_region(PAGE.read_text(), region, text))
+
+
+class ReportOptions(GroupOptions):
+    pgo: bool
+
+
 def draw(tables: dict[str, list[Table]], peer: str) -> str:
     [jobs], [mixes], [others] = tables["libraries"], tables["apps"], tables["settings"]
     rates = others.column(0)
@@ -165,9 +179,13 @@ def draw(tables: dict[str, list[Table]], peer: str) -> str:
 
 def main() -> None:
     arguments = group_parser(__doc__)
-    options = arguments.parse_args(namespace=GroupOptions())
+    arguments.add_argument("--pgo", action="store_true", help="OURS has profile-guided optimisation")
+    options = arguments.parse_args(namespace=ReportOptions())
     if options.only or options.json:
         arguments.error("--only and --json apply to the single benchmarks")
+    if options.pgo:
+        record(options, "libraries-pgo", [libraries.measure(options)])
+        return
     changed = [
         f" --{name.replace('_', '-')} {shlex.quote(str(value))}"
         for name in ("peer", "ours_args", "peer_args", "rounds", "long_rounds", "seconds", "scale", "generator")
