@@ -127,6 +127,10 @@ def measure(options: Options) -> list[Table]:
     return [memory, cpu]
 
 
+class Compression(Options):
+    record: bool
+
+
 if __name__ == "__main__":
     own = parser(__doc__)
     own.add_argument("--record", action="store_true", help="rewrite its tables on the performance page")
