@@ -83,6 +83,8 @@ use_memory_for_tests() {
   [ "$(df --output=avail -BG /dev/shm 2>/dev/null | tr -dc 0-9)" -ge 4 ] 2>/dev/null || return 0
   scratch=$(mktemp -d -p /dev/shm) || return 0
   trap 'rm -rf "$scratch"' EXIT
+  # Some tests run a command as another user, who must reach their directories.
+  chmod 711 "$scratch"
   if cp /bin/true "$scratch" && "$scratch/true" 2>/dev/null; then export TMPDIR=$scratch; fi
 }
 
