@@ -157,7 +157,7 @@ fn a_restore_that_another_has_replaced_reports_no_success() {
 
     let rerun = |options: &str| group.run("restore", 0, &format!("{options} --apply --shell sh --service false"));
     assert!(rerun(&second).success().contains("already finished"));
-    assert_fails(rerun(&first), 1, "no member continues its data");
+    assert_fails(rerun(&first), 1, "no server continues its data");
     // As if the first had been interrupted before its last step.
     for entry in fs::read_dir(group.file("first")).unwrap().flatten() {
         let record = fs::read_to_string(entry.path()).unwrap();
