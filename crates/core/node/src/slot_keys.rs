@@ -6,8 +6,8 @@
 //! counted in memory, and put back when the slot becomes this node's own again (`aside.rs`).
 //!
 //! Under `durability replicated` only the log changes the data, because the node that receives a claim may have been replaced.
-//! Gossip moves no key ([`lose_slots`]) and nothing is put back. The keys of a lost slot stay in the keyspace until the slot
-//! returns or an import of it begins ([`clear_for_import`]), unless a logged grant has moved them ([`remove_exported_keys`]).
+//! Gossip moves no key (`lose_slots`) and nothing is put back. The keys of a lost slot stay in the keyspace until the slot
+//! returns or an import of it begins ([`clear_for_import`]), unless a logged grant has moved them (`remove_exported_keys`).
 
 use std::cell::RefCell;
 

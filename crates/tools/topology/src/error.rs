@@ -40,7 +40,7 @@ pub enum Error {
     )]
     ForeignDirectory { config: PathBuf, dir: PathBuf },
 
-    /// With what [`crate::process::stranger`] says.
+    /// Holds the description from `process::stranger`.
     #[error("{0} has no process in this directory, but {1}")]
     Stranger(String, String),
     #[error("port {port} of {node} cannot be used: {}; choose others with {flag}", os_text(source))]
