@@ -45,6 +45,16 @@ struct Entry {
     has_restarted: bool,
 }
 
+impl Entry {
+    /// Counts what the current delay has grown by.
+    fn set_delay(&mut self, now: u64, delay: Delay) {
+        for _ in std::mem::replace(&mut self.delay, delay) as usize..delay as usize {
+            self.late_at[0] = Some(now);
+            self.late_at.rotate_left(1);
+        }
+    }
+}
+
 /// A leader's record of its replicas.
 #[derive(Default, Debug)]
 pub(crate) struct Lateness(BTreeMap<CopyId, Entry>);
@@ -69,17 +79,15 @@ impl Lateness {
     pub fn observe(&mut self, now: u64, copy: CopyId, acknowledged: u64, delay: Delay) {
         self.change(copy, |it| {
             let has_advanced = std::mem::replace(&mut it.acknowledged, acknowledged) != acknowledged;
-            let delay = if has_advanced { delay } else { delay.max(it.delay) };
-            for _ in std::mem::replace(&mut it.delay, delay) as usize..delay as usize {
-                it.late_at[0] = Some(now);
-                it.late_at.rotate_left(1);
-            }
+            it.set_delay(now, if has_advanced { delay } else { delay.max(it.delay) });
         });
     }
 
     /// Commits no longer wait for it, because it was late.
     pub fn dropped(&mut self, now: u64, copy: CopyId) {
         self.change(copy, |it| {
+            // An acknowledgement of another replica can cause the drop before a tick has seen the missed timeout.
+            it.set_delay(now, Delay::Overdue);
             let is_recent = it.dropped_at.replace(now).is_some_and(|at| now < at + FORGET_MS);
             let is_relapse = !std::mem::take(&mut it.has_restarted) && is_recent && !is_weak(Rule::Relapse);
             it.relapses = if is_relapse { it.relapses.saturating_add(1) } else { 0 };

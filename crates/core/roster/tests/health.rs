@@ -148,6 +148,25 @@ fn a_leader_hands_over_if_all_its_replicas_are_often_late() {
 }
 
 #[test]
+fn a_drop_between_two_ticks_counts_as_a_missed_timeout() -> Verdict {
+    let mut model = Model::group(1, 3)?;
+    for (round, (late, other)) in [(1, 2), (2, 1), (1, 2), (2, 1)].into_iter().enumerate() {
+        model.write(0)?;
+        stall(&mut model, late, TIMEOUT + 100)?;
+        // The other replica's acknowledgement makes the leader notice the timeout before its next tick.
+        model.now += 50;
+        model.write(0)?;
+        model.replicate(other, usize::MAX)?;
+        model.acknowledge(other)?;
+        while model.deliver()? {}
+        assert!(!model.servers[0].member.roster().unwrap().members.contains(&model.servers[late].member.stored().copy));
+        run(&mut model, 11_000, disks([2; 3]))?;
+        assert_eq!(model.servers[0].member.should_hand_over(model.now), round == 3);
+    }
+    Ok(())
+}
+
+#[test]
 fn a_leader_with_a_lossy_link_hands_over_before_a_drop_and_stays_out() -> Verdict {
     let (mut model, good) = (Model::group(1, 3)?, disks([2; 3]));
     for round in 1..=12 {
