@@ -228,9 +228,13 @@ impl Sentinel {
         if passed < ANSWER_TIME && replicas().any(is_awaited) || passed < group.down_after && may_return {
             return (Verdict::Checking, Vec::new());
         }
-        let is_missing = |replica: &Instance| replica.foreign || replica.data.loading || !is_fresh(replica);
-        let is_unknown = (is_outside || is_superseded || it.chain.is_empty())
-            && group.replicas.values().any(|id| is_missing(self.instance(*id)));
+        // A replica's last INFO can be ten seconds old, so a silent one may have more even if that INFO shows less.
+        let is_history_in_doubt = is_outside || is_superseded || it.chain.is_empty();
+        let is_missing = |replica: &Instance| match replica.foreign {
+            true => is_history_in_doubt,
+            false => replica.data.loading || !is_fresh(replica),
+        };
+        let is_unknown = group.replicas.values().any(|id| is_missing(self.instance(*id)));
         match in_window && (is_unknown || ahead().next().is_some()) {
             true => (Verdict::Provisional, Vec::new()),
             false => (Verdict::Verified, Vec::new()),

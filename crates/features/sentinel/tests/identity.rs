@@ -48,6 +48,22 @@ fn a_replica_that_was_away_still_replaces_the_empty_primary() {
 }
 
 #[test]
+fn a_replica_that_was_away_replaces_a_primary_that_lost_writes_after_the_last_info() {
+    for (replica_offset, is_replaced) in [(100, false), (150, true)] {
+        let mut it = with_data(&patient(), 2);
+        (it.server(2).offset, it.server(2).hung) = (replica_offset, true);
+        it.stop(1);
+        it.server(1).extra_info = "master_repl_origin:loaded\r\nsecond_repl_offset:101\r\n".to_owned();
+        it.restart(1);
+        it.run(5_000);
+        it.server(2).lags = is_replaced;
+        it.wake(2);
+        it.run(5_000);
+        assert_eq!(it.any_heard("+switch-master", 0), is_replaced, "{}", it.story());
+    }
+}
+
+#[test]
 fn a_redis_primary_that_returns_with_its_aof_stays() {
     let mut it = with_data(FILE, 3);
     it.stop(1);
