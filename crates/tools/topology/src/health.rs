@@ -77,7 +77,12 @@ mod tests {
             (Shape::PrimaryReplica, "role:slave master_link_status:down", "is waiting for its primary"),
             (Shape::Cluster, "role:master", "is not in cluster mode"),
             (Shape::Cluster, "role:master cluster_state:fail", "is waiting for the cluster"),
-            (Shape::Cluster, "role:master cluster_state:ok", ""),
+            (Shape::Cluster, "role:master cluster_state:ok cluster_slots_assigned:16384", ""),
+            (
+                Shape::Cluster,
+                "role:master cluster_state:ok cluster_slots_assigned:10923",
+                "knows no owner for 5461 slots",
+            ),
             (Shape::ActiveActive, "role:master site_peer_b:state=down,reason=refused", "has no link to b"),
             // The Sentinels have not been started.
             (Shape::Sentinel, "role:master durability_state:taking-over", ""),

@@ -42,7 +42,7 @@ pub fn connect(node: &Node, files: &Files) -> Option<Client> {
     Some(client)
 }
 
-/// A node's `INFO`, with the `cluster_state` of a cluster node.
+/// A node's `INFO`, with the state and the slot count from a cluster node's `CLUSTER INFO`.
 pub fn info(node: &Node, files: &Files) -> Option<Fields> {
     let mut client = connect(node, files)?;
     let mut text = Vec::new();
@@ -53,7 +53,8 @@ pub fn info(node: &Node, files: &Files) -> Option<Fields> {
     }
     let mut info = Fields::of_lines(&String::from_utf8_lossy(&text));
     if info.is_cluster() {
-        info.set("cluster_state", Fields::of_info(&client.call(&["CLUSTER", "INFO"]).ok()?).text("cluster_state"));
+        let cluster = Fields::of_info(&client.call(&["CLUSTER", "INFO"]).ok()?);
+        ["cluster_state", "cluster_slots_assigned"].into_iter().for_each(|field| info.set(field, cluster.text(field)));
     }
     if let Some([_, port]) = node.member_ports.filter(|_| info.is("group_state", "member")) {
         // A member is ready for a failover only when its Sentinel knows the others.

@@ -7,6 +7,7 @@
 use std::path::Path;
 
 use client::Address;
+use cluster_admin::Slot;
 use cluster_admin::create::Layout;
 use cluster_admin::planner::{assign, meet, replicate};
 use operate::cluster::admin::Admin;
@@ -84,9 +85,12 @@ pub fn form(sizes: &Sizes, nodes: &[Node], files: &[Files]) -> Result<(), Error>
 }
 
 pub fn lacks(at: usize, _: &[Node], answers: &Answers) -> Option<String> {
-    match answers[at].as_ref()?.get("cluster_state") {
+    let info = answers[at].as_ref()?;
+    // Without `cluster-require-full-coverage`, a node's state is `ok` before it has heard of all slots.
+    let unknown = Slot::COUNT as i64 - info.int("cluster_slots_assigned").unwrap_or(0);
+    match info.get("cluster_state") {
         None => Some("is not in cluster mode".to_owned()),
-        Some("ok") => None,
+        Some("ok") => (unknown > 0).then(|| format!("knows no owner for {unknown} slots")),
         Some(_) => Some("is waiting for the cluster".to_owned()),
     }
 }
