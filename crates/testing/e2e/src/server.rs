@@ -399,13 +399,20 @@ impl Server {
             .expect("a child of ours");
         if signal == Signal::STOP {
             // The other threads run on until the one that takes the signal is scheduled.
-            let threads =
-                || std::fs::read_dir(format!("/proc/{}/task", self.process_id())).into_iter().flatten().flatten();
-            let runs = |thread: std::fs::DirEntry| {
-                std::fs::read_to_string(thread.path().join("stat")).is_ok_and(|stat| !stat.contains(") T "))
-            };
-            wait::until("the server to stop", || !threads().any(runs));
+            wait::until("the server to stop", || self.are_all_threads('T'));
         }
+    }
+
+    /// Waits until no thread is running or waiting for a CPU.
+    pub fn wait_until_idle(&self) {
+        wait::until("the server to be idle", || self.are_all_threads('S'));
+    }
+
+    /// Whether all threads have this state in `/proc`.
+    fn are_all_threads(&self, state: char) -> bool {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.process_id())).into_iter().flatten().flatten();
+        let mut stats = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("stat")).ok());
+        stats.all(|stat| stat.contains(&format!(") {state} ")))
     }
 
     /// Ends the process with `SHUTDOWN` and these words, and returns its status.

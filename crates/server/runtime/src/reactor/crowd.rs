@@ -19,6 +19,8 @@ const WINDOW: Duration = Duration::from_millis(1);
 const MANY: u32 = 24;
 const LONG_TURN: Duration = Duration::from_micros(100);
 const SMOOTHING: Duration = Duration::from_millis(16);
+/// The greatest weight of one window in a rising average. A thread that loses its CPU during a turn seems to work all that time.
+const MOST_RISE: f32 = 0.25;
 
 /// What a loop has seen of its clients lately.
 #[derive(Debug)]
@@ -55,7 +57,8 @@ impl Crowd {
         if age >= WINDOW {
             let was_crowd = !self.is_hurried && WINDOW * self.served >= age * MANY;
             let sample = (WINDOW * self.served / MANY).max(self.work * 2).div_duration_f32(age);
-            let load = self.load + (sample - self.load) * age.div_duration_f32(SMOOTHING).min(1.0);
+            let most = if sample > self.load { MOST_RISE } else { 1.0 };
+            let load = self.load + (sample - self.load) * age.div_duration_f32(SMOOTHING).min(most);
             *self = Crowd { was_crowd, load, ..Crowd::new(now) };
         }
     }
@@ -135,6 +138,18 @@ mod tests {
         assert_eq!(loaded(2500, 22), 0, "the same in bursts that outlast a window");
         assert!(loaded(1000, 10) > 4000, "50,000 requests per second");
         assert!(loaded(5000, 90) > 4000, "few requests that keep the loop busy");
+    }
+
+    #[test]
+    fn a_turn_that_has_lost_its_cpu_is_not_sustained_load() {
+        let (start, turn) = (Instant::now(), Duration::from_millis(20));
+        let mut crowd = Crowd::new(start);
+        let is_loaded = |turns: u32| {
+            crowd.end_turn(start + turn * turns);
+            crowd.begin_turn(start + turn * turns);
+            crowd.is_loaded()
+        };
+        assert_eq!([1, 2, 3].map(is_loaded), [false, false, true]);
     }
 
     #[test]

@@ -67,6 +67,8 @@ impl Subject<'_> {
 
     /// Runs `send` while the process is stopped, so that it finds all requests at once, and in a known order.
     fn while_stopped(&self, send: impl FnOnce()) {
+        // A stop in the middle of a turn would count as work, and a busy process keeps no order.
+        self.front.wait_until_idle();
         self.front.signal("STOP");
         send();
         self.front.signal("CONT");
