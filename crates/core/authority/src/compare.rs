@@ -10,7 +10,7 @@
 //! Sentinels, their replicas and cluster replicas all ask [`Dataset::lacks`]. If the logs have diverged, one side loses its
 //! writes either way, and the longer log wins. Expiries and messages do not count towards the primary's length.
 
-use journal::{History, Relation, ReplOffset};
+use journal::{History, Relation, ReplId, ReplOffset};
 use roster::guesses;
 
 use crate::dataset::{Dataset, Origin};
@@ -36,17 +36,33 @@ impl Dataset {
         let Some(theirs) = replica.log() else { return Some(Loss::Unrelated) };
         let theirs = theirs.previous().filter(|_| replica.origin == Origin::Unverified).unwrap_or(theirs);
         let ids = [theirs.id, theirs.last_written(ReplOffset(replica.end))];
-        match own.compare(ReplOffset(self.end), &theirs, ReplOffset(replica.end)) {
+        let data_end = self.data_end.unwrap_or(self.end);
+        let relation = |end: u64, their_end: u64| own.compare(ReplOffset(end), &theirs, ReplOffset(their_end));
+        // Offset 0 does not identify a data set: a primary's offset stands still until it has a replica.
+        let has_their_writes =
+            replica.data_end.is_some_and(|end| end > 0 && relation(data_end, end) == Relation::Ahead);
+        match relation(self.end, replica.end) {
             Relation::Same | Relation::Ahead => None,
+            // A failover would discard writes, and save only expiries and messages.
+            _ if has_their_writes && relation(data_end, replica.end) != Relation::Behind => None,
             // The replica has received more since the primary's report.
             _ if ids.contains(&own.id) => None,
-            _ if ids.iter().any(|id| own.includes(id)) => {
-                (self.data_end.unwrap_or(self.end) < replica.end).then_some(Loss::Behind)
-            }
+            _ if ids.iter().any(|id| own.includes(id)) => (data_end < replica.end).then_some(Loss::Behind),
             Relation::Behind => Some(Loss::Behind),
             _ if own.second().is_none() && guesses::is_intact(self.origin, self.keys, replica.keys) => None,
             Relation::Diverged(_) | Relation::Unknown => Some(Loss::Unrelated),
         }
+    }
+
+    /// Whether this log has more of the other's previous replication ID than the other has.
+    pub fn continues_past_fork_of(&self, other: &Dataset) -> bool {
+        let Some((own, (id, fork))) = self.log().zip(other.log().and_then(|log| log.second())) else { return false };
+        self.end > fork.0 && own.covers(&id, ReplOffset(fork.0 + 1))
+    }
+
+    /// Whether the chain has this replication ID.
+    pub fn descends_from(&self, id: &[u8]) -> bool {
+        self.chain.as_deref().zip(ReplId::parse(id)).is_some_and(|(chain, id)| chain.includes(&id))
     }
 
     fn log(&self) -> Option<History> {
@@ -94,6 +110,18 @@ mod tests {
         ] {
             assert_eq!((primary.lacks(&running), primary.lacks(&restarted)), (loss, loss), "{primary:?}");
             assert_eq!(primary.lacks(&server("a", -2, 900, 0, "")), None, "a replica without keys has nothing to lose");
+        }
+    }
+
+    #[test]
+    fn new_writes_outweigh_a_replica_that_is_ahead_only_by_messages() {
+        let data = |offset: u64| format!("master_repl_data_offset:{offset}");
+        let (idle, written) = (server("ba", 400, 500, 10, &data(400)), server("ba", 400, 500, 10, &data(500)));
+        for (ids, fork, loss) in [("a", -2, Loss::Behind), ("ca", 400, Loss::Unrelated)] {
+            let replica = |data_end: u64| server(ids, fork, 900, 10, &data(data_end));
+            assert_eq!(written.lacks(&replica(400)), None, "{ids}");
+            assert_eq!(written.lacks(&replica(800)), Some(loss), "{ids}");
+            assert_eq!(idle.lacks(&replica(400)), Some(loss), "{ids}");
         }
     }
 

@@ -222,7 +222,9 @@ impl Sentinel {
         // An order would make a replica that has more data accept a provisional primary's.
         let keeps_data = match group.succession.verdict {
             Verdict::Provisional => {
-                primary.data.lacks(&self.instance(id).data).or(self.loss(group.id, self.instance(id))).is_none()
+                let replica = self.instance(id);
+                primary.data.lacks(&replica.data).or(self.loss(group.id, replica)).is_none()
+                    || self.has_left(group.id, replica)
             }
             verdict => verdict == Verdict::Verified,
         };

@@ -203,7 +203,8 @@ impl Sentinel {
             it.chain.is_empty() && group.config_epoch > 0 && is_young && primary.data.origin == Origin::Empty;
         let was_never_promoted = (is_outside || contradicts_epoch) && primary.data.history.len() == 1;
         // Another server was promoted after this one last had the group's history, and may be any of the silent replicas.
-        let is_superseded = place_in(&it.chain, &primary.data.history).is_some_and(|place| place + 1 < it.chain.len());
+        let is_superseded = place_in(&it.chain, &primary.data.history).is_some_and(|place| place + 1 < it.chain.len())
+            && it.chain.last().is_some_and(|newest| !primary.data.descends_from(newest));
         let is_certain = |replica: &Instance| {
             it.seen.is_some()
                 || was_never_promoted
@@ -260,7 +261,7 @@ impl Sentinel {
             Origin::Untracked if self.group(id).succession.was_wiped => Origin::Empty,
             origin => origin,
         };
-        if self.has_outgrown(id, replica) {
+        if self.has_outgrown(id, replica) || self.has_left(id, replica) {
             return None;
         }
         // Without a chain, the epoch and a second ID show that the primary was promoted. A primary with one ID never was.
@@ -283,6 +284,14 @@ impl Sentinel {
         Dataset { origin, ..primary.data.clone() }.lacks(&replica.data)
     }
 
+    /// Whether a replica became a primary without a failover, while the group went on. Its writes since are not the group's.
+    pub(crate) fn has_left(&self, id: GroupId, replica: &Instance) -> bool {
+        let chain = &self.group(id).succession.chain;
+        matches!(&replica.data.history[..], [newest, former] if !chain.contains(newest) && chain.contains(former))
+            && !replica.calls.part.is_member
+            && self.primary_of(id).data.continues_past_fork_of(&replica.data)
+    }
+
     /// Whether the primary has loaded the group's data under IDs that this Sentinel has missed. Only the offset then
     /// relates it to a replica whose ID was abandoned, or is older than those that the primary reports.
     fn has_outgrown(&self, id: GroupId, replica: &Instance) -> bool {
@@ -298,21 +307,24 @@ impl Sentinel {
             && primary.data.data_end.is_none_or(|end| end >= needed)
     }
 
-    /// A verified primary holds its writes for a replica whose data are not the group's: lets it continue.
+    /// A replica has called the primary stale, but has no data of the group that the primary lacks: lets the primary continue.
     pub(crate) fn release_primary(&mut self, primary: InstanceId, out: &mut Outbox) {
         let (instance, group) = (self.instance(primary), self.group_of(primary));
-        let has_answered = |id: &InstanceId| {
-            self.instance(*id).info_refresh > Some(instance.guard_since) && self.loss_is_ruled_out(group.id, *id)
+        let replicas = || group.replicas.values().map(|id| self.instance(*id));
+        let has_answered = |replica: &Instance| {
+            replica.info_refresh > Some(instance.guard_since) && self.loss_is_ruled_out(group.id, replica)
         };
-        let is_settled = group.succession.verdict == Verdict::Verified && !group.failover.in_progress();
-        if is_settled && !instance.s_down && !group.replicas.is_empty() && group.replicas.values().all(has_answered) {
+        // A replica that is down may be the accuser, unless one that answers has no link to the primary.
+        let is_explained = replicas().any(|it| has_answered(it) && self.follows(it, instance) && !it.primary_link_up);
+        let is_cleared = replicas().all(|it| has_answered(it) || it.s_down && is_explained);
+        let is_settled = group.succession.verdict.serves() && !group.failover.in_progress();
+        if is_settled && !instance.s_down && !group.replicas.is_empty() && is_cleared {
             let args = vec![self.renamed(primary, "SLAVEOF"), b"NO".to_vec(), b"ONE".to_vec()];
             self.send(primary, args, Asked::Order, out);
         }
     }
 
-    fn loss_is_ruled_out(&self, id: GroupId, replica: InstanceId) -> bool {
-        let replica = self.instance(replica);
+    fn loss_is_ruled_out(&self, id: GroupId, replica: &Instance) -> bool {
         replica.foreign || replica.role_reported == Role::Replica && self.loss(id, replica).is_none()
     }
 }

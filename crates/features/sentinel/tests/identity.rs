@@ -16,6 +16,14 @@ fn with_data(file: &str, seed: u64) -> Universe {
     it
 }
 
+fn with_two_replicas(file: &str) -> Universe {
+    let mut it = Universe::new(3, file, 2).with_servers(2);
+    it.server(1).keys = 100;
+    it.start_all();
+    it.settle("mymaster");
+    it
+}
+
 fn patient() -> String {
     FILE.replace("mymaster 3000", "mymaster 30000")
 }
@@ -53,13 +61,70 @@ fn a_replica_that_was_away_replaces_a_primary_that_lost_writes_after_the_last_in
         let mut it = with_data(&patient(), 2);
         (it.server(2).offset, it.server(2).hung) = (replica_offset, true);
         it.stop(1);
-        it.server(1).extra_info = "master_repl_origin:loaded\r\nsecond_repl_offset:101\r\n".to_owned();
+        it.server(1).extra_info = loaded_at(100);
         it.restart(1);
         it.run(5_000);
         it.server(2).lags = is_replaced;
         it.wake(2);
         it.run(5_000);
         assert_eq!(it.any_heard("+switch-master", 0), is_replaced, "{}", it.story());
+    }
+}
+
+fn loaded_at(offset: u64) -> String {
+    format!("master_repl_origin:loaded\r\nsecond_repl_offset:{}\r\n", offset + 1)
+}
+
+#[test]
+fn a_replica_that_returns_as_a_primary_wins_only_with_writes_from_before_that() {
+    for (replica_fork, is_replaced) in [(100, false), (6_000, true)] {
+        let mut it = with_two_replicas(&patient());
+        // The primary stays provisional, because this replica does not return.
+        it.stop(3);
+        it.stop(2);
+        it.stop(1);
+        (it.server(1).offset, it.server(1).extra_info) = (5_000, loaded_at(5_000));
+        it.restart(1);
+        it.run(5_000);
+        let replica = it.server(2);
+        (replica.primary, replica.offset, replica.extra_info) = (None, 9_000, loaded_at(replica_fork));
+        it.restart(2);
+        it.run(20_000);
+        assert_eq!(it.any_heard("+switch-master", 0), is_replaced, "{}", it.story());
+        assert_eq!(it.server(2).primary.is_none(), is_replaced, "{}", it.story());
+    }
+}
+
+#[test]
+fn a_provisional_primary_that_restarts_again_does_not_wait_for_a_dead_replica() {
+    let mut it = with_data(&patient(), 2);
+    it.stop(2);
+    let mut former = String::new();
+    for _ in 0..3 {
+        former = format!(",{}:100{former}", it.server(1).history[0]);
+        it.stop(1);
+        it.restart(1);
+        let primary = it.server(1);
+        primary.extra_info = format!("{}master_repl_history:{}{former}\r\n", loaded_at(100), primary.history[0]);
+        primary.watchers.clear();
+        it.run(5_000);
+        assert_eq!(it.server(1).watchers.len(), 3, "each Sentinel confirms its role with a hello\n{}", it.story());
+    }
+}
+
+#[test]
+fn a_dead_replica_holds_a_primary_only_if_no_other_can_have_called_it_stale() {
+    for is_unlinked in [true, false] {
+        let mut it = with_two_replicas(FILE);
+        it.kill(3);
+        it.run(5_000);
+        it.stop(1);
+        (it.server(1).extra_info, it.server(2).lags) = (loaded_at(100), is_unlinked);
+        it.restart(1);
+        it.run(5_000);
+        it.server(1).extra_info += "sentinel_guard:stale\r\n";
+        it.run(2_500);
+        assert_eq!(it.server(1).orders.contains(&"no one".to_owned()), is_unlinked, "{}", it.story());
     }
 }
 

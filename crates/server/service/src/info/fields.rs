@@ -249,7 +249,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("master_repl_history",
             "The current replication ID and up to 15 former ones, each as `ID:last offset`. `~` in place of `:` marks a lower bound."),
         ("master_repl_data_offset",
-            "As `master_repl_offset`, but on a restarted primary it stands still until a client changes data."),
+            "As `master_repl_offset`, but on a restarted primary it stands still until a client changes data. On a replica it omits pings and messages after the last write."),
         ("repl_throttling repl_throttled_ms", "Whether writes were delayed for a lagging replica in the last 10 s, and the sum of all such delays."),
         ("repl_backlog_disk_bytes repl_backlog_disk_status", "Size of the backlog's temporary files, and `err` while they cannot be written, for lack of space or otherwise, and for 5 minutes after a failed read."),
         ("repl_backlog_active repl_backlog_size", "Whether a backlog exists, and its capacity."),

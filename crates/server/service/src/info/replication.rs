@@ -22,7 +22,8 @@ pub(super) fn write(page: &mut Page<'_>) {
     server.watched.with(|monitored| monitored.info(put));
     replication::backlog_info(&server.journal, server.persistence.spill.status(), &control.config, end, put);
     let data_offset = server.data_offset.get(server.journal.history().id);
-    put("master_repl_data_offset", data_offset.map_or(end, |offset| offset.0).to_string());
+    let last_write = end.saturating_sub(server.replication.keepalive_bytes());
+    put("master_repl_data_offset", data_offset.map_or(last_write, |offset| offset.0).to_string());
     let has_limit = control.config.clients.client_output_buffer_limit.replica_given;
     put("repl_output_limit_set", u8::from(has_limit).to_string());
     if let Some(status) = crate::durability::sync_guard::status(server) {

@@ -146,9 +146,10 @@ mod tests {
         }
         let mut heard: Vec<_> = node.heard(other).lines().map(str::to_owned).collect();
         heard.sort();
-        let keepalive = node.server.replication.keepalive_bytes();
-        let counts = [end, keepalive, totals.changes, totals.processed, totals.errors, totals.hits, totals.misses];
-        let mut seen = vec![node.heard(listener), heard.concat(), format!("{result:?} {counts:?} {boundaries:?}")];
+        let data_end = authority::dataset::Dataset::parse(node.say(client, "INFO replication").as_bytes()).data_end;
+        let counts = [end, totals.changes, totals.processed, totals.errors, totals.hits, totals.misses];
+        let figures = format!("{result:?} data offset {data_end:?} {counts:?} {boundaries:?}");
+        let mut seen = vec![node.heard(listener), heard.concat(), figures];
         let questions = ["DEBUG DIGEST", "INFO keyspace", "INFO commandstats", "COMMANDLOG GET 100 large-request"];
         seen.extend(questions.map(|line| node.say(client, line)));
         seen.extend(["MULTI", "EXEC"].map(|line| node.say(watcher, line)));
@@ -170,6 +171,14 @@ mod tests {
             assert_eq!((divided, none), (serial, 0), "{first}");
             assert_eq!(commands > 100, is_divided, "{first}: {commands}");
         }
+    }
+
+    #[test]
+    fn the_data_offset_of_a_replica_ends_with_the_last_write() {
+        let stream = ["SET k v", "PING", "PUBLISH channel text"].map(str::to_owned);
+        let (seen, _) = observed("", "PING", &stream, 64);
+        let write = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n";
+        assert!(seen[2].contains(&format!(" data offset Some({})", write.len())), "{}", seen[2]);
     }
 
     #[test]
