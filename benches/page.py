@@ -45,3 +45,8 @@ def figures(page: str, region: str, row: str, measure: str) -> tuple[float, floa
 def is_noisy(page: str, region: str, row: str, measure: str) -> bool:
     """Whether the page withholds the ratio of these figures because of their noise."""
     return cells(page, region, row, measure)[1] == "noisy"
+
+
+def is_loss(page: str, region: str, row: str, measure: str) -> bool:
+    """Whether the page has their ratio in bold, which marks a loss beyond the noise."""
+    return cells(page, region, row, measure)[1].startswith("**")

@@ -14,7 +14,7 @@ import re
 import sys
 import textwrap
 
-from page import PAGE, figures, is_noisy, regions, replace_region
+from page import PAGE, figures, is_loss, is_noisy, regions, replace_region
 from server import ROOT
 from table import RATE, rounded
 
@@ -31,6 +31,7 @@ TABLE = {
 }
 # The largest losses of throughput: the region, the row, and what it is compared with. One that is no longer a loss is left out.
 SLOWER = {
+    "for workers that block on empty lists": ("apps", "blocked workers", "for the peer"),
     "for 1,000 clients without pipelining": ("settings", "GET, no pipeline, 1,000 clients", "for the peer"),
     "for `WAIT` with 5,000 idle clients": ("settings", "SET and WAIT, 5,000 idle clients", "for the peer"),
     "for reads that a group relays": ("group", "relayed GET", "directly"),
@@ -59,7 +60,7 @@ def slower(page: str) -> str:
     losses: list[str] = []
     for label, (region, row, baseline) in SLOWER.items():
         ours, peer = figures(page, region, row, RATE.name)
-        if ours < peer and not is_noisy(page, region, row, RATE.name):
+        if is_loss(page, region, row, RATE.name):
             unit = "" if losses else " commands per second"
             losses.append(f"{label} ({rounded(ours)}{unit} against {rounded(peer)} {baseline})")
     if len(losses) > 1:

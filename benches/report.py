@@ -3,7 +3,7 @@
 
   benches/report.py PEERS bin/redis-server
 
-Build the checked-out commit with `cargo build --release` first, and leave the machine idle. A run takes 60 to 80
+Build the checked-out commit with `cargo build --release` first, and leave the machine idle. A run takes 45 to 80
 minutes on two cores. It changes the page only at the end, so that all figures come from one run. If it is interrupted,
 the same command continues after the last finished table, provided that the commit and the binary are the same. Options
 that differ from the defaults are printed on the page; `--scale 0.01 --rounds 1 --long-rounds 1 --seconds 0.02` is a

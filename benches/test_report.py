@@ -60,6 +60,7 @@ class Readme(unittest.TestCase):
             " and for DEL (500 against 1,000 directly).",
         )
         self.assertEqual(sentence(GET=1200), "")
+        self.assertEqual(sentence(GET=990), "", "it is within the noise")
 
     def test_noisy_figures_are_left_out(self) -> None:
         measured = table("Workload", {"GET": 900})
