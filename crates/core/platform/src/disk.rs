@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The contract is that of POSIX: appended bytes may be lost until [`AppendFile::sync`] returns, in part or whole; a new or
-//! changed name may be lost until [`Disk::sync_folder`] returns; [`NewFile::commit`] does all of that. What a sync that fails
-//! was to keep may be gone, and the next one does not tell.
+//! changed name may be lost until [`Disk::sync_folder`] returns; [`NewFile::commit`] does all of that. After a failed sync, the
+//! blocks that it covered may never reach the disk, even if they are written again and the next sync succeeds.
 
 use std::any::Any;
 use std::fmt;
@@ -115,6 +115,11 @@ impl Space {
     /// The most that is kept free for the AOF.
     const HEADROOM: u64 = 64 << 20;
 
+    /// Whether `len` more bytes leave all of the AOF's space.
+    pub fn has_room_for(self, len: u64) -> bool {
+        self.free >= len + Self::HEADROOM
+    }
+
     /// Whether a temporary file of `len` bytes would take the AOF's last space by growing by `more`. A small file may
     /// leave as little as its own size, because abandoning it would gain no more.
     pub fn is_exhausted_by(self, len: u64, more: usize) -> bool {
@@ -138,6 +143,10 @@ pub trait Disk: Send + Sync {
     fn overwrite(&self, path: &Path) -> Result<Box<dyn FixedFile>>;
     /// Opens a file for reading; `None` when it is not there.
     fn open(&self, path: &Path) -> Result<Option<Box<dyn ReadFile>>>;
+    /// Opens a file for reads that bypass the page cache; `None` if that is not possible.
+    fn open_uncached(&self, _path: &Path) -> Option<Box<dyn ReadFile>> {
+        None
+    }
     /// Begins a file that will take the place of another, or of none, when it is complete.
     fn create(&self, path: &Path, how: Making<'_>) -> Result<Box<dyn NewFile>>;
     /// Creates a file without a name, which disappears when it is dropped. Its users manage without if that fails.
@@ -218,8 +227,6 @@ pub trait AppendFile: Send {
     }
     /// Appends. After a failure some of it may stand there, which the caller cuts off again.
     fn append(&mut self, bytes: &[u8]) -> Result<()>;
-    /// Writes bytes that stand at `offset` already to the same place once more, so that the next sync speaks of them.
-    fn write_again(&mut self, offset: u64, bytes: &[u8]) -> Result<()>;
     /// Cuts it.
     fn truncate(&mut self, len: u64) -> Result<()>;
     /// Whether the disk keeps a reserve, and less than that is allocated beyond the file's end. It does not wait for the disk.
@@ -272,6 +279,10 @@ pub trait ScratchFile: Send {
 pub trait NewFile: Send {
     /// Appends.
     fn write(&mut self, bytes: &[u8]) -> Result<()>;
+    /// Does the work of [`NewFile::commit`] for the bytes so far. After an error the file must be dropped.
+    fn sync(&mut self) -> Result<()> {
+        Ok(())
+    }
     /// Puts it in its place: when this returns, it is there for good. Takes as long as the disk takes.
     fn commit(self: Box<Self>) -> Result<()>;
     /// The same, but the system may take its time to make it last. Whoever reads finds the old file or the new one.

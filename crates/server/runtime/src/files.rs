@@ -9,7 +9,8 @@
 //! | to see | look in |
 //! |---|---|
 //! | how a file is replaced, for whom it is then, and what happens where nothing can take its place | `files/replacement.rs` |
-//! | appending, and writing again what a failed sync may have lost | `files/append.rs` |
+//! | appending, and space beyond the end | `files/append.rs` |
+//! | what the disk has, whatever the page cache shows | `files/direct.rs` |
 //! | deleting large files | `files/deletion.rs` |
 //! | space for a full disk | `files/reserve.rs` |
 //!
@@ -29,6 +30,7 @@ mod access;
 mod append;
 mod claim;
 mod deletion;
+mod direct;
 mod leftovers;
 mod replacement;
 mod reserve;
@@ -37,6 +39,7 @@ mod temporaries;
 pub use append::{AppendFile, ShortWrite, Syncer};
 pub use claim::claim_name;
 pub use deletion::{LazyClose, remove, rename};
+pub use direct::DirectFile;
 pub use leftovers::remove_leftovers;
 pub use replacement::{CommitError, Replacement, Step, keep, replace, replace_copy, take_place};
 pub use reserve::{RESERVE, Reserve};

@@ -10,8 +10,10 @@
 //! disk or in the network, until the machine is started again.
 //!
 //! A *full* disk takes part of what is appended. A *lying* one says that it has synced, and has not: then nothing can be
-//! promised, and only what follows can be looked at. A *sick* one fails to sync, and tells, but only once: what it should have
-//! kept never reaches the disk, unless it is written again. As on Linux, reads go on showing it until the power fails. A *crowded* one has no room for another name.
+//! promised, and only what follows can be looked at. A *crowded* one has no room for another name.
+//!
+//! A *sick* one fails the fsyncs of the AOF. As on ext4, the blocks that were to be written then never reach the disk, even if
+//! they are written and synced again, until they are truncated. Reads through the cache show them until the power fails.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -41,7 +43,7 @@ struct Node {
     bytes: Vec<u8>,
     /// So much of it is on the disk for good, and this is its content if it was cut since.
     kept: Vec<u8>,
-    /// What a sync that has failed did not keep, and no other will.
+    /// The bytes of a failed fsync.
     dropped: Range<usize>,
 }
 
@@ -55,13 +57,6 @@ impl Node {
         let mut bytes = self.bytes.clone();
         self.dropped.clone().for_each(|at| bytes[at] = self.kept.get(at).copied().unwrap_or(0));
         bytes
-    }
-
-    /// Bytes up to here are new again.
-    fn renew(&mut self, at: usize, len: usize) {
-        if (at..=at + len).contains(&self.dropped.start) {
-            self.dropped.start = (at + len).min(self.dropped.end);
-        }
     }
 
     fn cut(&mut self, len: usize) {
@@ -435,6 +430,10 @@ impl Disk for SimDisk {
         }))
     }
 
+    fn open_uncached(&self, path: &Path) -> Option<Box<dyn ReadFile>> {
+        Some(Box::new(Reading { bytes: self.0.lock().node(path)?.written_back(), at: 0 }))
+    }
+
     /// Written aside, synced, renamed, the folder synced: the power may fail before each.
     fn create(&self, path: &Path, how: Making<'_>) -> Result<Box<dyn NewFile>> {
         let (mut state, what) = (self.0.lock(), Use(Operation::Open, path));
@@ -541,7 +540,10 @@ impl FixedFile for Handle {
         let is_full = state.is_full;
         match state.nodes.get_mut(&self.node) {
             Some(node) if is_full && node.bytes.len() < bytes.len() => return Err(what.full()),
-            Some(node) => (node.bytes, node.dropped) = (bytes.to_vec(), 0..0),
+            Some(node) => {
+                node.cut(bytes.len());
+                node.bytes = bytes.to_vec();
+            }
             None => {}
         }
         Ok(())
@@ -579,24 +581,14 @@ impl AppendFile for Handle {
         Ok(())
     }
 
-    fn write_again(&mut self, offset: u64, bytes: &[u8]) -> Result<()> {
-        let (mut state, what) = self.begin(Operation::Write);
-        what.step(&mut state)?;
-        let at = offset as usize;
-        if let Some(node) = state.nodes.get_mut(&self.node) {
-            assert_eq!(node.bytes.get(at..at + bytes.len()), Some(bytes), "what is written again is what was written");
-            node.renew(at, bytes.len());
-        }
-        Ok(())
-    }
-
     fn sync(&self) -> Result<()> {
         let (mut state, what) = self.begin(Operation::Sync);
         what.step(&mut state)?;
         if state.is_sick {
             if let Some(node) = state.nodes.get_mut(&self.node) {
                 let clean = node.bytes.iter().zip(&node.kept).take_while(|(cached, kept)| cached == kept).count();
-                node.dropped = clean..node.bytes.len();
+                let start = if node.dropped.is_empty() { clean } else { clean.min(node.dropped.start) };
+                node.dropped = start..node.bytes.len();
             }
             return Err(what.gone());
         }
@@ -626,11 +618,10 @@ struct Fresh {
 
 impl Fresh {
     fn put(&mut self, sync: bool) -> Result<()> {
-        let mut state = self.disk.0.lock();
         if sync {
-            Use(Operation::Sync, &self.path).step(&mut state)?;
-            state.keep(self.node);
+            self.sync()?;
         }
+        let mut state = self.disk.0.lock();
         Use(Operation::Rename, &self.path).step(&mut state)?;
         if let Some(temporary) = self.temporary.take() {
             state.change(Change::Remove(temporary));
@@ -655,6 +646,17 @@ impl NewFile for Fresh {
         if let Some(node) = state.nodes.get_mut(&self.node) {
             node.bytes.extend_from_slice(bytes);
         }
+        Ok(())
+    }
+
+    fn sync(&mut self) -> Result<()> {
+        let (mut state, what) = (self.disk.0.lock(), Use(Operation::Sync, &self.path));
+        what.step(&mut state)?;
+        let name = self.path.to_string_lossy();
+        if state.is_sick && (name.ends_with(".incr.aof") || name.ends_with(".position")) {
+            return Err(what.gone());
+        }
+        state.keep(self.node);
         Ok(())
     }
 

@@ -217,38 +217,125 @@ fn messages_stay_out_of_the_files_and_replicas_continue_from_any_of_them() {
     }
 }
 
-/// The second process finds bytes that only the page cache has. Its own syncs may fail at first, too.
-#[test]
-fn a_start_after_a_failed_sync_leaves_no_hole() {
-    for (replicates, failures) in [(false, 0), (true, 0), (false, 2), (true, 2)] {
-        let first = if replicates { Primary::start() } else { Primary::alone() };
-        let (disk, config) = (first.disk.clone(), first.config.clone());
-        first.set(0, "early").and_then(|()| first.aof.sync()).expect("the disk works");
-        first.set(0, "doubtful").expect("the disk works");
-        disk.sicken(true);
-        assert!(first.aof.sync().is_err());
-        drop(first);
+impl Primary {
+    /// A primary with synced writes, and one more that is not synced. A start checks a `large` file, and moves a small one.
+    fn with_unsynced_write(replicates: bool, is_large: bool) -> Primary {
+        let primary = if replicates { Primary::start() } else { Primary::alone() };
+        let filler = "x".repeat(if is_large { 600_000 } else { 1 });
+        for key in [&filler[..]; 9].into_iter().chain(["early"]) {
+            primary.set(0, key).and_then(|()| primary.aof.sync()).expect("the disk works");
+        }
+        primary.set(0, "doubtful").expect("the disk works");
+        primary
+    }
 
-        disk.sicken(failures > 0);
+    fn fail_a_sync(&self) {
+        self.disk.sicken(true);
+        assert!(self.aof.sync().is_err());
+        self.disk.sicken(false);
+    }
+
+    /// Kills the process and starts another, on a host that keeps its page cache.
+    fn restart(self, replicates: bool) -> Primary {
+        let (disk, config) = (self.disk, self.config);
         let journal = restarted(&disk).unwrap_or_else(journal);
         journal.wake(id(2));
         let platform = platform(Desk::new(Random::new(1), false), &disk, Universe::new(1, false).new_clock());
         let aof = Aof::new(journal.clone(), platform, Arc::default());
         aof.resume(&config, manifest(&disk), found(&disk).files, replicates).expect("it opens");
-        for _ in 0..failures {
-            assert!(aof.is_stuck() && journal.fsynced.get() == ReplOffset(0) && aof.sync().is_err());
-        }
-        disk.sicken(false);
-        let second = Primary { disk, journal, aof, config };
-        second.set(0, "later").and_then(|()| second.aof.sync()).expect("the disk works");
-        assert_eq!(second.journal.fsynced.get(), second.journal.end());
-        second.disk.lose(&mut Random::new(1));
-        let file = String::from_utf8(second.disk.look(&second.increment()).expect("it exists")).expect("text");
-        assert!(
-            ["early", "doubtful", "later"].iter().all(|key| file.contains(key)) && !file.contains('\0'),
-            "{file:?}"
-        );
+        Primary { disk, journal, aof, config }
     }
+
+    /// Syncs one more write, cuts the power, and checks that the disk has all writes.
+    fn assert_no_hole(&self, case: impl std::fmt::Debug) {
+        self.set(0, "later").and_then(|()| self.aof.sync()).expect("the disk works");
+        assert_eq!(self.journal.fsynced.get(), self.journal.end());
+        self.disk.lose(&mut Random::new(1));
+        let file = String::from_utf8(self.disk.look(&self.increment()).expect("it exists")).expect("text");
+        let counts = ["early", "doubtful", "later", "\0"].map(|text| file.matches(text).count());
+        assert_eq!(counts, [1, 1, 1, 0], "{case:?}");
+    }
+}
+
+/// With or without replicas, and with a small or a large increment.
+const SHAPES: [(bool, bool); 4] = [(false, false), (false, true), (true, false), (true, true)];
+
+/// The second process finds bytes that only the page cache has. Its own syncs may fail at first, too.
+#[test]
+fn a_start_after_a_failed_sync_leaves_no_hole() {
+    for ((replicates, is_large), failures) in SHAPES.into_iter().flat_map(|shape| [(shape, 0), (shape, 2)]) {
+        let first = Primary::with_unsynced_write(replicates, is_large);
+        first.fail_a_sync();
+        first.disk.sicken(failures > 0);
+        let second = first.restart(replicates);
+        for _ in 0..failures {
+            assert!(second.aof.is_stuck() && second.journal.fsynced.get() == ReplOffset(0));
+            assert!(second.aof.sync().is_err());
+        }
+        second.disk.sicken(false);
+        second.assert_no_hole((replicates, is_large, failures));
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_kill_or_an_io_error_at_any_step_of_the_repair_loses_no_write() {
+    for (replicates, is_large) in [(false, false), (true, false), (true, true)] {
+        let mut has_ended = false;
+        for (operations, is_killed) in (1..20).flat_map(|operations| [(operations, false), (operations, true)]) {
+            let primary = Primary::with_unsynced_write(replicates, is_large);
+            primary.fail_a_sync();
+            primary.disk.light(operations);
+            has_ended |= primary.aof.sync().is_ok();
+            primary.disk.restart();
+            // The file with the name gets what is written, also between a rename and the end of the repair.
+            primary.set(0, "between").expect("the disk works");
+            let file = primary.disk.look(&primary.increment()).expect("it exists");
+            assert!(String::from_utf8_lossy(&file).contains("between"), "{operations}");
+            let primary = if is_killed { primary.restart(replicates) } else { primary };
+            primary.assert_no_hole((replicates, is_large, operations, is_killed));
+        }
+        assert!(has_ended, "the last runs are not cut short");
+    }
+}
+
+#[test]
+fn an_ordinary_start_does_not_copy_a_large_increment() {
+    for replicates in [false, true] {
+        let (first, link) = (Primary::with_unsynced_write(replicates, true), Path::new("link"));
+        first.disk.keep(&first.increment(), link).expect("the disk works");
+        let second = first.restart(replicates);
+        second.assert_no_hole(replicates);
+        assert!(second.disk.look(link) == second.disk.look(&second.increment()));
+    }
+}
+
+#[test]
+fn a_start_without_room_for_a_copy_waits_only_if_the_disk_lacks_bytes() {
+    for ((replicates, is_large), has_failed) in SHAPES.into_iter().flat_map(|shape| [(shape, false), (shape, true)]) {
+        let first = Primary::with_unsynced_write(replicates, is_large);
+        if has_failed {
+            first.fail_a_sync();
+        }
+        first.disk.crowd(true);
+        let second = first.restart(replicates);
+        assert_eq!(second.aof.is_stuck(), has_failed);
+        second.disk.crowd(false);
+        second.assert_no_hole((replicates, is_large, has_failed));
+    }
+}
+
+#[test]
+fn a_position_file_whose_first_sync_has_failed_is_replaced() {
+    let primary = Primary::alone();
+    primary.set(0, "a").and_then(|()| primary.aof.sync()).expect("the disk works");
+    primary.disk.sicken(true);
+    primary.aof.record_position();
+    primary.aof.catch_up();
+    primary.disk.sicken(false);
+    primary.set(0, "b").and_then(|()| primary.aof.sync()).expect("the disk works");
+    primary.disk.lose(&mut Random::new(1));
+    assert_eq!(restarted(&primary.disk).expect("an offset").end(), primary.journal.end());
 }
 
 #[test]

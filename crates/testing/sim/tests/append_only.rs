@@ -172,7 +172,7 @@ fn what_could_not_be_synced_is_not_called_durable_until_a_sync_succeeds() {
 
 /// The system drops what it could not write, and says of the next sync that all is well.
 #[test]
-fn what_a_failed_sync_has_lost_is_written_again() {
+fn what_a_failed_sync_has_lost_is_written_to_a_new_file() {
     for later in [false, true] {
         let disk = SimDisk::default();
         let (journal, aof) = begun(&disk);

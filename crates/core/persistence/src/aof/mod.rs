@@ -15,7 +15,7 @@
 //! | a full or failing disk | `faults.rs` |
 //! | Pub/Sub messages | `messages.rs` |
 //! | what is written, where to, and what a failed sync means | `writer.rs` |
-//! | bytes that a start finds only in the page cache | `inherited.rs` |
+//! | moving a file off blocks whose write-back has failed | `relocation.rs` |
 //! | a primary's snapshot as the base | `received.rs` |
 //! | the replication id and offset of the files | `position.rs` writes them, `resume.rs` recovers them |
 //! | a torn tail or damage | `verify.rs` |
@@ -48,12 +48,12 @@ mod digest;
 mod error;
 mod faults;
 mod index;
-mod inherited;
 mod inserts;
 mod messages;
 mod orders;
 mod position;
 pub mod received;
+mod relocation;
 mod replay;
 mod requests;
 pub mod resume;
@@ -259,7 +259,7 @@ impl Aof {
         self.open(config, manifest, false)?;
         if let Some(State { log, .. }) = &mut *self.lock() {
             let is_past_checkpoint = files.is_past_checkpoint;
-            let has_inherited = log.inherit(&*self.platform.disk, &files)?;
+            let has_inherited = log.inherit(&self.journal, &files);
             log.position.resume(files);
             if (has_inherited || replicates) && log.settle(&self.journal).is_err() {
                 // Nothing that was loaded counts as synced until a retry succeeds. That also reports the failure.
@@ -403,8 +403,7 @@ impl Aof {
         self.write_up_to(&mut self.lock(), to, config)?;
         let result = self.sync_log();
         if let Some(state) = &mut *self.lock() {
-            // After a crash, the next process must not take these bytes for synced.
-            if result.is_err() && (!outlasts_failures(config) || state.log.write_again(&self.journal).is_err()) {
+            if result.is_err() && !outlasts_failures(config) {
                 state.log.roll_back();
             }
             self.tell_durable(&state.log);
@@ -430,7 +429,7 @@ impl Aof {
     /// Whether a flush now would only append a little, and sync that. An fsync in progress can block it.
     pub fn is_quick_to_flush(&self, config: &Config) -> bool {
         let is_short = self.journal.end().0.saturating_sub(self.flushed(config)) <= QUICK_BYTES;
-        let only_appends = |state: &State| state.next.is_none() && state.log.cut.is_none() && !state.log.is_over;
+        let only_appends = |state: &State| state.next.is_none() && state.log.only_appends();
         is_short
             && !self.syncing.is_locked()
             && self.state.try_lock().is_some_and(|state| state.as_ref().is_some_and(only_appends))
@@ -494,7 +493,7 @@ impl Aof {
         }
     }
 
-    /// Syncs what has been written, once a second. After an error nothing counts as synced until it has been written again.
+    /// Syncs what has been written, once a second. After an error nothing more counts as synced until the file has been moved.
     pub fn sync(&self) -> Result<(), AofError> {
         let _syncing = self.syncing.lock();
         self.sync_log()?;
@@ -526,6 +525,14 @@ impl Aof {
 
     /// Syncs one of the logs, while others append to it.
     fn sync_one(&self, which: impl Fn(&mut State) -> Option<&mut Writer>) -> Result<(), AofError> {
+        let relocation = self.lock().as_mut().and_then(&which).and_then(|log| log.begin_relocation());
+        if let Some((relocation, file)) = relocation {
+            let copy = relocation.copy();
+            self.lock()
+                .as_mut()
+                .and_then(&which)
+                .map_or(Ok(()), |log| log.end_relocation(copy, file, &self.journal))?;
+        }
         let sync = match self.lock().as_mut().and_then(&which) {
             Some(log) if log.owes_sync() => log.begin_sync(&self.journal)?,
             _ => return Ok(()),

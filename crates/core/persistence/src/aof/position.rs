@@ -61,6 +61,10 @@ pub(super) struct Recorder {
     platform: Platform,
     path: PathBuf,
     file: Option<Box<dyn FixedFile>>,
+    /// What was last written to it.
+    bytes: Vec<u8>,
+    /// This process has created the file, and no fsync of it has failed since. Otherwise its block may never reach the disk.
+    is_trusted: bool,
     digest: Digest,
     key: Option<Key>,
     /// The IDs that the files have, while their end is recorded.
@@ -100,6 +104,8 @@ impl Recorder {
             platform: platform.clone(),
             path,
             file: None,
+            bytes: Vec::new(),
+            is_trusted: false,
             digest: Digest::default(),
             key: None,
             history: None,
@@ -314,14 +320,23 @@ impl Recorder {
 
     /// Syncs the position file if its ids or files have changed since the last time.
     fn sync_file(&mut self) {
-        if self.recorded != self.durable
-            && let Some(file) = &self.file
-        {
-            self.durable = self.recorded;
-            let result = file.sync();
-            self.is_linked = result.is_ok() && (self.is_exact || self.next_is_exact);
-            self.check(result);
-        }
+        let Some(file) = self.file.as_ref().filter(|_| self.recorded != self.durable) else { return };
+        let disk = &self.platform.disk;
+        let result = if self.is_trusted {
+            file.sync()
+        } else {
+            let replaced = disk.replace(&self.path, &self.bytes);
+            self.is_trusted = replaced.is_ok();
+            // Without room for a new file, the old one is better than none.
+            let result = replaced.or_else(|error| if error.is_device_error() { Err(error) } else { file.sync() });
+            // Even a failed replacement may have renamed the file.
+            self.file = disk.overwrite(&self.path).ok();
+            result
+        };
+        self.is_trusted &= result.is_ok();
+        self.durable = self.recorded.filter(|_| result.is_ok());
+        self.is_linked = result.is_ok() && (self.is_exact || self.next_is_exact);
+        self.check(result);
     }
 
     fn write(&mut self, journal: &Journal, checkpoints: Vec<Checkpoint>) {
@@ -331,7 +346,7 @@ impl Recorder {
         let bytes = Position { id, second, stream: self.stream, before, checkpoints, key, is_local: !self.is_wanted }
             .to_bytes();
         let result = self.open().and_then(|file| file.overwrite(&bytes));
-        self.is_stale = result.is_err();
+        (self.is_stale, self.bytes) = (result.is_err(), bytes.to_vec());
         self.recorded = Some((history, self.digest.before));
         self.check(result);
     }

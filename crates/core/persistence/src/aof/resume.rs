@@ -25,6 +25,7 @@ use structures::number;
 use super::digest::Digest;
 use super::index::Index;
 use super::messages;
+use super::relocation::Prefix;
 use super::verify::{Pause, Point, Verifier};
 use platform::disk::{Disk, DiskError};
 
@@ -43,8 +44,8 @@ pub struct Files {
     pub(super) index: Index,
     /// Only trailers state that end.
     pub(super) is_past_checkpoint: bool,
-    /// How much of the last increment its trailers show to be synced.
-    pub(super) synced: u64,
+    /// The last increment up to a header that its trailers show to be synced.
+    pub(super) synced: Prefix,
 }
 
 impl Files {
@@ -133,11 +134,13 @@ pub(crate) fn conclude<E: From<DiskError>>(
     let is_altered = verifier.end.is_none() && first.is_some();
     let has_tail = verifier.end.is_none_or(|end| end.byte < verifier.bytes());
     let kept = verifier.index_of_history(pause)?;
+    let headers = verifier.index.0.iter().filter(|header| Some(&header.name) == verifier.increments.last());
+    let synced = headers.take_while(|header| header.stream.start <= verifier.synced).last();
     let mut files = Files {
         key: verifier.key(),
         history: recovered.as_ref().map(|it| it.history),
         is_past_checkpoint: verifier.end != verifier.checkpoint.map(|(_, point)| point),
-        synced: verifier.synced,
+        synced: synced.map(|it| Prefix { len: it.stream.start, digest: it.digest.clone() }).unwrap_or_default(),
         digest: verifier.digest,
         index: Index(kept.0.into_iter().chain(verifier.index.0).collect()),
     };

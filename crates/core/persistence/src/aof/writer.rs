@@ -4,16 +4,15 @@
 //!   journal      ……────────┬────────────────┬───────► end
 //!                          │ synced         │ at
 //!   increment    ──────────┴────────────────┴──┐ half a chunk, for which there was no room: cut off
-//!                          └─ after a failed sync this is written again
+//!                          └─ after a failed sync the journal supplies this again
 //! ```
 //!
 //! Invariants
 //! 1. What is written ends between two operations of the journal, and at most half a chunk stands behind it for a moment.
 //! 2. A sync speaks of what was written since the last one that succeeded only if none has failed since: the system may have
-//!    dropped what it could not write, and call it written. So that part is written again before the next sync, to the same
-//!    place, with the same bytes, so that whoever reads the file meanwhile finds nothing missing.
+//!    dropped what it could not write, and call it written. So the increment moves to new blocks before the next sync (`relocation.rs`).
 //! 3. What the journal does not hold any more cannot be written again: then only a new base makes it good ([`Writer::needs_base`]).
-//! 4. The same may have happened to an earlier process, so what it has not shown to be synced is treated as in 2 (`inherited.rs`).
+//! 4. The same may have happened to an earlier process, so what it has not shown to be synced is checked or moved ([`Writer::inherit`]).
 //! 5. Paths are absolute: `CONFIG SET dir` sends nothing elsewhere by itself.
 
 use std::path::{Path, PathBuf};
@@ -29,23 +28,27 @@ use journal::{Chunk, History, Hold, Journal, ReplOffset};
 use parking_lot::Mutex;
 
 use super::index::Index;
-use super::inherited::Inherited;
 use super::inserts::Inserts;
 use super::position::{Flush, Point, Recorder};
+use super::relocation::{Relocation, is_on_disk};
 use super::resume::Files;
 use super::{AofError, messages, write_manifest};
 use platform::Platform;
-use platform::disk::{self, AppendFile, Disk, DiskError, Syncer};
+use platform::disk::{self, AppendFile, Disk, DiskError, NewFile, Syncer};
 
 /// A flush up to this size is copied into its frame, so that it takes one system call.
 const COPIED: u64 = 64 * 1024;
 
-/// So many attempts are made to write again what a sync has lost, before a new base is wanted as well.
+/// After so many failures to sync or move the increment, a new base is wanted as well.
 const ATTEMPTS: u32 = 3;
+
+/// A start moves an increment up to this size without checking it. That takes milliseconds, and is also right where direct reads
+/// are served from a cache, as in a virtual machine's shared folder.
+const MOVED_UNCHECKED: u64 = 4 << 20;
 
 /// Identifies an increment among those of all logs: a log can be replaced while a sync of it runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct FileId(u64);
+pub(super) struct FileId(u64);
 
 impl FileId {
     fn unique() -> Self {
@@ -104,6 +107,7 @@ impl Sync {
 
 /// See the head of this file.
 pub(super) struct Writer {
+    platform: Platform,
     /// Where it is.
     pub(super) dir: PathBuf,
     pub(super) names: Names,
@@ -115,6 +119,8 @@ pub(super) struct Writer {
     syncer: Option<Box<dyn Syncer>>,
     /// Changes whenever `file` is replaced or emptied.
     file_id: FileId,
+    /// Another file may have taken the name of `file`, and has yet to be opened.
+    is_replaced: bool,
     /// `file` is of a history that is over, and the increment of the new one could not be opened yet.
     pub(super) is_over: bool,
     /// What has been written ends here.
@@ -131,8 +137,8 @@ pub(super) struct Writer {
     /// Up to here everything is on the disk, since the last good sync of this increment.
     synced: Option<Mark>,
     unsynced: Unsynced,
-    /// The exception to `synced`, until the first good sync.
-    inherited: Option<Inherited>,
+    /// The digest of the bytes that a start has loaded. They are the exception to `synced`, until the first good sync.
+    inherited: Option<u64>,
     /// All inserts since the start of the last sync are remembered.
     has_inserts: bool,
     /// The present increment begins here.
@@ -179,6 +185,7 @@ impl Writer {
         let whole = file.len();
         Ok(Writer {
             position: Recorder::new(platform, dir.join(disk::path(&names.position())), index),
+            platform: platform.clone(),
             gaps_from: u64::MAX,
             appended: 0,
             dir,
@@ -188,6 +195,7 @@ impl Writer {
             file,
             syncer: None,
             file_id: FileId::unique(),
+            is_replaced: false,
             is_over: false,
             at,
             whole,
@@ -209,16 +217,45 @@ impl Writer {
         })
     }
 
-    /// Doubts the loaded bytes that no trailer shows to be synced. Returns whether there are any.
-    pub(super) fn inherit(&mut self, disk: &dyn Disk, files: &Files) -> Result<bool, AofError> {
-        let Some(last) = self.manifest.increments().last().filter(|_| files.synced < self.whole) else {
-            return Ok(false);
-        };
-        let file = disk.open(&self.dir.join(disk::path(&last.name)))?.ok_or(AofError::Lost)?;
-        let digest = (files.synced == 0).then(|| files.digest.of_increment());
-        self.inherited = Some(Inherited { file, range: files.synced..self.whole, digest });
+    /// Doubts the loaded bytes until they are moved, or have been read from the disk itself. Returns whether there are any.
+    pub(super) fn inherit(&mut self, journal: &Journal, files: &Files) -> bool {
+        if self.whole == 0 {
+            return false;
+        }
+        let (path, digest) = (self.path(), files.digest.of_increment());
         (self.synced, self.unsynced) = (Some(Mark { at: self.at, len: self.whole }), Unsynced::Doubtful(0));
-        Ok(true)
+        self.inherited = Some(digest);
+        // On a disk that is nearly full, the new file would not get the headroom of the old one.
+        let has_room = self.platform.disk.space(&path).is_none_or(|space| space.has_room_for(self.whole));
+        let relocate =
+            |log: &mut Self| if has_room { log.relocate(journal) } else { Err(DiskError::no_space().into()) };
+        if self.whole <= MOVED_UNCHECKED && relocate(self).is_ok() {
+            return true;
+        }
+        let is_trusted = match is_on_disk(&*self.platform.disk, &path, files.synced.clone(), self.whole, digest) {
+            Some(is_on_disk) => is_on_disk,
+            // Nothing suggests a failure, so a file that can be neither checked nor copied must not stop the service.
+            None => matches!(relocate(self), Err(AofError::Disk(error)) if !error.is_device_error()),
+        };
+        if is_trusted && !self.is_lost() && self.reopen().is_ok() {
+            self.unsynced = Unsynced::Written;
+        } else if self.unsynced != Unsynced::Written {
+            self.platform.warning(format!(
+                "The disk may lack the end of {}, as after a failed fsync. Writes wait until it is copied to a new file",
+                path.display()
+            ));
+        }
+        true
+    }
+
+    /// The path of the increment that grows.
+    fn path(&self) -> PathBuf {
+        self.dir.join(disk::path(self.manifest.increments().last().map_or(&[], |file| &file.name)))
+    }
+
+    /// Whether a flush would do no more than append and sync.
+    pub(super) fn only_appends(&self) -> bool {
+        self.cut.is_none() && !self.is_over && self.unsynced == Unsynced::Written
     }
 
     /// The journal has begun anew: what follows is of another history.
@@ -316,6 +353,7 @@ impl Writer {
         to: ReplOffset,
         history: Option<&History>,
     ) -> Result<(), AofError> {
+        self.reopen()?;
         if self.file.len() > self.whole {
             self.file.truncate(self.whole)?;
         }
@@ -427,7 +465,7 @@ impl Writer {
         }
         self.manifest = manifest;
         self.file.free_headroom();
-        self.file = file;
+        (self.file, self.is_replaced) = (file, false);
         self.is_over = false;
         self.start_empty();
         Ok(())
@@ -435,6 +473,7 @@ impl Writer {
 
     /// What follows goes into the same increment, and takes the place of what it has.
     fn begin_again(&mut self) -> Result<(), AofError> {
+        self.reopen()?;
         self.file.truncate(0)?;
         self.start_empty();
         Ok(())
@@ -496,18 +535,12 @@ impl Writer {
         let sync = self.begin_sync(journal)?;
         let result = sync.run();
         self.end_sync(sync, result.is_ok(), journal);
-        // After a crash, the next process must not take these bytes for synced.
-        result.inspect_err(|_| _ = self.write_again(journal))
+        result
     }
 
-    /// Begins to sync what was written so far. What an earlier sync may have lost is written again first.
+    /// Begins to sync what was written so far. After a failed sync, the increment is moved first.
     pub(super) fn begin_sync(&mut self, journal: &Arc<Journal>) -> Result<Sync, AofError> {
-        if let Err(why) = self.write_again(journal) {
-            if let Unsynced::Doubtful(failed) = &mut self.unsynced {
-                *failed = failed.saturating_add(1);
-            }
-            return Err(why);
-        }
+        self.relocate(journal)?;
         (self.dirty, self.has_inserts) = (false, true);
         let to = Mark { at: self.at, len: self.whole };
         let syncer = self.syncer.take().map_or_else(|| self.file.syncer(), Ok).inspect_err(|_| self.dirty = true)?;
@@ -554,7 +587,7 @@ impl Writer {
     pub(super) fn roll_back(&mut self) {
         let (Some(mark), Unsynced::Doubtful(_)) = (self.synced, self.unsynced) else { return };
         let is_only_inherited = self.inherited.is_some() && mark.len == self.whole;
-        if !is_only_inherited && self.file.truncate(mark.len).is_ok() {
+        if !is_only_inherited && self.reopen().is_ok() && self.file.truncate(mark.len).is_ok() {
             (self.at, self.whole) = (mark.at, mark.len);
             self.inserts = Inserts::default();
             self.begins = true;
@@ -565,30 +598,80 @@ impl Writer {
         }
     }
 
-    /// Writes again what stands behind the last good sync, if one has failed since.
-    pub(super) fn write_again(&mut self, journal: &Journal) -> Result<(), AofError> {
-        match self.unsynced {
-            Unsynced::Written => return Ok(()),
-            Unsynced::Lost => return Err(AofError::Lost),
-            Unsynced::Doubtful(_) => {}
+    // --- after a failed sync
+
+    /// Moves the increment to new blocks, if a sync has failed.
+    fn relocate(&mut self, journal: &Journal) -> Result<(), AofError> {
+        match self.begin_relocation() {
+            Some((relocation, file)) => self.end_relocation(relocation.copy(), file, journal),
+            None if self.unsynced == Unsynced::Written => Ok(()),
+            None => Err(AofError::Lost),
         }
-        if let Some(Err(why)) = self.inherited.as_mut().map(|it| it.write_again(&mut *self.file)) {
-            if why == AofError::Lost {
-                self.unsynced = Unsynced::Lost;
-            }
-            return Err(why);
+    }
+
+    /// The first half of that, which can run while others append.
+    pub(super) fn begin_relocation(&self) -> Option<(Relocation, FileId)> {
+        let len = self.synced.filter(|_| matches!(self.unsynced, Unsynced::Doubtful(_)))?.len;
+        let relocation =
+            Relocation { disk: self.platform.disk.clone(), path: self.path(), len, digest: self.inherited };
+        Some((relocation, self.file_id))
+    }
+
+    /// The second half. It discards the copy if `file` has been moved or replaced meanwhile.
+    pub(super) fn end_relocation(
+        &mut self,
+        copy: Result<Box<dyn NewFile>, AofError>,
+        file: FileId,
+        journal: &Journal,
+    ) -> Result<(), AofError> {
+        let (Unsynced::Doubtful(failed), true) = (self.unsynced, file == self.file_id) else { return Ok(()) };
+        if let Err(error) = copy.and_then(|copy| self.switch_to(copy, journal)) {
+            let is_lost = matches!(error, AofError::Lost | AofError::Trimmed);
+            self.unsynced = if is_lost { Unsynced::Lost } else { Unsynced::Doubtful(failed.saturating_add(1)) };
+            return Err(error);
         }
-        let Some(Mark { mut at, len: mut place }) = self.synced else { return Err(AofError::Lost) };
+        if failed > 0 {
+            self.platform.notice(format!("After a failed fsync, {} was copied to a new file", self.path().display()));
+        }
+        (self.synced, self.unsynced) = (Some(Mark { at: self.at, len: self.whole }), Unsynced::Written);
+        (self.file_id, self.inherited, self.inserts) = (FileId::unique(), None, Inserts::default());
+        // The sync that follows updates the position.
+        self.dirty = true;
+        Ok(())
+    }
+
+    /// Completes a copy of the synced part from the journal, and puts it in the place of the increment.
+    fn switch_to(&mut self, mut copy: Box<dyn NewFile>, journal: &Journal) -> Result<(), AofError> {
+        let Some(Mark { mut at, mut len }) = self.synced else { return Err(AofError::Lost) };
         for (until, head) in self.inserts.iter().chain([(self.at, &[][..])]) {
             let chunk = journal.read(at, (until.0 - at.0) as usize).map_err(|_| AofError::Trimmed)?;
             let stored = messages::omit(&chunk, true, self.gaps_from);
-            for piece in stored.pieces.iter().map(|piece| &piece[..]).chain([head]).filter(|piece| !piece.is_empty()) {
-                self.file.write_again(place, piece)?;
-                place += piece.len() as u64;
+            for piece in parts(&[], &stored.pieces, head) {
+                copy.write(piece)?;
+                len += piece.len() as u64;
             }
             at = until;
         }
-        if place == self.whole { Ok(()) } else { Err(AofError::Lost) }
+        if len != self.whole {
+            return Err(AofError::Lost);
+        }
+        // A commit can fail after its rename.
+        self.is_replaced = true;
+        copy.commit()?;
+        self.reopen()
+    }
+
+    /// Opens the file that has the increment's name now.
+    fn reopen(&mut self) -> Result<(), AofError> {
+        if self.is_replaced {
+            let file = self.platform.disk.append(&self.path())?;
+            if file.len() < self.whole {
+                self.unsynced = Unsynced::Lost;
+                return Err(AofError::Lost);
+            }
+            (self.file, self.syncer, self.is_replaced) = (file, None, false);
+        }
+        Ok(())
     }
 
     // --- what a start would find

@@ -71,6 +71,11 @@ impl Disk for MonitoredDisk {
         Ok(file.map(|file| self.watch.file(file, path) as _))
     }
 
+    fn open_uncached(&self, path: &Path) -> Option<Box<dyn ReadFile>> {
+        let file = self.watch.call("open", &Arc::from(path), || self.disk.open_uncached(path))?;
+        Some(self.watch.file(file, path))
+    }
+
     fn create(&self, path: &Path, how: Making<'_>) -> Result<Box<dyn NewFile>> {
         let file = self.watch.call("open", &Arc::from(path), || self.disk.create(path, how))?;
         Ok(self.watch.file(file, path))
@@ -171,10 +176,6 @@ impl AppendFile for File<dyn AppendFile> {
         self.call_mut("write", |file| file.append(bytes))
     }
 
-    fn write_again(&mut self, offset: u64, bytes: &[u8]) -> Result<()> {
-        self.call_mut("write", |file| file.write_again(offset, bytes))
-    }
-
     fn truncate(&mut self, len: u64) -> Result<()> {
         self.call_mut("truncate", |file| file.truncate(len))
     }
@@ -237,6 +238,10 @@ impl ScratchFile for File<dyn ScratchFile> {
 }
 
 impl NewFile for File<dyn NewFile> {
+    fn sync(&mut self) -> Result<()> {
+        self.call_mut("fsync", |file| file.sync())
+    }
+
     fn commit(mut self: Box<Self>) -> Result<()> {
         let file = self.file.take().expect(OPEN);
         self.watch.call("fsync", &self.path, || file.commit())

@@ -10,7 +10,7 @@ use platform::disk::{
     AppendFile, Disk, DiskError, FixedFile, Lock, Making, NewFile, Operation, ReadFile, Result, ScratchFile, Space,
     Syncer,
 };
-use runtime::files::{CommitError, LazyClose, RESERVE, Replacement, Reserve, Step};
+use runtime::files::{CommitError, DirectFile, LazyClose, RESERVE, Replacement, Reserve, Step};
 use runtime::{errno, files, source};
 
 #[cfg(test)]
@@ -49,6 +49,10 @@ impl Disk for SystemDisk {
             Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
             Err(e) => Err(failed(Operation::Open, path)(e)),
         }
+    }
+
+    fn open_uncached(&self, path: &Path) -> Option<Box<dyn ReadFile>> {
+        Some(Box::new(Uncached { file: DirectFile::open(path).ok()?, path: path.to_owned(), at: 0 }))
     }
 
     fn create(&self, path: &Path, how: Making<'_>) -> Result<Box<dyn NewFile>> {
@@ -187,10 +191,6 @@ impl AppendFile for Appended {
         self.file.append(bytes).map_err(|short| failed(Operation::Write, self.file.path())(short.error))
     }
 
-    fn write_again(&mut self, offset: u64, bytes: &[u8]) -> Result<()> {
-        self.file.write_again(offset, bytes).map_err(|e| failed(Operation::Write, self.file.path())(e))
-    }
-
     fn truncate(&mut self, len: u64) -> Result<()> {
         self.file.truncate(len).map_err(|e| failed(Operation::Write, self.file.path())(e))
     }
@@ -253,6 +253,26 @@ impl ReadFile for Opened {
     }
 }
 
+struct Uncached {
+    file: DirectFile,
+    path: PathBuf,
+    at: u64,
+}
+
+impl ReadFile for Uncached {
+    fn read(&mut self, into: &mut [u8]) -> Result<usize> {
+        self.read_at(self.at, into).inspect(|len| self.at += *len as u64)
+    }
+
+    fn read_at(&self, offset: u64, into: &mut [u8]) -> Result<usize> {
+        self.file.read_at(into, offset).map_err(failed(Operation::Read, &self.path))
+    }
+
+    fn size(&self) -> Result<u64> {
+        self.file.size().map_err(failed(Operation::Read, &self.path))
+    }
+}
+
 struct Unnamed(LazyClose);
 
 impl ScratchFile for Unnamed {
@@ -287,6 +307,11 @@ impl Fresh {
 impl NewFile for Fresh {
     fn write(&mut self, bytes: &[u8]) -> Result<()> {
         self.file.write_all(bytes).map_err(failed(Operation::Write, &self.path))
+    }
+
+    fn sync(&mut self) -> Result<()> {
+        self.file.flush().map_err(failed(Operation::Write, &self.path))?;
+        self.file.get_ref().sync().map_err(failed(Operation::Sync, &self.path))
     }
 
     fn commit(self: Box<Self>) -> Result<()> {

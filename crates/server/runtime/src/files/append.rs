@@ -4,14 +4,12 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::os::fd::AsRawFd;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use super::reserve::{Need, RESERVE, is_full};
-use super::{LazyClose, read_full_at};
-use crate::errno;
+use super::{LazyClose, directory, read_full_at, unnamed};
+use crate::log;
 
 /// See the head of this file.
 #[derive(Debug)]
@@ -21,6 +19,8 @@ pub struct AppendFile {
     len: u64,
     /// Where the headroom is known to end.
     allocated: u64,
+    /// Whether an allocation leaves the length alone on this file system. `None` until that has been seen.
+    keeps_length: Option<bool>,
 }
 
 /// A write that the disk did not take whole.
@@ -38,7 +38,7 @@ impl AppendFile {
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = OpenOptions::new().append(true).read(true).create(true).open(path)?;
         let len = file.metadata()?.len();
-        Ok(AppendFile { file: Arc::new(file.into()), path: path.to_owned(), len, allocated: 0 })
+        Ok(AppendFile { file: Arc::new(file.into()), path: path.to_owned(), len, allocated: 0, keeps_length: None })
     }
 
     /// Its length.
@@ -75,26 +75,6 @@ impl AppendFile {
         Ok(())
     }
 
-    /// Writes bytes that stand in the file already once more to the same place, so that the next sync has something to do
-    /// there.
-    pub fn write_again(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        // A file that is open for appending takes bytes at its end only, whatever offset is given.
-        self.set_appending(false)?;
-        let written = self.file.write_all_at(bytes, offset);
-        self.set_appending(true)?;
-        written
-    }
-
-    fn set_appending(&self, on: bool) -> io::Result<()> {
-        let fd = self.file.as_raw_fd();
-        // SAFETY: takes no pointers; the descriptor is open.
-        let flags = errno::check(unsafe { libc::fcntl(fd, libc::F_GETFL) })?;
-        let flags = if on { flags | libc::O_APPEND } else { flags & !libc::O_APPEND };
-        // SAFETY: as above.
-        errno::check(unsafe { libc::fcntl(fd, libc::F_SETFL, flags) })?;
-        Ok(())
-    }
-
     /// Cuts the file. That frees its headroom, even if the length stays the same.
     pub fn truncate(&mut self, len: u64) -> io::Result<()> {
         self.file.set_len(len)?;
@@ -104,16 +84,46 @@ impl AppendFile {
 
     /// Whether it has `size` bytes of headroom, or is on a file system that cannot allocate any.
     pub fn has_headroom(&self, size: u64) -> bool {
-        self.allocated >= self.len + size
+        self.allocated >= self.len + size || self.keeps_length == Some(false)
     }
 
     /// Allocates that, and a quarter more so that this is rarely needed. It does nothing while the reserve is in use: a failed
     /// attempt keeps the blocks that it has got, and would take those that are released for state files.
     pub fn allocate_headroom(&mut self, size: u64) {
-        let wanted = size + size / 4;
-        if !RESERVE.is_in_use() && !is_full(&allocate_beyond(&self.file, self.len, wanted)) {
-            self.allocated = self.len + wanted;
+        if !RESERVE.is_in_use() {
+            self.allocate_with(size + size / 4, allocate_beyond);
         }
+    }
+
+    fn allocate_with(&mut self, wanted: u64, allocate: impl Fn(&File, u64, u64) -> io::Result<()>) {
+        // Some shared folders ignore `FALLOC_FL_KEEP_SIZE`. A scratch file shows that first, so that no crash can leave zeros in
+        // this one. A full disk can prevent that trial, so the real call is checked too.
+        let has_grown = |file: &File, len: u64| file.metadata().is_ok_and(|facts| facts.len() > len);
+        if self.keeps_length.is_none() {
+            let trial = unnamed(directory(&self.path)).and_then(|file| allocate(&file, 0, 1).map(|()| file));
+            self.keeps_length = trial.ok().map(|file| !has_grown(&file, 0));
+        }
+        if self.keeps_length != Some(false) {
+            if !is_full(&allocate(&self.file, self.len, wanted)) {
+                self.allocated = self.len + wanted;
+            }
+            if !has_grown(&self.file, self.len) {
+                return;
+            }
+            // If this fails, `len` shows the zeros, so that the caller cuts them off before it appends.
+            if self.truncate(self.len).is_err() {
+                self.len = self.file.metadata().map_or(self.len, |facts| facts.len());
+            }
+            self.keeps_length = Some(false);
+        }
+        static WARNING: Once = Once::new();
+        WARNING.call_once(|| {
+            log::warning(format!(
+                "The file system of {} ignores FALLOC_FL_KEEP_SIZE, so no space is allocated ahead of the AOF. \
+                 Reads may stop sooner if that disk fills up",
+                directory(&self.path).display()
+            ));
+        });
     }
 
     /// Shares the descriptor with a thread that syncs while this one goes on writing.
@@ -134,9 +144,10 @@ impl AppendFile {
 
 #[cfg(target_os = "linux")]
 fn allocate_beyond(file: &File, end: u64, len: u64) -> io::Result<()> {
+    let fd = std::os::fd::AsRawFd::as_raw_fd(file);
     // SAFETY: takes no pointers; the descriptor is open.
-    let code = unsafe { libc::fallocate(file.as_raw_fd(), libc::FALLOC_FL_KEEP_SIZE, end as _, len as _) };
-    errno::check(code).map(drop)
+    let code = unsafe { libc::fallocate(fd, libc::FALLOC_FL_KEEP_SIZE, end as _, len as _) };
+    crate::errno::check(code).map(drop)
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -180,18 +191,6 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_again_stands_where_it_stood() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("incr");
-        let mut file = AppendFile::open(&path).unwrap();
-        file.append(b"one two").unwrap();
-        file.write_again(4, b"TWO").unwrap();
-        file.append(b" three").unwrap();
-        assert_eq!(std::fs::read(&path).unwrap(), b"one TWO three");
-        assert_eq!(file.len(), 13);
-    }
-
-    #[test]
     #[cfg(target_os = "linux")]
     fn headroom_follows_the_end_until_a_truncation_frees_it() {
         const SIZE: u64 = 1 << 20;
@@ -210,6 +209,25 @@ mod tests {
         }
         file.truncate(file.len()).unwrap();
         assert!(!file.has_headroom(SIZE) && headroom(&file) < SIZE / 4);
+    }
+
+    #[test]
+    fn an_allocation_that_extends_the_file_is_not_used() {
+        for trial_fails in [false, true] {
+            let dir = tempfile::tempdir().unwrap();
+            let (path, extended) = (dir.path().join("incr"), std::cell::Cell::new(0));
+            let mut file = AppendFile::open(&path).unwrap();
+            for bytes in [b"one", b"two"] {
+                file.append(bytes).unwrap();
+                file.allocate_with(1000, |file, end, len| match end {
+                    0 if trial_fails => Err(io::ErrorKind::StorageFull.into()),
+                    _ => file.set_len(end + len).inspect(|()| extended.set(extended.get() + u32::from(end > 0))),
+                });
+                assert!(file.has_headroom(1 << 20), "the disk does not count as full");
+            }
+            assert_eq!(std::fs::read(&path).unwrap(), b"onetwo");
+            assert_eq!(extended.get(), u32::from(trial_fails));
+        }
     }
 
     #[test]

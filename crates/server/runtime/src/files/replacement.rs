@@ -129,6 +129,11 @@ impl Replacement {
         self.file.as_ref().expect("a replacement holds its file until it ends").try_clone().map(LazyClose::from)
     }
 
+    /// Returns when the bytes so far are on the disk.
+    pub fn sync(&self) -> io::Result<()> {
+        self.file.as_ref().expect("a replacement holds its file until it ends").sync_data()
+    }
+
     /// Puts the file in its place: when this returns, it is there for good. Takes as long as the disk takes.
     pub fn commit(self) -> Result<(), CommitError> {
         self.put(true)

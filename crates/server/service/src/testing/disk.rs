@@ -210,10 +210,6 @@ impl AppendFile for Open {
         Ok(())
     }
 
-    fn write_again(&mut self, _: u64, _: &[u8]) -> Result<()> {
-        Ok(())
-    }
-
     fn truncate(&mut self, len: u64) -> Result<()> {
         self.0.lock().truncate(len as usize);
         Ok(())
