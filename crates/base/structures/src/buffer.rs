@@ -45,6 +45,7 @@ fn layout(capacity: usize) -> Layout {
 
 /// The capacity that the allocator gives for one of at least `wanted` bytes.
 fn fitting(wanted: usize) -> usize {
+    assert!(wanted <= isize::MAX as usize, "a buffer fits the address space");
     size_class(HEADER + wanted) - HEADER
 }
 
@@ -132,7 +133,7 @@ impl Buffer {
         let needed = self.len().checked_add(more).expect("a string fits the address space");
         if needed > self.head().capacity {
             let spare = if self.is_empty() { 0 } else { needed.min(MAX_SPARE) };
-            self.reallocate(fitting(needed + spare));
+            self.reallocate(fitting(needed.saturating_add(spare)));
         }
     }
 
@@ -242,6 +243,18 @@ mod tests {
     fn the_handle_is_one_word() {
         assert_eq!(size_of::<Option<Buffer>>(), 8);
         assert_eq!(Buffer::from_bytes(&[1; 100]).memory(), 128);
+    }
+
+    #[test]
+    fn a_length_beyond_the_address_space_panics_without_an_overflow() {
+        for len in [usize::MAX, usize::MAX - HEADER, usize::MAX - MAX_SPARE, isize::MAX as usize] {
+            for start in [&b""[..], b"x"] {
+                let panic = std::panic::catch_unwind(|| Buffer::from_bytes(start).resize(len)).unwrap_err();
+                let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
+                // A release build does not check for overflows.
+                assert!(text.is_some_and(|text| text.contains("fits the address space")), "{len}: {text:?}");
+            }
+        }
     }
 
     #[test]

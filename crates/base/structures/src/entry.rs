@@ -201,8 +201,8 @@ impl<V> Entry<V> {
     /// A byte for the caller's own use; 0 in a new entry.
     #[inline]
     pub fn mark(&self) -> u8 {
-        // SAFETY: the second byte of a living allocation.
-        unsafe { self.raw.add(1).read() }
+        // SAFETY: the second byte of a living allocation. `Found::touch_mark` may write it meanwhile, as an atomic.
+        unsafe { AtomicU8::from_ptr(self.raw.as_ptr().add(1)) }.load(Ordering::Relaxed)
     }
 
     #[inline]

@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -20,14 +21,38 @@ const STARTED: u8 = 0xff;
 /// The connection to the foreground process, while that waits for the start.
 static FOREGROUND: Mutex<Option<UnixStream>> = Mutex::new(None);
 
-/// Continues in a child process that leads its own session, with `/dev/null` as standard input, output and error. Must be
-/// called before any thread is started.
+/// The threads before `main`: the first, the allocator's, and those of an emulator.
+static THREADS_AT_START: OnceLock<usize> = OnceLock::new();
+
+#[cfg(target_os = "linux")]
+#[used]
+// SAFETY: the C library calls the functions in this section before `main`, and this one ignores their arguments.
+#[unsafe(link_section = ".init_array")]
+static COUNT_THREADS: extern "C" fn() = {
+    extern "C" fn count() {
+        // The allocator starts its thread when it is first used.
+        alloc::begin();
+        thread_count().map(|count| THREADS_AT_START.set(count));
+    }
+    count
+};
+
+/// `None` without `/proc`.
+fn thread_count() -> Option<usize> {
+    fs::read_dir("/proc/self/task").ok().map(Iterator::count)
+}
+
+/// Continues in a child process that leads its own session, with `/dev/null` as standard input, output and error. Fails if
+/// the program has started a thread, whose locks would stay held in the child.
 ///
 /// The calling process exits with status 0 when the child calls [`report_started`]. If the child exits first, the calling
 /// process prints the child's warnings to standard error and exits with status 1.
 pub fn daemonize() -> io::Result<()> {
+    if THREADS_AT_START.get().zip(thread_count()).is_some_and(|(at_start, now)| now > *at_start) {
+        return Err(io::Error::other("a thread is already running"));
+    }
     let (from_child, to_parent) = UnixStream::pair()?;
-    // SAFETY: there is one thread, so the child's memory is consistent.
+    // SAFETY: the only other thread is the allocator's, which has fork handlers, so the child's memory is consistent.
     let pid = errno::check(unsafe { libc::fork() })?;
     if pid != 0 {
         drop(to_parent);

@@ -70,7 +70,6 @@ pub fn main(shown: &str) {
         // One that is not ignored ends us, as it ends others.
         let _ = signals::handle(signal, libc::SIG_IGN, 0);
     }
-    title::init();
     title::set(shown);
     name(shown);
     let _ = io::stdin().read(&mut [0]);

@@ -5,8 +5,8 @@
 //!   └──────── overwritten with the title ──┘
 //! ```
 //!
-//! The memory is the process's own argument and environment area, so both are moved elsewhere first; what points to them
-//! is redirected, and `std::env` goes on working.
+//! The memory is the process's own argument and environment area, so both are moved elsewhere before `main`, while no other thread
+//! can read them. What points to them is redirected, and `std::env` goes on working.
 
 /// What the variables of `proc-title-template` stand for.
 #[derive(Clone, Debug, Default)]
@@ -32,12 +32,7 @@ pub fn expand(template: &str, variables: &Variables<'_>) -> Option<String> {
     template::expand(template, variables).filter(|title| !title.is_empty())
 }
 
-/// Makes the title changeable. To be called once, first thing in `main`, before any thread is started.
-pub fn init() {
-    area::init();
-}
-
-/// Changes the title; without [`init`], and on systems without such an area, nothing happens.
+/// Changes the title. On systems without such an area, nothing happens.
 pub fn set(title: &str) {
     area::set(title);
 }
@@ -80,12 +75,9 @@ mod template {
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod area {
     use std::ffi::{CStr, c_char, c_int};
-    use std::sync::atomic::{AtomicPtr, AtomicUsize, Ordering};
 
     use parking_lot::Mutex;
 
-    static ARGV: AtomicPtr<*mut c_char> = AtomicPtr::new(std::ptr::null_mut());
-    static ARGC: AtomicUsize = AtomicUsize::new(0);
     static AREA: Mutex<Option<Area>> = Mutex::new(None);
 
     struct Area {
@@ -100,21 +92,16 @@ mod area {
         static mut environ: *mut *mut c_char;
     }
 
-    extern "C" fn remember(argc: c_int, argv: *mut *mut c_char, _envp: *mut *mut c_char) {
-        ARGC.store(argc.max(0) as usize, Ordering::Relaxed);
-        ARGV.store(argv, Ordering::Release);
-    }
-
     // The C library calls the functions in this section with main's arguments before main.
     #[used]
     // SAFETY: the section holds pointers to functions of this type, and this is one.
     #[unsafe(link_section = ".init_array")]
-    static REMEMBER: extern "C" fn(c_int, *mut *mut c_char, *mut *mut c_char) = remember;
+    static INIT: unsafe extern "C" fn(c_int, *mut *mut c_char, *mut *mut c_char) = init;
 
-    pub(super) fn init() {
-        let mut area = AREA.lock();
-        let argv = ARGV.load(Ordering::Acquire);
-        if area.is_some() || argv.is_null() || ARGC.load(Ordering::Relaxed) == 0 {
+    /// # Safety
+    /// These are the arguments of `main`, which has not begun.
+    unsafe extern "C" fn init(argc: c_int, argv: *mut *mut c_char, _envp: *mut *mut c_char) {
+        if argc <= 0 || argv.is_null() {
             return;
         }
         // SAFETY: argv has `argc` pointers to C strings and then a null.
@@ -122,7 +109,7 @@ mod area {
         let mut end = start;
         // SAFETY: argv is an array of pointers to C strings that ends with a null, and may be written.
         unsafe { move_strings(argv, &mut end) };
-        // SAFETY: there is one thread, so nobody else looks at the environment meanwhile.
+        // SAFETY: before `main`, no other thread reads the environment.
         let env = unsafe { environ };
         if !env.is_null() {
             // SAFETY: as argv.
@@ -130,7 +117,7 @@ mod area {
         }
         let len = end as usize - start as usize;
         if len > 1 {
-            *area = Some(Area { start, len });
+            *AREA.lock() = Some(Area { start, len });
         }
     }
 
@@ -173,7 +160,6 @@ mod area {
 
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
 mod area {
-    pub(super) fn init() {}
     pub(super) fn set(_title: &str) {}
 }
 

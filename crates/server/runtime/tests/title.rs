@@ -1,4 +1,4 @@
-//! The process title, in a process of its own: it moves the environment, which nobody may read meanwhile.
+//! The process title, in a process of its own.
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 
 use runtime::title;
@@ -7,7 +7,6 @@ use runtime::title;
 fn the_title_shows_and_the_arguments_survive() {
     let args: Vec<_> = std::env::args().collect();
     let path = std::env::var_os("PATH");
-    title::init();
     title::set("rubellite-test 127.0.0.1:1");
     let shown = std::fs::read("/proc/self/cmdline").unwrap();
     assert!(shown.starts_with(b"rubellite-test 127.0.0.1:1\0"), "{}", String::from_utf8_lossy(&shown));

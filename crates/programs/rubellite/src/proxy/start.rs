@@ -13,7 +13,7 @@ use config::{CommandLine, Config, LineError, Mode, Place};
 use newtypes::LogLevel;
 use proxy::{Process, Settings, Shared};
 use runtime::accept::Acceptor;
-use runtime::{Reactor, Waker, alloc, cores, crash, daemon, entropy, errno, log, rlimit, signals, source, title};
+use runtime::{Reactor, Waker, alloc, cores, crash, daemon, entropy, errno, log, rlimit, signals, source};
 
 use super::control::Control;
 use super::dialer::Dialer;
@@ -71,7 +71,6 @@ pub fn main(args: &[OsString]) -> ExitCode {
     let name = args.first().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let line = CommandLine::parse(&Vec::from_iter(args.iter().skip(1).flat_map(|word| split_flag(word.as_bytes()))));
     alloc::begin();
-    title::init();
     // Before `dir` changes the working directory.
     let file = line.file.as_deref().and_then(|file| std::path::absolute(OsStr::from_bytes(file)).ok());
     let file = file.map_or("-".to_owned(), |file| file.display().to_string());

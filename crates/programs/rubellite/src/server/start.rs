@@ -52,7 +52,6 @@ fn start(args: &[OsString], mode: CommandMode) -> ExitCode {
     let name = name.as_str();
     let mut arguments: Vec<Vec<u8>> = args.iter().skip(1).map(|a| a.as_bytes().to_vec()).collect();
     alloc::begin();
-    title::init();
     if check::take_flag(&mut arguments) {
         // The arguments may hold passwords.
         title::set(&format!("{name} --check"));
