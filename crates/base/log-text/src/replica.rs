@@ -167,6 +167,11 @@ pub fn sync_refused(why: &str) -> String {
 
 pub const PRIMARY_LOADING: &str = "the primary is still loading its data";
 
+/// A replica keeps its data while it can reach only the last known address of its primary's name.
+pub fn sync_unconfirmed(why: &str) -> String {
+    format!("Refusing a full sync until the DNS resolver confirms the primary's address: {why}")
+}
+
 /// A replica with `repl-sync-guard` keeps its data.
 pub fn sync_guarded(why: &str) -> String {
     format!("Refusing a full sync: {why}. To discard this replica's data, set repl-sync-guard no")

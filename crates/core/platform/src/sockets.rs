@@ -22,6 +22,10 @@ pub trait Sockets: Send + Sync {
     fn unread(&self, _socket: i32) -> usize {
         0
     }
+    /// Whether the latest lookup of a host name has failed, so that connections go to its last known address.
+    fn is_name_unconfirmed(&self, _host: &str) -> bool {
+        false
+    }
     /// Lets the system gather small packets of a TCP connection, which this thread has (`repl-disable-tcp-nodelay`).
     fn gather_packets(&self, _fd: i32) {}
     /// The certificates of TLS, each with its serial number and its end in seconds since 1970: ours, the one that is shown where

@@ -36,7 +36,9 @@ pub fn in_use(objects: &[Value]) -> BTreeSet<String> {
 
 /// `lookups` has the configured domain, and those that are [`in_use`].
 pub fn choose(configured: &str, lookups: &BTreeMap<String, Lookup>) -> String {
-    let kept = lookups.iter().find(|(domain, lookup)| *domain != configured && **lookup != Lookup::Absent);
+    // A resolver that denies the configured domain too may deny every name.
+    let is_gone = |lookup: &Lookup| *lookup == Lookup::Absent && lookups.get(configured) == Some(&Lookup::Found);
+    let kept = lookups.iter().find(|(domain, lookup)| *domain != configured && !is_gone(lookup));
     kept.map_or(configured, |(domain, _)| domain).to_owned()
 }
 
@@ -67,6 +69,7 @@ mod tests {
         assert_eq!(Vec::from_iter(found), ["old.example", "other"]);
         for (old, new, chosen) in [
             (Lookup::Absent, Lookup::Found, "new"),
+            (Lookup::Absent, Lookup::Absent, "old"),
             (Lookup::Found, Lookup::Absent, "old"),
             (Lookup::Found, Lookup::Found, "old"),
             (Lookup::Pending, Lookup::Found, "old"),

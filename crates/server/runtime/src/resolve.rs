@@ -1,26 +1,38 @@
 //! Addresses of host names.
 //!
-//! The system's resolver answers when it pleases: at once from a file, after half a minute when a name server is gone. So a
-//! loop asks with [`later`], on a thread of the question's own: one name that takes long holds up no other.
+//! The system's resolver may answer at once from a file, or after half a minute when a name server is gone. So an event
+//! loop asks with [`later`], which gives each lookup a thread.
+//!
+//! **Only a lookup that succeeds replaces a name's addresses.** The error of one that fails proves nothing: glibc
+//! reports that of the last source in `nsswitch.conf`, so a DNS outage can look like a name that does not exist.
 //!
 //! A slow lookup may outlast the connection attempt that began it, and so may every further one. Its answer is
-//! therefore kept for the next attempts, for a time in proportion to what it took. A fast answer expires at once.
-//! Only the answer for a name given to [`pin`] outlasts an outage of the name servers.
+//! therefore [`kept`] for the next attempts, for a time in proportion to what it took. After a fast one, the next
+//! attempt waits for its own lookup, because the name may have moved while the old server still accepts connections.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::time::Instant;
 
 use parking_lot::Mutex;
 
+use crate::{errno, log};
+
 /// An answer is kept for this many times the duration of its lookup: for a minute, if a name server has timed out.
 const KEEP_FACTOR: u32 = 12;
 
+/// Beyond this many names, the one that has been unused for longest is forgotten.
+const MAX_NAMES: usize = 4096;
+
+struct Answer {
+    /// From the last lookup that has succeeded.
+    addresses: Vec<SocketAddr>,
+    expiry: Instant,
+    has_failed: bool,
+}
+
 struct Answers {
-    /// The latest answer for each name, with the time at which it expires.
-    latest: BTreeMap<Vec<u8>, (Vec<SocketAddr>, Instant)>,
-    /// The names whose answers do not expire.
+    latest: BTreeMap<Vec<u8>, Answer>,
     pinned: Vec<Vec<u8>>,
 }
 
@@ -31,20 +43,24 @@ impl Answers {
         Answers { latest: BTreeMap::new(), pinned: Vec::new() }
     }
 
-    /// Records the result of a lookup, which is `None` if no name server has answered. Returns the addresses to use.
-    fn record(&mut self, name: &[u8], found: Option<Vec<SocketAddr>>, began: Instant, now: Instant) -> Vec<SocketAddr> {
-        let addresses = match found {
-            None if self.is_pinned(name) => self.get(name, now),
-            found => found.unwrap_or_default(),
-        };
-        self.latest.retain(|name, (_, expiry)| now < *expiry || self.pinned.contains(name));
-        self.latest.insert(name.to_vec(), (addresses.clone(), now + (now - began) * KEEP_FACTOR));
-        addresses
+    /// Records a lookup, which has failed if it has `found` nothing. Returns the addresses to use, and whether the
+    /// lookup before it had failed.
+    fn record(&mut self, name: &[u8], found: Vec<SocketAddr>, began: Instant, now: Instant) -> (Vec<SocketAddr>, bool) {
+        let (last, has_failed) = (self.latest.remove(name), found.is_empty());
+        if self.latest.len() >= MAX_NAMES {
+            let oldest = self.latest.values().map(|answer| answer.expiry).min();
+            self.latest.retain(|_, answer| Some(answer.expiry) != oldest);
+        }
+        let had_failed = last.as_ref().is_some_and(|last| last.has_failed);
+        let addresses = last.filter(|_| has_failed).map_or(found, |last| last.addresses);
+        let expiry = now + (now - began) * KEEP_FACTOR;
+        self.latest.insert(name.to_vec(), Answer { addresses: addresses.clone(), expiry, has_failed });
+        (addresses, had_failed)
     }
 
     fn get(&self, name: &[u8], now: Instant) -> Vec<SocketAddr> {
-        let answer = self.latest.get(name).filter(|(_, expiry)| now < *expiry || self.is_pinned(name));
-        answer.map(|(addresses, _)| addresses.clone()).unwrap_or_default()
+        let answer = self.latest.get(name).filter(|answer| now < answer.expiry || self.is_pinned(name));
+        answer.map(|answer| answer.addresses.clone()).unwrap_or_default()
     }
 
     fn is_pinned(&self, name: &[u8]) -> bool {
@@ -52,41 +68,51 @@ impl Answers {
     }
 }
 
-/// Keeps the last addresses of these names, and of no others, for as long as no name server answers. The caller must
-/// check the identity of the servers there, because an old address may have a new owner.
+/// The caller checks the identity of the servers with these names. So their last addresses are always [`kept`], and
+/// never [unconfirmed](is_unconfirmed).
 pub fn pin(names: Vec<Vec<u8>>) {
     ANSWERS.lock().pinned = names;
 }
 
-/// Whether a lookup has failed without an answer. The standard library reports `EAI_AGAIN` only as text.
-fn is_outage(error: &io::Error) -> bool {
-    let text = error.to_string().to_ascii_lowercase();
-    error.raw_os_error().is_some() || text.contains("temporary failure") || text.contains("try again")
+/// Whether the latest lookup of a name has failed, so that its last address may have a new owner.
+pub fn is_unconfirmed(name: &[u8]) -> bool {
+    let answers = ANSWERS.lock();
+    answers.latest.get(name).is_some_and(|answer| answer.has_failed) && !answers.is_pinned(name)
 }
 
-/// The addresses that the latest lookup of a name has found, unless they have expired.
+/// The addresses that may be tried while a lookup of the name is slow.
 pub fn kept(name: &[u8]) -> Vec<SocketAddr> {
     ANSWERS.lock().get(name, Instant::now())
 }
 
-/// The first address of a name, or of an address as text. As long as the resolver takes.
+/// The first address of a name, or of an address as text, unless it is unconfirmed. As long as the resolver takes.
 pub fn now(name: &[u8]) -> Option<IpAddr> {
-    all(name).first().map(SocketAddr::ip)
+    all(name).first().map(SocketAddr::ip).filter(|_| !is_unconfirmed(name))
 }
 
 /// All addresses of a name in the resolver's order, each with port 0 and with the zone that a link-local address may have.
+/// If the lookup fails, these are the last known ones. The first failure and the recovery are logged.
 pub fn all(name: &[u8]) -> Vec<SocketAddr> {
-    let began = Instant::now();
-    let found = match std::str::from_utf8(name).map(|name| (name, 0).to_socket_addrs()) {
-        Ok(Ok(addresses)) => Some(Vec::from_iter(addresses)),
-        Ok(Err(error)) if is_outage(&error) => None,
-        _ => Some(Vec::new()),
+    let (Ok(text), began) = (std::str::from_utf8(name), Instant::now()) else { return Vec::new() };
+    let (found, error) = match (text, 0).to_socket_addrs() {
+        Ok(found) => (Vec::from_iter(found), None),
+        Err(error) => (Vec::new(), Some(errno::text(&error))),
     };
-    let now = Instant::now();
-    ANSWERS.lock().record(name, found, began, now)
+    let (addresses, had_failed) = ANSWERS.lock().record(name, found, began, Instant::now());
+    let (name, first) = (name.escape_ascii(), addresses.first().map(SocketAddr::ip));
+    match (error, had_failed) {
+        (Some(error), false) => {
+            let remedy = first.map_or("No address is known".to_owned(), |ip| format!("Using its last address, {ip}"));
+            let error = error.trim_start_matches("failed to lookup address information: ");
+            log::warning(format!("The DNS resolver has failed for '{name}': {error}. {remedy}"));
+        }
+        (None, true) => log::notice(format!("The DNS resolver answers for '{name}' again")),
+        _ => {}
+    }
+    addresses
 }
 
-/// The same on another thread, which calls `done` there. Without a thread to be had, the answer is that there is none.
+/// The same on another thread, which calls `done` there. If no thread can be started, the lookup counts as failed.
 pub fn later(name: Vec<u8>, done: impl FnOnce(Vec<u8>, Vec<SocketAddr>) + Send + Sync + 'static) {
     let question = std::sync::Arc::new(Mutex::new(Some((name, done))));
     let there = question.clone();
@@ -100,7 +126,8 @@ pub fn later(name: Vec<u8>, done: impl FnOnce(Vec<u8>, Vec<SocketAddr>) + Send +
     if spawned.is_err()
         && let Some((name, done)) = question.lock().take()
     {
-        done(name, Vec::new());
+        let (addresses, _) = ANSWERS.lock().record(&name, Vec::new(), Instant::now(), Instant::now());
+        done(name, addresses);
     }
 }
 
@@ -120,37 +147,38 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_kept_in_proportion_to_its_lookup_and_until_the_next() {
-        let (start, address) = (Instant::now(), SocketAddr::from(([10, 0, 0, 1], 0)));
-        let (at, mut answers) = (|ms| start + Duration::from_millis(ms), Answers::new());
-        answers.record(b"fast", Some(vec![address]), at(0), at(1));
-        assert_eq!(answers.get(b"fast", at(100)), []);
-        answers.record(b"slow", Some(vec![address]), at(0), at(5000));
-        assert_eq!([answers.get(b"slow", at(64_000)), answers.get(b"slow", at(66_000))], [vec![address], vec![]]);
-        assert_eq!(answers.latest.len(), 1, "expired answers are removed");
-        answers.record(b"slow", None, at(6000), at(7000));
-        assert_eq!(answers.get(b"slow", at(7000)), []);
-    }
-
-    #[test]
-    fn a_pinned_name_keeps_its_address_until_a_name_server_says_otherwise() {
+    fn an_answer_is_kept_in_proportion_to_its_lookup_unless_it_is_pinned() {
         let (start, address) = (Instant::now(), SocketAddr::from(([10, 0, 0, 1], 0)));
         let at = |ms| start + Duration::from_millis(ms);
         let mut answers = Answers { pinned: vec![b"member".to_vec()], ..Answers::new() };
-        answers.record(b"member", Some(vec![address]), at(0), at(1));
-        answers.record(b"other", Some(vec![address]), at(1000), at(1001));
-        assert_eq!(answers.get(b"member", at(2000)), [address], "it is tried while a lookup hangs");
-        assert_eq!(answers.record(b"other", None, at(2000), at(2001)), []);
-        assert_eq!(answers.record(b"member", None, at(3000), at(3001)), [address]);
-        assert_eq!(answers.record(b"member", Some(Vec::new()), at(4000), at(4001)), []);
-        assert_eq!(answers.record(b"member", None, at(5000), at(5001)), []);
+        answers.record(b"fast", vec![address], at(0), at(1));
+        answers.record(b"member", vec![address], at(0), at(1));
+        assert_eq!([answers.get(b"fast", at(100)), answers.get(b"member", at(100))], [vec![], vec![address]]);
+        answers.record(b"slow", vec![address], at(0), at(5000));
+        assert_eq!([answers.get(b"slow", at(64_000)), answers.get(b"slow", at(66_000))], [vec![address], vec![]]);
     }
 
     #[test]
-    fn an_unknown_name_is_no_outage() {
-        let failed = |why| is_outage(&io::Error::other(format!("failed to lookup address information: {why}")));
-        assert!(failed("Temporary failure in name resolution") && failed("Try again"));
-        assert!(!failed("Name or service not known"));
+    fn only_a_lookup_that_succeeds_replaces_an_address() {
+        let (start, [old, new]) = (Instant::now(), [1, 2].map(|last| SocketAddr::from(([10, 0, 0, last], 0))));
+        let (at, mut answers) = (|seconds| start + Duration::from_secs(seconds), Answers::new());
+        assert_eq!(answers.record(b"db", vec![old], at(0), at(0)), (vec![old], false));
+        assert_eq!(answers.record(b"other", vec![], at(9000), at(9000)), (vec![], false));
+        assert_eq!(answers.record(b"db", vec![], at(9000), at(9010)), (vec![old], false));
+        assert_eq!(answers.get(b"db", at(9020)), [old], "it is tried while the next lookup hangs");
+        assert_eq!(answers.record(b"db", vec![], at(9020), at(9020)), (vec![old], true));
+        assert_eq!(answers.record(b"db", vec![new], at(9030), at(9030)), (vec![new], true));
+    }
+
+    #[test]
+    fn the_name_that_has_been_unused_for_longest_is_forgotten() {
+        let (start, mut answers) = (Instant::now(), Answers::new());
+        for number in 0..=MAX_NAMES as u64 {
+            let now = start + Duration::from_secs(number);
+            answers.record(&number.to_be_bytes(), Vec::new(), now, now);
+        }
+        assert_eq!(answers.latest.len(), MAX_NAMES);
+        assert!(!answers.latest.contains_key(&[0; 8][..]));
     }
 
     #[test]

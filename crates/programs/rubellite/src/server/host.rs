@@ -313,6 +313,10 @@ impl Sockets for ProcessHost {
         keys().lifetimes()
     }
 
+    fn is_name_unconfirmed(&self, host: &str) -> bool {
+        runtime::resolve::is_unconfirmed(host.as_bytes())
+    }
+
     fn gather_packets(&self, fd: i32) {
         runtime::accept::gather_packets(fd);
     }

@@ -129,7 +129,8 @@ impl Tasks {
             Action::Resolve { name, port } => {
                 let names = self.names.clone();
                 resolve::later(name, move |name, found| {
-                    let ip = names.choose(&name, found, port);
+                    // The machine keeps the last address itself, and must know that it is in doubt.
+                    let ip = names.choose(&name, found, port).filter(|_| !resolve::is_unconfirmed(&name));
                     mail.post(Event::Resolved { name, ip });
                 });
             }

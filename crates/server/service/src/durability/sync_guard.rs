@@ -3,6 +3,7 @@
 use authority::dataset::Dataset;
 use authority::monitored::Own;
 use journal::{ReplId, ReplOffset};
+use node::control::Role;
 use node::server::{LogLevel, Server};
 use replication::Announced;
 use resp::error::{self, Error};
@@ -32,6 +33,16 @@ pub fn is_on(server: &Server) -> bool {
     server.control.load().config.replication.repl_sync_guard
 }
 
+/// Whether a replica must verify its primary. While lookups fail, the primary's last address may have a new owner.
+pub fn guards_replica(server: &Server) -> bool {
+    is_on(server)
+        || matches!(&server.control.load().role, Role::Replica { host, .. } if server.host.is_name_unconfirmed(host))
+}
+
+fn refusal(server: &Server, why: &str) -> String {
+    if is_on(server) { log_text::replica::sync_guarded(why) } else { log_text::replica::sync_unconfirmed(why) }
+}
+
 /// The value of `repl_sync_guard` in INFO.
 pub fn status(server: &Server) -> Option<&'static str> {
     let (own, is_primary) = (is_on(server).then(|| dataset(server))?, !server.control.load().is_replica());
@@ -42,13 +53,13 @@ pub fn status(server: &Server) -> Option<&'static str> {
 pub fn verify_primary(server: &Server, primary: &Dataset) -> Result<(), String> {
     let (own, keepalive_bytes) = (dataset(server), server.replication.keepalive_bytes());
     let verdict = server.replication.with(|state| state.guard.judge_primary(&own, keepalive_bytes, primary));
-    verdict.map_err(log_text::replica::sync_guarded)
+    verdict.map_err(|why| refusal(server, why))
 }
 
 /// Judges a primary that forbids INFO by the ID that `+FULLRESYNC` announces. The error is for the log.
 pub fn verify_snapshot(server: &Server, id: ReplId) -> Result<(), String> {
     let own = dataset(server);
-    server.replication.with(|state| state.guard.judge_snapshot(&own, id)).map_err(log_text::replica::sync_guarded)
+    server.replication.with(|state| state.guard.judge_snapshot(&own, id)).map_err(|why| refusal(server, why))
 }
 
 /// Checks whether this server may serve the `PSYNC` of a replica at this position.

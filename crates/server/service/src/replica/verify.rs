@@ -38,7 +38,7 @@ impl Check {
         let has_sentinels = || is_standby(server) || server.has_sentinel_client();
         let is_monitored =
             server.cluster.is_none() && server.watched.with(|monitored| monitored.verifies_primary(has_sentinels));
-        let is_guarded = sync_guard::is_on(server);
+        let is_guarded = sync_guard::guards_replica(server);
         if (is_monitored || is_guarded) && !server.replication.with(|state| state.is_handing_over()) {
             Check::Data { is_monitored, is_guarded }
         } else {

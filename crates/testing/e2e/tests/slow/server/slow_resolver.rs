@@ -1,9 +1,10 @@
-//! A resolver whose every lookup takes longer than a connection attempt may.
+//! A resolver whose every lookup takes longer than a connection attempt may, and one that stops knowing a name.
 
-use e2e::{Builder, Output, require, wait};
+use e2e::{Builder, Output, Server, require, wait};
 use tempfile::TempDir;
 
-/// The name `slow.test` resolves to the loopback address after five seconds. No name server is asked.
+/// The name `slow.test` resolves to the loopback address after five seconds. `db.test` does at once, and is unknown while
+/// the server's directory has the file `outage`. No name server is asked.
 const SOURCE: &str = r#"
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -12,6 +13,10 @@ const SOURCE: &str = r#"
 #include <unistd.h>
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **found) {
     if (name && !strcmp(name, "slow.test")) sleep(5), name = "127.0.0.1";
+    if (name && !strcmp(name, "db.test")) {
+        if (!access("outage", F_OK)) return EAI_NONAME;
+        name = "127.0.0.1";
+    }
     return ((typeof(&getaddrinfo))dlsym(RTLD_NEXT, "getaddrinfo"))(name, service, hints, found);
 }
 "#;
@@ -45,4 +50,45 @@ fn a_request_that_is_repeated_connects() {
     source.connect().expect("SET key value", "OK");
     let migrate = format!("MIGRATE slow.test {} key 0 2000 COPY REPLACE", target.port());
     wait::until("MIGRATE succeeds", || source.run(&migrate).to_string() == "OK");
+}
+
+const FAILED: &str = "The DNS resolver has failed for 'db.test': Name or service not known. Using its last address";
+
+fn begin_outage(server: &Server) {
+    std::fs::write(server.file("outage"), "").unwrap();
+}
+
+#[test]
+fn a_replica_returns_to_the_last_address_but_does_not_copy_a_stranger_there() {
+    let (builder, _library) = with_slow_resolver();
+    let (mut primary, replica) = (Server::start(&["--repl-diskless-sync-delay", "0", "--save", ""]), builder.server());
+    replica.connect().expect(&format!("REPLICAOF db.test {}", primary.port()), "OK");
+    replica.wait_for_sync();
+    begin_outage(&replica);
+    primary.connect().expect("CLIENT KILL TYPE replica", "(integer) 1");
+    primary.connect().expect("SET key value", "OK");
+    wait::until("the write arrives", || replica.run("EXISTS key").integer() == 1);
+
+    primary.kill_and_restart();
+    replica.wait_for_log("Refusing a full sync until the DNS resolver confirms the primary's address");
+    assert_eq!((replica.run("DBSIZE").integer(), replica.log().matches(FAILED).count()), (1, 1));
+    std::fs::remove_file(replica.file("outage")).unwrap();
+    replica.wait_for_log("The DNS resolver answers for 'db.test' again");
+    replica.wait_for_sync();
+}
+
+#[test]
+fn a_site_returns_to_the_last_address() {
+    let (builder, _library) = with_slow_resolver();
+    let (a, b) = (builder.config("site-name a").server(), Server::start(&["--site-name", "b"]));
+    a.connect().expect(&format!("CONFIG SET site-peers b=db.test:{}", b.port()), "OK");
+    b.connect().expect(&format!("CONFIG SET site-peers a=127.0.0.1:{}", a.port()), "OK");
+    a.connect().expect("SITE WAIT 0", "(integer) 1");
+    begin_outage(&a);
+    assert!(b.run("CLIENT KILL TYPE normal").integer() > 0);
+    a.wait_for_log(FAILED);
+    wait::until("a write arrives", || {
+        a.run("SET key value");
+        b.run("GET key").to_string().contains("value")
+    });
 }
