@@ -75,6 +75,7 @@ def catalog(root: Path, server: dict[str, str], server_build: tuple[str, ...]) -
         Check("old-builds", shell("old_builds"), IDLE, 120, tests),
         Check("simulator", shell("simulator"), IDLE, 120, tests, crate_pages, (E2E,)),
         on_server(Check("install", shell("install"), IDLE, 120, ignores=testing)),
+        Check("static", shell("static"), IDLE, 120, ignores=testing),
         Check("rustdoc", shell("rustdoc"), IDLE, 120, ignores=(E2E,)),
         *sorted(areas, key=lambda check: -check.share),
         Check("quick-crates", shell("quick_crates"), HALF, 45, tests, crate_pages, (E2E,)),

@@ -35,6 +35,16 @@ check_release_build() {
   .ci/smoke "$target/release/rubellite"
 }
 
+# Unoptimised, and in a directory of its own, so that it replaces no binary that another check runs.
+check_static() {
+  prepare static
+  local pair
+  for pair in rubellite:rubellite operator:rubellite-operator; do
+    cargo rustc --locked --target-dir "$target/static" -p "${pair%:*}" --bin "${pair#*:}" -- -C target-feature=+crt-static
+  done
+  as_root .ci/static "$tools"/almalinux/*/sysroot "$target"/static/debug/rubellite{,-operator}
+}
+
 check_old_builds() {
   RUBELLITE_TEST_TIMEOUT=7200
   use_test_build

@@ -26,6 +26,12 @@ install_promtool() {
   (cd "$tools/prometheus" && { apt-get -qq download promtool 2>/dev/null || apt-get -qq download prometheus; } && dpkg-deb -x ./*.deb .)
 }
 
+# The C library of AlmaLinux 9 with its NSS modules.
+install_almalinux() {
+  [ -d "$tools/almalinux" ] || micromamba create -q -y -p "$tools/almalinux" -c conda-forge "sysroot_linux-$(uname -m | sed s/x86_//)=2.34" ||
+    fail "cannot install the sysroot of AlmaLinux from conda-forge with micromamba"
+}
+
 # Usage: install_venv NAME REQUIREMENT...
 install_venv() {
   export RUBELLITE_VENVS=$tools/venvs
@@ -50,6 +56,7 @@ install_for() {
     instructions) install_command valgrind valgrind; return ;;
     power) install_packages e2fsprogs mount util-linux; return ;;
     valkey) install_packages iproute2 procps tcl util-linux; install_peers; return ;;
+    static) install_packages ca-certificates iproute2 mount strace util-linux; install_almalinux; return ;;
     book) install_book_tools; return ;;
     kubernetes)
       install_packages binutils ca-certificates curl iproute2 libseccomp2 openssl python3 skopeo util-linux

@@ -43,6 +43,8 @@ Manages Rubellite resources. It connects to their pods, so it runs inside the cl
 ";
 
 fn main() -> ExitCode {
+    // Also in a dynamic build: a further source would make a DNS outage look like a domain that does not exist.
+    runtime::nss::use_builtin_sources();
     let args: Vec<String> = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
     match args.first().map(String::as_str) {
         Some("-h" | "--help") => print!("{HELP}"),

@@ -33,6 +33,12 @@ const VERSION: &str = concat!("rubellite ", env!("CARGO_PKG_VERSION"), "\n");
 static ALLOCATOR: runtime::alloc::Allocator = runtime::alloc::Allocator;
 
 fn main() -> ExitCode {
+    // `pod-init` must tell a name that does not exist from a DNS outage, which a further source would hide.
+    if cfg!(target_feature = "crt-static") || std::env::args_os().nth(1).is_some_and(|word| word == "pod-init") {
+        runtime::nss::use_builtin_sources();
+    }
+    #[cfg(target_feature = "crt-static")]
+    runtime::again::link_spawn_in_directory();
     families::install();
     dispatch(&Vec::from_iter(std::env::args_os()))
 }

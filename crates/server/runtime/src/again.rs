@@ -33,8 +33,11 @@ fn start() -> &'static Start {
         // A path through `/proc/self/exe` or a descriptor would lead to the old binary.
         let is_lasting = |path: &PathBuf| !path.starts_with("/proc") && !path.starts_with("/dev/fd");
         let path = executed_path().filter(is_lasting).or_else(path_of_name).or_else(|| std::env::current_exe().ok());
-        let path = path.and_then(|path| std::path::absolute(path).ok()).unwrap_or_default();
-        Start { directory: std::env::current_dir().ok(), path }
+        // The kernel has resolved the links in the working directory. The shell's `PWD` still has them.
+        let directory = std::env::current_dir().ok();
+        let is_current = |named: &PathBuf| named.is_absolute() && named.canonicalize().ok() == directory;
+        let named = std::env::var_os("PWD").map(PathBuf::from).filter(is_current).unwrap_or_default();
+        Start { directory, path: path.and_then(|path| std::path::absolute(named.join(path)).ok()).unwrap_or_default() }
     })
 }
 
@@ -77,6 +80,14 @@ pub fn installed(words: impl IntoIterator<Item = OsString>) -> Command {
     command
 }
 
+/// The standard library forks to run a command in another directory, unless the binary has this function of glibc 2.29.
+/// A static binary has it only if it refers to it.
+#[inline]
+pub fn link_spawn_in_directory() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    std::hint::black_box(libc::posix_spawn_file_actions_addchdir_np as *const ());
+}
+
 fn command(program: &Path, words: impl IntoIterator<Item = OsString>) -> Command {
     let (mut command, mut words) = (Command::new(program), words.into_iter());
     command.arg0(words.next().unwrap_or_default()).args(words);
@@ -106,6 +117,7 @@ pub fn begin(delay: Duration) -> ! {
 
 fn execute(command: &mut Command) -> ! {
     let here = std::env::current_dir();
+    crate::alloc::restore_huge_pages();
     let error = command.exec();
     // The path of the log may be relative.
     let _ = here.and_then(std::env::set_current_dir);

@@ -89,11 +89,27 @@ pub fn begin() {
 /// jemalloc releases memory page by page, and a huge page stays allocated while any part of it is in use.
 pub fn disable_huge_pages() {
     #[cfg(target_os = "linux")]
-    {
-        let (yes, unused): (libc::c_ulong, libc::c_ulong) = (1, 0);
-        // SAFETY: takes no pointers. If a sandbox refuses the call, the system's setting applies.
-        unsafe { libc::prctl(libc::PR_SET_THP_DISABLE, yes, unused, unused, unused) };
+    if huge_pages(libc::PR_GET_THP_DISABLE, 0) == 0 {
+        HAS_DISABLED_HUGE_PAGES.store(huge_pages(libc::PR_SET_THP_DISABLE, 1) == 0, Ordering::Relaxed);
     }
+}
+
+/// Undoes [`disable_huge_pages`], which would outlast `execve`. A setting that the process has inherited stays.
+pub(crate) fn restore_huge_pages() {
+    #[cfg(target_os = "linux")]
+    if HAS_DISABLED_HUGE_PAGES.load(Ordering::Relaxed) {
+        huge_pages(libc::PR_SET_THP_DISABLE, 0);
+    }
+}
+
+#[cfg(target_os = "linux")]
+static HAS_DISABLED_HUGE_PAGES: std::sync::atomic::AtomicBool = std::sync::atomic::AtomicBool::new(false);
+
+#[cfg(target_os = "linux")]
+fn huge_pages(option: libc::c_int, value: libc::c_ulong) -> libc::c_int {
+    let unused: libc::c_ulong = 0;
+    // SAFETY: takes no pointers. If a sandbox refuses the call, the system's setting applies.
+    unsafe { libc::prctl(option, value, unused, unused, unused) }
 }
 
 /// jemalloc with a count.

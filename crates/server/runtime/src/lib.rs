@@ -36,6 +36,7 @@ pub mod handshake;
 pub mod lazy_free;
 pub mod listen;
 pub mod log;
+pub mod nss;
 pub mod pool;
 pub mod preamble;
 pub mod reactor;

@@ -73,7 +73,8 @@ pub fn os_text(error: &io::Error) -> String {
 }
 
 /// Whether a lookup has found that a name does not exist, as opposed to a resolver that fails. The standard library
-/// gives `EAI_NONAME` and `EAI_NODATA` only as the texts of glibc and musl.
+/// gives `EAI_NONAME` and `EAI_NODATA` only as the texts of glibc and musl. glibc reports the result of the last
+/// source in `nsswitch.conf`, so a program that acts on this must first call `runtime::nss::use_builtin_sources`.
 pub fn is_unknown_host(error: &io::Error) -> bool {
     let absent = ["service not known", "No address associated", "does not resolve", "no usable address"];
     absent.iter().any(|text| error.to_string().contains(text))

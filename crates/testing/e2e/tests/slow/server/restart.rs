@@ -250,3 +250,38 @@ fn a_daemon_with_relative_paths_runs_the_replaced_binary_and_leaks_nothing() {
     assert!(before.1 >= 3, "the directory, the pid file and nodes.conf are locked");
     assert!(!fs::read_to_string(server.file("data/log")).unwrap().contains("nother server"));
 }
+
+#[test]
+fn a_restart_allows_huge_pages_again() {
+    let setting = |process: &str| {
+        let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+        status.lines().find(|line| line.starts_with("THP_enabled:")).unwrap().to_owned()
+    };
+    let server = start("");
+    edit(&server, "disable-thp no");
+    restart(&server, "");
+    assert_eq!(setting(&server.process_id().to_string()), setting("self"));
+}
+
+#[test]
+fn a_relative_path_follows_a_link_in_the_working_directory() {
+    let directory = tempfile::TempDir::new().unwrap();
+    let (path, socket) = (|name: &str| directory.path().join(name), directory.path().join("socket"));
+    ["1", "2"].iter().for_each(|release| fs::create_dir(path(release)).unwrap());
+    install(&path("1/redis-server"), &binary());
+    install(&path("current"), &path("1"));
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"cd "$0" && exec ./redis-server --port 0 --save '' --unixsocket "$1" >/dev/null"#]);
+    let mut server = shell.arg(path("current")).arg(&socket).spawn().unwrap();
+    let check = || {
+        let mut cli = Program::ours().cli();
+        cli.arg("-s").arg(&socket).args(["CONFIG", "CHECK"]);
+        Output::of(cli).stdout
+    };
+    wait::until("a server that passes its check", || check().trim() == "OK");
+    install(&path("current"), &path("2"));
+    let reply = check();
+    server.kill().unwrap();
+    server.wait().unwrap();
+    assert!(reply.contains("current/redis-server cannot be executed"), "{reply}");
+}
