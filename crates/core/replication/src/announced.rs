@@ -11,6 +11,9 @@ pub const NEWER_DATA: &[u8] = b"newer-data";
 /// The `REPLCONF capa` of a replica with `shared-config yes`.
 pub(crate) const SHARED_CONFIG: &[u8] = b"shared-config";
 
+/// The `REPLCONF capa` of a replica that reads `journal::RecordKind::SiteSplice`.
+pub(crate) const SITE_SPLICES: &[u8] = b"site-splices";
+
 /// The start of the `REPLCONF capa` that carries a replica's [`History`]. Other servers ignore an unknown capability,
 /// whereas they would count an unknown option as an error.
 pub(crate) const HISTORY: &str = "history=";
@@ -42,6 +45,8 @@ pub struct Announced {
     pub verifies_primary: bool,
     /// It saves the shared configuration before it acknowledges the record of a change.
     pub shares_config: bool,
+    /// It reads the splices of a site. A Rubellite that does not stops at one; Redis and Valkey skip them.
+    pub reads_splices: bool,
     /// The history of its log. It expects the primary's in return.
     pub history: Option<Box<History>>,
     /// It wants the snapshot and no stream.
@@ -118,6 +123,7 @@ impl Announced {
             self.history = History::parse(text).map(Box::new);
         }
         self.shares_config |= capability == SHARED_CONFIG;
+        self.reads_splices |= capability == SITE_SPLICES;
         let types = RdbFeatures::EXTENSIONS.types().filter(|known| known.capability.as_bytes() == capability);
         CATALOGS.iter().for_each(|(of, word, _)| self.knows |= of.when(capability == *word));
         types.for_each(|known| self.knows |= RdbFeatures::of_type(known));

@@ -65,6 +65,8 @@ kinds! {
     Committed = "rubellite:optional:committed:1 ",
     /// A `SiteUpdate` with the root of a folded JSON document, which release 0.6.0 must refuse.
     SiteFolded = "rubellite:required:folded-json:1 ",
+    /// The changed bytes of one field of a key's metadata (`site::splice`).
+    SiteSplice = "rubellite:required:site-splice:1 ",
 }
 
 /// A text that begins like this and is of no known kind must not be skipped, unless it says so.
@@ -132,7 +134,7 @@ impl<'a> Record<'a> {
             return if is_required { Err(BadRecord::new(text, true)) } else { Ok(None) };
         };
         let scope = match kind {
-            Kind::SiteUpdate | Kind::SiteFolded => {
+            Kind::SiteUpdate | Kind::SiteFolded | Kind::SiteSplice => {
                 Scope::Key(varint::read_bytes(&mut payload).ok_or_else(|| BadRecord::new(text, false))?)
             }
             Kind::SiteRemove => Scope::Key(std::mem::take(&mut payload)),

@@ -371,7 +371,7 @@ impl Space<'_> {
                 fields.clone().for_each(|(name, value)| self.set_shadow_field(&key, name, value, limits));
             }
             Note::Remove(_) => self.remove_shadow(&key),
-            Note::State(_) => {}
+            Note::Splice(..) | Note::State(_) => {}
         }
     }
 

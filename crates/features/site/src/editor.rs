@@ -18,7 +18,7 @@ use crate::inherit::InheritedNames;
 use crate::pages::{self, PageName};
 use crate::scratch::Scratch;
 use crate::settings::Folding;
-use crate::{Site, live, shadow, visible};
+use crate::{Site, live, shadow, splice, visible};
 
 /// Notes for the journal, each with its database.
 pub type Notes = Vec<(DbIndex, Vec<u8>)>;
@@ -31,6 +31,20 @@ enum RootState {
     Local,
     /// It is listed, with this origin.
     Changed(Writer),
+}
+
+/// How a field is journaled.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Form {
+    Whole,
+    /// As a [`splice`], if that is allowed and shorter.
+    Spliced,
+}
+
+impl Form {
+    fn of(cell: &Cell) -> Form {
+        if cell.counter.has_many_runs() { Form::Spliced } else { Form::Whole }
+    }
 }
 
 /// One operation on the shadow of a key in the selected database. It ends with [`Editor::finish`].
@@ -151,7 +165,7 @@ impl<'e> Editor<'e> {
         }
         self.buffer.0.clear();
         cell.encode_as(name, &mut self.buffer.0);
-        self.store_buffer(space, name, !cell.state.is_empty());
+        self.store_buffer(space, name, Some(&cell.state).filter(|it| !it.is_empty()).map(Form::of));
         live::follow(space, &self.key, name, &cell.state, self.limits);
     }
 
@@ -160,7 +174,7 @@ impl<'e> Editor<'e> {
         let mut records = Vec::new();
         for (name, cell) in cells {
             if self.has_field(space, &name) {
-                self.store_buffer(space, &name, false);
+                self.store_buffer(space, &name, None);
             }
             let mut bytes = Vec::new();
             cell.encode_as(&name, &mut bytes);
@@ -201,13 +215,22 @@ impl<'e> Editor<'e> {
         is_folded
     }
 
-    fn store_buffer(&mut self, space: &mut Space<'_>, name: &[u8], exists: bool) {
-        let value = exists.then_some(&self.buffer.0[..]);
+    /// Without a form, the field is removed.
+    fn store_buffer(&mut self, space: &mut Space<'_>, name: &[u8], form: Option<Form>) {
+        let (value, readers) = (form.map(|_| &self.buffer.0[..]), &self.site.readers);
+        if self.is_logged {
+            let note = self.note.get_or_insert_with(|| NoteWriter::new(self.key.bytes));
+            let new = value.filter(|_| form == Some(Form::Spliced) && readers.take_splices());
+            match new.and_then(|new| splice::between(space.shadow(&self.key)?.get(name)?, new)) {
+                Some(splice) => {
+                    readers.note_splice();
+                    note.add_splice(self.key.bytes, name, &splice);
+                }
+                None => note.add(name, value),
+            }
+        }
         space.set_shadow_field(&self.key, name, value, self.limits);
         self.is_stored = true;
-        if self.is_logged {
-            self.note.get_or_insert_with(|| NoteWriter::new(self.key.bytes)).add(name, value);
-        }
     }
 
     fn list(&self, space: &Space<'_>, name: &[u8], previous: Stamp, origin: Writer, garbage: Garbage) -> Stamp {
@@ -375,7 +398,7 @@ impl<'e> Editor<'e> {
             self.buffer.0.extend(is_folded.then_some(FOLDED));
             self.base.put(&mut self.buffer.0);
             self.root.encode(&mut self.buffer.0);
-            self.store_buffer(space, ROOT, self.root.state.head.kind().is_some());
+            self.store_buffer(space, ROOT, self.root.state.head.kind().map(|_| Form::of(&self.root.state.string)));
         }
         if self.must_log_removal {
             notes.extend(shadow::removal_notes(self.key.bytes).map(|note| (space.db, note)));

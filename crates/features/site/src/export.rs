@@ -10,6 +10,7 @@ use keyspace::{Key, Space};
 use smallvec::{SmallVec, smallvec};
 use value::Limits;
 
+use crate::abridged::{ABRIDGED, Ended};
 use crate::patches::Patcher;
 use crate::shadow::{self, ensure_index, fill, is_whole, root_and_base};
 use crate::{document, visible};
@@ -74,6 +75,8 @@ pub(crate) struct Exporter<'e> {
     pub acknowledged: Stamp,
     /// Set if a long string may be sent as a patch.
     pub patcher: Option<Patcher<'e>>,
+    /// Set if counters may be [abridged](crate::abridged).
+    pub ended: Option<&'e Ended>,
     /// A message takes no further element when it has this size.
     pub max_bytes: usize,
     pub limits: &'e Limits,
@@ -129,6 +132,8 @@ impl Exporter<'_> {
         let horizon_of = |Stored { state, listed }: &mut Stored<Cell>| {
             limit_horizon(of_root, *listed, |visit| state.cancel_unknown(&Cell::default(), visit))
         };
+        let abridge = |cell: &mut Cell| self.ended.is_some_and(|ended| ended.abridge(cell));
+        let mut is_abridged = abridge(&mut root.string);
         out.clear();
         let mut header = Header { patch, horizon: of_root, base: base.dot.filter(|_| is_whole), ..self.header };
         let (mut writer, mut sent) = (DeltaWriter::new(out, &header, &root), 0);
@@ -163,12 +168,16 @@ impl Exporter<'_> {
                         false => cell.finalize(),
                     }
                 }
+                is_abridged |= abridge(cell);
                 is_full |= !cell.is_empty() && writer.add(name, cell) >= self.max_bytes;
             }
             sent += count;
             if is_full || left_out.is_some() {
                 break;
             }
+        }
+        if is_abridged {
+            out.insert(0, ABRIDGED);
         }
         Ok(Some(sent))
     }
@@ -226,6 +235,7 @@ mod tests {
             protocol: 3,
             acknowledged: Stamp::NEVER,
             patcher: None,
+            ended: None,
             max_bytes: usize::MAX,
             limits: &limits,
         };

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use crate::crdt::Header;
 use crate::crdt::codec::Codec;
-use crate::crdt::{Delta, Header};
 use discovery::Refusal;
 use keyspace::{DbIndex, Space};
 use newtypes::Slot;
@@ -14,10 +14,11 @@ use resp::error::{self, Error};
 use structures::number;
 
 use crate::Site;
+use crate::abridged::{self, ABRIDGED};
 use crate::dictionary::Unpacker;
 use crate::ledger::Ledger;
 use crate::merge::patch;
-use crate::message::{Beat, OLDEST_PROTOCOL, PROTOCOL, Status};
+use crate::message::{ABRIDGED_PROTOCOL, Beat, OLDEST_PROTOCOL, PROTOCOL, Status};
 use crate::round::{self, Cut, Item, Redirected};
 
 /// No sender exceeds these. One cell can hold the longest string of several sites.
@@ -165,12 +166,17 @@ impl Round {
         self.commands.iter().map(|(db, words)| (*db, Args::new(&self.bytes, &self.words[words.clone()], false)))
     }
 
-    /// Fails if one of its commands has a patch for a value that is not here. Then none of them may run.
+    /// Fails if one of its commands builds on a value or on runs that are not here. Then none of them may run.
     #[inline]
     pub fn check(space: &Space<'_>, command: &Args<'_>) -> Result<(), Error> {
-        let Some(bytes) = command.get(4).filter(|bytes| Header::has_patch(bytes)) else { return Ok(()) };
-        let (delta, key) = (Delta::parse(bytes).map_err(|_| MALFORMED)?, space.key(command.at(2)));
-        let fits = delta.header.patch.is_some_and(|it| patch::fits(space, &key, &delta.root, &it));
+        let is_partial = |bytes: &&[u8]| bytes.starts_with(&[ABRIDGED]) || Header::has_patch(bytes);
+        let Some(bytes) = command.get(4).filter(is_partial) else { return Ok(()) };
+        let key = space.key(command.at(2));
+        let fits = match abridged::parse(space, &key, bytes) {
+            Ok(delta) => delta.header.patch.is_none_or(|it| patch::fits(space, &key, &delta.root, &it)),
+            Err(error) if error == PATCH_MISSED => false,
+            Err(error) => return Err(error),
+        };
         if fits { Ok(()) } else { Err(crate::error::patch_missed(Slot::of(key.bytes))) }
     }
 }
@@ -230,7 +236,7 @@ impl Site {
             slots: ledger.standing(peer, basis),
             primaries: ledger.primaries.clone(),
             terms: ledger.terms.clone(),
-            protocol: PROTOCOL,
+            protocol: ABRIDGED_PROTOCOL,
             keys: if ledger.refill.is_missing() { 0 } else { keys },
             digests: None,
         }

@@ -24,6 +24,7 @@
 
 #![forbid(unsafe_code)]
 
+mod abridged;
 mod backlog;
 mod by_slot;
 mod changes;
@@ -60,6 +61,7 @@ mod scratch;
 mod settings;
 mod shadow;
 mod site;
+mod splice;
 mod stream;
 #[cfg(test)]
 mod tests;

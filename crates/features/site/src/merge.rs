@@ -23,7 +23,7 @@ use self::elements::Receive;
 use self::origin::origin;
 use crate::editor::{Editor, Notes};
 use crate::inherit::{self, InheritedNames};
-use crate::{Site, document, plain, record, shadow, visible, whole};
+use crate::{Site, abridged, document, plain, record, shadow, visible, whole};
 
 /// The binding of the command. A site intercepts it, so the handler runs only on other servers.
 pub const MERGE: Binding = binding::keys("site|merge", |_| Err(error::site::NOT_A_SITE.into()));
@@ -49,8 +49,10 @@ pub(crate) fn merge(site: &Site, ctx: &mut Context<'_, '_>) -> Done {
         ctx.reply.ok();
         return Ok(());
     }
-    let is_valid = |delta: &Delta<'_>| is_selected && whole::are_valid(delta, &ctx.env.limits);
-    let delta = Delta::parse(&bytes).ok().filter(is_valid).ok_or(error::site::MALFORMED)?;
+    let delta = abridged::parse(ctx.space, &ctx.key(2), &bytes)?;
+    if !is_selected || !whole::are_valid(&delta, &ctx.env.limits) {
+        return Err(error::site::MALFORMED.into());
+    }
     if delta.header.patch.as_ref().is_some_and(|it| !patch::fits(ctx.space, &ctx.key(2), &delta.root, it)) {
         return Err(error::site::PATCH_MISSED.into());
     }

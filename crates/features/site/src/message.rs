@@ -21,6 +21,10 @@ use crate::{Address, BySlot};
 /// The version of the protocol, as `SITE HELLO` names it.
 pub(crate) const PROTOCOL: u8 = 4;
 
+/// A [`Status`] names this version, which adds [abridged](crate::abridged) counters. It concerns one connection and no
+/// stored state, so neither `SITE HELLO` nor the ledger has it.
+pub(crate) const ABRIDGED_PROTOCOL: u8 = 5;
+
 /// The earliest version that a peer may speak.
 pub(crate) const OLDEST_PROTOCOL: u8 = 2;
 

@@ -100,7 +100,8 @@ impl Misses {
 
     fn allow(&self, key: &[u8], now_ms: u64) -> bool {
         let is_off = |slot| self.until_ms.get(&slot).is_some_and(|until_ms| now_ms < *until_ms);
-        self.refusals < MAX_REFUSALS && !is_off(None) && !is_off(Some(Slot::of(key).number()))
+        self.refusals < MAX_REFUSALS
+            && (self.until_ms.is_empty() || !is_off(None) && !is_off(Some(Slot::of(key).number())))
     }
 }
 
@@ -144,10 +145,15 @@ impl Patcher<'_> {
         dot.born < sent || dot.writer == self.receiver
     }
 
+    /// False for a while after the receiver has refused a patch in the key's slot.
+    pub fn allows(&self, key: &[u8]) -> bool {
+        self.misses.allow(key, self.now_ms)
+    }
+
     /// The patch for a string, if that is worth it.
     pub fn patch(&self, space: &Space<'_>, key: &Key<'_>, cell: &Cell) -> Option<Patch> {
         let string = space.stored(key)?.string().ok().filter(|string| string.len() >= LONG)?;
-        let dot = cell.plain_dot().filter(|_| self.misses.allow(key.bytes, self.now_ms))?;
+        let dot = cell.plain_dot().filter(|_| self.allows(key.bytes))?;
         let is_rival = |it: Cancelled| match it {
             Cancelled::Write(it) => it.writer != dot.writer && dot.born.millis() < it.born.millis() + SHARED_MS,
             Cancelled::Increments(_) => false,

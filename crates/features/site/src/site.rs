@@ -30,6 +30,7 @@ use crate::refusal::refusal;
 use crate::report::LinkState;
 use crate::settings::Folding;
 use crate::shadow;
+use crate::splice::{self, Readers};
 use crate::{BySlot, Layout, MERGE, Settings, Unmergeable, flush, merge, record, visible};
 
 /// One node of an active-active site.
@@ -59,6 +60,7 @@ pub struct Site {
     pub(crate) outbox: Mutex<Outbox>,
     pub(crate) receipts: Mutex<Receipts>,
     pub(crate) reads: Reads,
+    pub(crate) readers: Readers,
     pub(crate) checks: Mutex<Checks>,
     pub(crate) expiry_passes: Mutex<BTreeMap<(ShardId, DbIndex), Pass>>,
     pub(crate) is_memory_short: AtomicBool,
@@ -141,6 +143,7 @@ impl Site {
             outbox: Mutex::default(),
             receipts: Mutex::default(),
             reads: Reads::default(),
+            readers: Readers::default(),
             checks: Mutex::default(),
             expiry_passes: Mutex::default(),
             is_memory_short: AtomicBool::new(false),
@@ -302,6 +305,7 @@ impl Site {
         if let Some(layout) = layout {
             ledger.activate(self.draw_writer(), layout);
         }
+        self.readers.doubt();
         self.passed_ms.store(0, Ordering::Relaxed);
         self.writer.store(ledger.writer.0, Ordering::Release);
     }
@@ -337,6 +341,16 @@ impl Site {
             Note::Remove(key) if self.writer() == Writer::NONE && space.shadow(&space.key(key)).is_some() => {
                 self.ledger.lock().reset(&BySlot::only(Slot::of(key)))
             }
+            Note::Splice(key, name, splice) => {
+                self.readers.note_splice();
+                let key = space.key(key);
+                match space.shadow(&key).and_then(|shadow| shadow.get(name)).map(|old| splice::apply(old, splice)) {
+                    Some(Some(new)) => space.set_shadow_field(&key, name, Some(&new), limits),
+                    // An earlier record was skipped, so the shadow no longer describes the key.
+                    Some(None) => self.ledger.lock().is_untracked = true,
+                    None => {}
+                }
+            }
             Note::Remove(_) | Note::Update(..) => {}
         }
         shadow::apply_note(space, note, limits);
@@ -370,6 +384,7 @@ impl Site {
             protocol: PROTOCOL,
             acknowledged: Stamp::NEVER,
             patcher: None,
+            ended: None,
             max_bytes: usize::MAX,
             limits,
         };

@@ -24,6 +24,20 @@ impl VersionVector {
         self.of(dot.writer).is_some_and(|stamps| dot.born < stamps.of_key(key))
     }
 
+    /// The writers that it covers up to `stamp` or further, in any slot.
+    pub fn heard_since(&self, stamp: Stamp) -> impl Iterator<Item = Writer> {
+        self.0.iter().filter(move |(_, stamps)| stamps.any(|it| it >= stamp)).map(|(writer, _)| *writer)
+    }
+
+    /// Without the writers that add nothing to `known` in these slots, except `kept`.
+    pub fn beyond(mut self, known: &VersionVector, slots: &BySlot<bool>, kept: Writer) -> Self {
+        self.0.retain(|(writer, stamps)| {
+            let adds = |known| stamps.and(known).and(slots).any(|((stamp, known), applies)| applies && stamp > known);
+            *writer == kept || known.of(*writer).is_none_or(adds)
+        });
+        self
+    }
+
     /// In these slots, all of a writer's entries before `dot` have arrived.
     pub fn advance(&mut self, dot: Dot, slots: &BySlot<bool>) {
         self.raise(dot.writer, &BySlot::all(dot.born), slots);
@@ -71,6 +85,18 @@ mod tests {
     use newtypes::Slot;
 
     use super::*;
+
+    #[test]
+    fn a_heartbeat_leaves_out_what_the_receiver_has_accepted() {
+        let (all, only) = (BySlot::all(true), BySlot::only(Slot::of(b"a")));
+        let (mut vector, dot) = (VersionVector::default(), |born, id| Dot { born: Stamp(born), writer: Writer(id) });
+        (1..=3).for_each(|writer| vector.advance(dot(10, writer), &all));
+        let mut known = VersionVector::default();
+        known.merge(&vector, &only);
+        [dot(11, 3), dot(11, 4)].into_iter().for_each(|dot| vector.advance(dot, &all));
+        let sent = |slots| Vec::from_iter(vector.clone().beyond(&known, slots, Writer(1)).0.iter().map(|it| it.0.0));
+        assert_eq!([sent(&only), sent(&all)], [vec![1, 3, 4], vec![1, 2, 3, 4]]);
+    }
 
     #[test]
     fn it_covers_only_what_it_was_told_and_stays_bounded() {

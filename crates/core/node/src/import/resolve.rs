@@ -58,7 +58,7 @@ pub(super) fn decode(id: RowId, record: &Record<'_>, is_valid: RecordCheck) -> R
         Kind::RenamedCommand | Kind::SiteFlush => Some(None),
         Kind::Roster | Kind::SharedConfig | Kind::Committed => is_valid(record).then_some(None),
         Kind::SiteState => is_valid(record).then_some(Some(Step::Shadow(id))),
-        Kind::SiteUpdate | Kind::SiteFolded | Kind::SiteRemove => {
+        Kind::SiteUpdate | Kind::SiteFolded | Kind::SiteSplice | Kind::SiteRemove => {
             shadow::Note::of_record(record).map(|_| Some(Step::Shadow(id)))
         }
         Kind::SetAside

@@ -7,6 +7,7 @@
 //!   "site " 'u' key (name 0 | name 1 value)…      sets and removes fields of a shadow
 //!   "site " 'r' key                               removes a shadow
 //!   "site " 's' bytes                             what the server knows of its peers
+//!   SiteSplice key name splice                    changes a part of one field; only in the journal
 //! ```
 //!
 //! Keys, names and values follow their lengths ([`structures::varint`]).
@@ -28,6 +29,8 @@ const PIECE: usize = 16 * 1024;
 pub enum Note<'a> {
     /// Fields of this key's shadow have changed.
     Update(&'a [u8], Fields<'a>),
+    /// A part of one field has changed: the key, the field's name, and a splice that the owner of the shadows applies.
+    Splice(&'a [u8], &'a [u8], &'a [u8]),
     /// This key has moved to another node of the site, with its shadow.
     Remove(&'a [u8]),
     /// The server's state, which belongs to no key.
@@ -57,6 +60,11 @@ impl<'a> Note<'a> {
                 }
                 Some(Note::Update(record.key()?, Fields(record.payload)))
             }
+            RecordKind::SiteSplice => {
+                let mut rest = record.payload;
+                let (name, splice) = (varint::read_bytes(&mut rest)?, varint::read_bytes(&mut rest)?);
+                rest.is_empty().then_some(Note::Splice(record.key()?, name, splice))
+            }
             _ => None,
         }
     }
@@ -64,7 +72,7 @@ impl<'a> Note<'a> {
     /// The key that it is about.
     pub fn key(&self) -> Option<&'a [u8]> {
         match *self {
-            Note::Update(key, _) | Note::Remove(key) => Some(key),
+            Note::Update(key, _) | Note::Splice(key, ..) | Note::Remove(key) => Some(key),
             Note::State(_) => None,
         }
     }
@@ -126,9 +134,23 @@ impl NoteWriter {
             varint::write_bytes(&mut self.open, value);
         }
         if self.open.len() - self.header >= PIECE.max(self.header) {
-            let next = self.open[..self.header].to_vec();
-            self.full.push(std::mem::replace(&mut self.open, next));
+            self.end_note();
         }
+    }
+
+    /// Adds a [`Note::Splice`] after the fields so far.
+    pub fn add_splice(&mut self, key: &[u8], name: &[u8], splice: &[u8]) {
+        if self.open.len() > self.header {
+            self.end_note();
+        }
+        let mut note = RecordKind::SiteSplice.text(&[]);
+        [key, name, splice].iter().for_each(|part| varint::write_bytes(&mut note, part));
+        self.full.push(note);
+    }
+
+    fn end_note(&mut self) {
+        let next = self.open[..self.header].to_vec();
+        self.full.push(std::mem::replace(&mut self.open, next));
     }
 
     #[cold]

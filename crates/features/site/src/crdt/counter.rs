@@ -8,11 +8,15 @@
 //!
 //! Both tallies only grow in their version, and merge by it. A delete that arrives twice therefore subtracts once.
 
+use structures::crc64::crc64;
 use structures::extended::Extended;
 use structures::number;
 
 use crate::crdt::codec::{Codec, Malformed, require};
 use crate::crdt::{Cancelled, Dot, Kind, Stamp, Writer, codec, score_of};
+
+/// Fewer runs are always journaled and sent whole.
+const MANY: usize = 4;
 
 /// A sum of increments. The integers are kept apart, so that their sum is exact.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -166,6 +170,10 @@ impl Counter {
         self.0.is_empty()
     }
 
+    pub fn has_many_runs(&self) -> bool {
+        self.0.len() >= MANY
+    }
+
     pub fn is_live(&self) -> bool {
         self.0.iter().any(Run::is_live)
     }
@@ -286,6 +294,38 @@ impl Counter {
     pub fn collect(&mut self) {
         self.0.retain(Run::is_live);
     }
+
+    /// Replaces the runs that `has_ended` selects, by writer and latest increment, with their [`summary`]. Returns false
+    /// and changes nothing if they are few, or if a delete has just cancelled them.
+    pub fn abridge(&mut self, has_ended: impl Fn(Writer, Stamp) -> bool) -> bool {
+        let has_ended = |run: &Run| has_ended(run.dot.writer, run.last().unwrap_or(run.dot.born));
+        if !self.is_live() || self.0.iter().filter(|run| has_ended(run)).nth(MANY - 1).is_none() {
+            return false;
+        }
+        let ended = Vec::from_iter(self.0.extract_if(.., |run| has_ended(run)));
+        self.0.insert(0, summary(&ended));
+        true
+    }
+
+    /// Undoes [`Counter::abridge`] with the runs of another copy. Returns false if that has other ones.
+    pub fn fill(&mut self, known: impl FnOnce() -> Counter) -> bool {
+        let Some(&expected) = self.0.first().filter(|run| run.dot.writer == Writer::NONE) else { return true };
+        let mut ended = known().0;
+        ended.retain(|run| run.dot.born <= expected.dot.born && self.find(run.dot.writer).is_err());
+        let fits = summary(&ended) == expected;
+        self.0.splice(..1, ended);
+        self.0.sort_by_key(|run| run.dot.writer);
+        fits
+    }
+}
+
+/// A run of no writer, with the latest beginning of these runs and their checksum.
+fn summary(runs: &Vec<Run>) -> Run {
+    let mut bytes = runs.to_bytes();
+    runs.iter().filter(|run| run.has_expired()).for_each(|run| run.deleted.encode(&mut bytes));
+    let dot = Dot { born: runs.iter().map(|run| run.dot.born).max().unwrap_or_default(), writer: Writer::NONE };
+    let total = Tally { version: 1, amount: crc64(0, &bytes).cast_signed().into() };
+    Run { dot, total, cancelled: Tally::default(), deleted: Tally::default() }
 }
 
 impl Codec for Counter {
@@ -298,5 +338,44 @@ impl Codec for Counter {
         require(runs.is_sorted_by(|one, next| one.dot.writer < next.dot.writer))?;
         require(runs.iter().all(|run| run.total.version >= run.cancelled.version.max(1)))?;
         Ok(Counter(runs))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn run(counter: &mut Counter, first: u64, steps: &[(u32, i64)]) {
+        for (at, (writer, amount)) in (first..).zip(steps) {
+            match amount {
+                -9 => counter.cancel(),
+                -8 => counter.expire(Stamp::END),
+                -7 => counter.collect(),
+                _ => counter.increment(Dot { born: Stamp(at), writer: Writer(*writer) }, (*amount).into()),
+            }
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn an_abridged_counter_is_restored_exactly_or_refused(
+            common in prop::collection::vec((1..12u32, -6..40i64), 0..40),
+            later in [(), ()].map(|()| prop::collection::vec((1..15u32, -9..20i64), 0..4)),
+        ) {
+            let mut sender = Counter::default();
+            run(&mut sender, 2, &common);
+            let mut receiver = sender.clone();
+            run(&mut sender, 100, &later[0]);
+            run(&mut receiver, 200, &later[1]);
+            let mut message = sender.clone();
+            if message.abridge(|writer, last| writer.0 < 10 && last < Stamp(100)) {
+                prop_assert!(message.0.len() + MANY - 1 <= sender.0.len());
+            }
+            let is_undisturbed = later.iter().flatten().all(|(writer, amount)| *writer >= 10 && *amount > -7);
+            let fits = message.fill(|| receiver);
+            prop_assert!(fits && message == sender || !fits && !is_undisturbed);
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Keeps an active-active [`Site`] in step with the control value.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use crate::{Address, BySlot, Layout, Role, Settings, Site};
 use cluster::View;
@@ -13,6 +14,8 @@ pub(crate) fn follow(site: &Site, before: Option<&Control>, control: &Control) {
     if before.is_none_or(|before| !Arc::ptr_eq(&before.config, &control.config)) {
         site.configure(settings(&control.config));
     }
+    let is_migrating = control.cluster.as_deref().is_some_and(|view| !view.jobs().is_empty());
+    site.readers.is_suspended.store(is_migrating || !control.config.site.json_folding, Ordering::Relaxed);
     let leads = |control: &Control| !control.is_replica() && !control.loading;
     let state = |control: &Control| (leads(control), control.cluster.as_ref().map(Arc::as_ptr));
     if before.map(state) != Some(state(control)) {

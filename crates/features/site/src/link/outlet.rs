@@ -6,6 +6,7 @@ use keyspace::{DbIndex, Key, ShardId, Space};
 use value::Limits;
 
 use super::flow::{Flow, Phase};
+use crate::abridged::Ended;
 use crate::dictionary::Similar;
 use crate::export::{Exporter, NeedsUpgrade};
 use crate::patches::{LONG, Patcher, is_hyperloglog};
@@ -82,6 +83,8 @@ pub(super) struct Outlet<'o> {
     pub marks_direct: bool,
     /// Set if patches may be sent.
     pub patcher: Option<Patcher<'o>>,
+    /// Set if the receiver reads abridged counters.
+    pub ended: Option<&'o Ended>,
     pub limits: Limits,
     pub buffer: Vec<u8>,
 }
@@ -132,6 +135,7 @@ impl Outlet<'_> {
         let exporter = Exporter {
             header: Header { sender: self.sender, horizon: flow.horizon, direct, ..Header::default() },
             patcher: self.patcher.filter(|_| source == Source::Own && flow.phase == Phase::Current),
+            ended: self.ended.filter(|_| flow.phase == Phase::Current && self.patcher.is_some_and(|it| it.allows(key))),
             protocol: self.protocol,
             acknowledged: flow.base,
             max_bytes: MESSAGE_BYTES,

@@ -26,12 +26,14 @@ use super::feed::{Feed, Pace};
 use super::flow::{Flow, Phase};
 use super::pipeline::{Fence, Pending, Pipeline, Request, Sent};
 use super::{Down, LinkId, Turn};
+use crate::abridged::Ended;
 use crate::clock::MAX_SKEW_MS;
 use crate::ledger::Ledger;
-use crate::message::{OLDEST_PROTOCOL, PROTOCOL, Standing, Status};
+use crate::message::{ABRIDGED_PROTOCOL, OLDEST_PROTOCOL, PROTOCOL, Standing, Status};
 use crate::outbox::Outbox;
 use crate::patches::{Delivered, Misses};
 use crate::round::{self, Redirected};
+use crate::vector::VersionVector;
 use crate::{Address, BySlot};
 
 const CONNECT_TIMEOUT_MS: u64 = 3_000;
@@ -92,6 +94,10 @@ pub(super) struct Session {
     reading: Option<send::Reading>,
     sent: Delivered,
     misses: Misses,
+    /// As of the last status, if the node reads abridged counters.
+    ended: Option<Ended>,
+    /// What the node has accepted of our vector since its last reset. Heartbeats do not repeat it.
+    reported: VersionVector,
     /// Since when the open round waits for a long script.
     blocked_since_ms: Option<u64>,
     /// How far a walk has been sent, and acknowledged.
@@ -143,6 +149,8 @@ impl Session {
             reading: None,
             sent: Delivered::default(),
             misses: Misses::default(),
+            ended: None,
+            reported: VersionVector::default(),
             blocked_since_ms: None,
             exchange: None,
             walked: None,
@@ -359,6 +367,7 @@ impl Session {
         turn: &Turn<'_>,
     ) {
         (self.owned, self.status_ms) = (status.slots.map(|it| it.role.owns()), Some(turn.now_ms));
+        self.ended = (status.protocol >= ABRIDGED_PROTOCOL).then(|| Ended::of(ledger));
         if status.writer != Writer::NONE && ledger.writer == turn.writer {
             ledger.compare(peer, both, (turn.keyspace.keys(), status.keys), turn.now_ms);
         }

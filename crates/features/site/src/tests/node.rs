@@ -160,7 +160,8 @@ impl Node {
     fn messages(&mut self, mut names: &[Box<[u8]>], max_bytes: usize) -> Vec<Named> {
         let (direct, is_short) = (self.marks_direct.then(|| self.site.clock.latest()), self.site.has_short_path());
         let (header, limits) = (Header { sender: self.site.writer(), direct, ..Header::default() }, &Limits::default());
-        let exporter = Exporter { header, protocol: 3, acknowledged: Stamp::END, patcher: None, max_bytes, limits };
+        let exporter =
+            Exporter { header, protocol: 3, acknowledged: Stamp::END, patcher: None, ended: None, max_bytes, limits };
         let (mut space, mut messages) = (self.space(), Vec::new());
         while !names.is_empty() {
             let (key, mut message) = (space.key(KEY), Vec::new());

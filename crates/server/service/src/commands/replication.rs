@@ -390,6 +390,9 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
         state.announce(client.id()).assume_modules(&config);
         wish.filter(|(_, from)| !state.would_be_withheld(client.id(), history, *from))
     });
+    let site = site::driver::site(&server.features).filter(|_| announced.verifies_primary && !announced.reads_splices);
+    let least = site.map_or(0, |site| site.attach_old_replica(client.info.clone(), server.journal.end().0));
+    let wish = wish.filter(|(_, from)| from.0 >= least);
     let wish = wish.filter(|wish| !catch_up::prefers_full_sync(server, client.id(), *wish));
     let resync = wish.and_then(|wish| Resync::find(&server.journal, &server.persistence.aof, &config, wish));
     let (resumes_at, mailbox) =

@@ -58,6 +58,7 @@ mod shared;
 mod shared_edits;
 mod sites;
 mod sites_bad_input;
+mod sites_counters;
 mod sites_expiry;
 mod sites_json;
 mod sites_keys;

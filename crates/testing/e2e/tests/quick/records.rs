@@ -19,6 +19,7 @@ fn samples(kind: RecordKind) -> (Vec<u8>, Vec<u8>) {
         RecordKind::SiteFolded => {
             cut(b"rubellite:required:folded-json:1 \x01k\x00\x01\x0e\x04\x00\x18\x81\"O<\x1d3\xacV\r\xf7\x00")
         }
+        RecordKind::SiteSplice => cut(b"rubellite:required:site-splice:1 \x01j\x00\x0cchecksum\x01\x01\x01x"),
         RecordKind::SiteUpdate => cut(b"site u\x01k\x00\x01\r\x00\x18\x81\"O<\x1d3\xacV\r\xf7\x00"),
         RecordKind::SiteRemove => pair("site rk", "site Rk"),
         RecordKind::SiteState => {

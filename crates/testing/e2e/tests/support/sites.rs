@@ -65,6 +65,15 @@ impl Sites {
     }
 }
 
+pub const INCREMENTS: [&str; 3] = ["INCR visits", "HINCRBYFLOAT totals sum 0.5", "ZINCRBY ranks 2 a"];
+
+/// Increments a counter of each type. A site that has restarted answers `LOADING` until it has caught up.
+pub fn increment(server: &Server) {
+    for line in INCREMENTS {
+        wait::until("a site that serves", || !server.run(line).is_error());
+    }
+}
+
 /// The text of a reply; the items of an array are joined by spaces.
 pub fn words(server: &Server, line: &str) -> String {
     match server.run(line) {

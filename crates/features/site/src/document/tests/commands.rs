@@ -241,7 +241,8 @@ fn protocol_2_gets_a_document_only_without_edits() {
         sites.run(0, line);
         let (space, limits, mut message) = (&mut sites.all[0].data.space(0), &Default::default(), Vec::new());
         let (header, acknowledged) = (Header::default(), Default::default());
-        let exporter = Exporter { header, acknowledged, protocol: 2, patcher: None, max_bytes: 1000, limits };
+        let exporter =
+            Exporter { header, acknowledged, protocol: 2, patcher: None, ended: None, max_bytes: 1000, limits };
         let key = space.key(KEY);
         let sent = exporter.encode(space, &key, &shadow::names(space, &key), &mut message);
         sent.ok().map(|_| Delta::parse(&message).unwrap().elements.len())

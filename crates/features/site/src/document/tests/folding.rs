@@ -45,7 +45,15 @@ impl Twins {
         self.0.each_mut().map(|sites| {
             let (member, limits, mut message) = (&mut sites.all[from], &Default::default(), Vec::new());
             let (header, acknowledged) = (Header { sender: member.site.writer(), ..Header::default() }, Stamp::NEVER);
-            let exporter = Exporter { header, acknowledged, protocol: 4, patcher: None, max_bytes: usize::MAX, limits };
+            let exporter = Exporter {
+                header,
+                acknowledged,
+                protocol: 4,
+                patcher: None,
+                ended: None,
+                max_bytes: usize::MAX,
+                limits,
+            };
             let space = &mut member.data.space(0);
             let (key, mut names) = (space.key(KEY), shadow::names(space, &space.key(KEY)));
             if let Some(nth) = only {
@@ -224,7 +232,8 @@ fn a_stale_edit_of_an_old_cell_brings_back_no_removed_value() {
     }
     let header = Header { sender: sites.all[0].site.writer(), horizon, ..Header::default() };
     let (acknowledged, limits, mut sent) = (Stamp::NEVER, &Default::default(), 0);
-    let exporter = Exporter { header, acknowledged, protocol: 4, patcher: None, max_bytes: usize::MAX, limits };
+    let exporter =
+        Exporter { header, acknowledged, protocol: 4, patcher: None, ended: None, max_bytes: usize::MAX, limits };
     while sent < stale_names.len() {
         let (mut space, mut message) = (sites.all[0].data.space(0), Vec::new());
         let key = space.key(KEY);

@@ -34,14 +34,17 @@ impl Session {
         let reads = turn.site.reads.next_batch(&mut self.reads_sent, &self.owned.map(|it| it && takes_reads));
         let has_old_node = (self.pipeline.protocol >= 3 && ledger.protocol_of(peer) < crate::message::PROTOCOL)
             .then(|| ledger.protocol_of(peer) < 3);
+        let (unix_ms, claimed) = (moment.as_ref().map_or(0, |it| it.unix_ms), claims.map(|claim| claim.is_some()));
+        let vector = moment.filter(|it| it.generation == ledger.generation).map(|it| it.vector).unwrap_or_default();
         let beat = Box::new(Beat {
             dot: Dot { born, writer: turn.writer },
             receiver: self.receiver,
             basis: self.their_basis,
             claims,
             is_settling: ledger.is_settling,
-            unix_ms: moment.as_ref().map_or(0, |it| it.unix_ms),
-            vector: moment.filter(|it| it.generation == ledger.generation).map(|it| it.vector).unwrap_or_default(),
+            unix_ms,
+            // A node that finds itself in the vector knows that we have had its data.
+            vector: vector.beyond(&self.reported, &claimed, self.receiver),
             generation: ledger.generation,
             receipts: receipts(peer, turn),
             check: turn.site.checks.lock().request(peer).filter(|(id, _)| self.is_sending() && *id != self.checked),
@@ -83,7 +86,11 @@ impl Session {
             let outcome = claims.zip(&both, |(flow, claim), both| flow.after_beat(claim, beat.dot.born, both, now));
             let accepted = outcome.zip(&status.slots, |(_, exchanged), theirs| Some((exchanged?, theirs.settled)));
             ledger.note_pushed(peer, beat.dot, &accepted);
+            self.reported.merge(&beat.vector, &accepted.map(|it| it.is_some()));
             self.flows = outcome.map(|(flow, _)| flow);
+        }
+        if status.generation != beat.basis {
+            self.reported = Default::default();
         }
         if let Some(((id, _), digests)) = beat.check.zip(status.digests) {
             turn.site.checks.lock().answer(id, peer, Some(&digests));

@@ -50,6 +50,7 @@ impl<'r> Reader<'r> {
             protocol,
             marks_direct: false,
             patcher: None,
+            ended: None,
             limits,
             buffer: Vec::new(),
         }
@@ -131,6 +132,7 @@ impl Session {
         let mut outlet = Outlet {
             marks_direct: reader.has_third_site,
             patcher,
+            ended: self.ended.as_ref(),
             ..reader.outlet(&self.flows, self.receiver, self.pipeline.protocol)
         };
         let stop = self.feed.read(fence.stamp, &mut outlet, access);

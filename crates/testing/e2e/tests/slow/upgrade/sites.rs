@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use e2e::{Connection, Program, Reply, Server, dataset, wait};
 
-use crate::support::sites::words;
+use crate::support::sites::{increment, words};
 
 const NAMES: [&str; 2] = ["eu", "us"];
 
@@ -242,6 +242,40 @@ fn documents_are_folded_after_an_upgrade_and_unfolded_for_a_downgrade() {
         ["aof_rewrite_scheduled", "aof_rewrite_in_progress"].iter().for_each(|it| servers[at].wait_for_info(it, "0"));
         restart(&mut servers, at, &old);
     }
+}
+
+/// Each restart adds a run. The first site is upgraded while its replica and its peer are not, and then goes back.
+#[test]
+fn counters_of_many_writers_stay_in_step_with_the_last_release() {
+    let (old, new) = (Program::released(), Program::ours());
+    let mut servers = start(&old).map(|site| site.server.into_inner().unwrap());
+    let primary = servers[0].port().to_string();
+    let replica = Server::start_program(&old, &["--site-name", "eu", "--replicaof", "127.0.0.1", &primary]);
+    let mut count = 0;
+    let mut restart = |servers: &mut [Server; 2], at: usize, program: &Program, waits: bool| {
+        servers[at].signal("TERM");
+        assert!(servers[at].wait_for_end().success());
+        servers[at].set_program(program);
+        servers[at].boot();
+        for _ in 0..2 {
+            servers.iter().for_each(increment);
+            count += 2;
+            servers.iter().for_each(|server| assert_eq!(words(server, "SITE WAIT 0"), "1"));
+            servers.iter().filter(|_| waits).for_each(|server| server.wait_for_info("site_unsettled", "0"));
+        }
+        dataset::assert_equal(&servers[0], &servers[1]);
+        assert_eq!(words(&servers[0], "GET visits"), count.to_string());
+    };
+    (0..8).for_each(|n| restart(&mut servers, n % 2, &old, false));
+    for at in 0..2 {
+        replica.wait_for_sync();
+        restart(&mut servers, at, &new, true);
+        dataset::wait_until_equal(&servers[0], &replica);
+    }
+    assert!(!replica.log().contains("journal record"), "{}", replica.log());
+    ["CONFIG SET site-json-folding no", "BGREWRITEAOF"].iter().for_each(|it| _ = run(&mut servers[1].connect(), it));
+    ["aof_rewrite_scheduled", "aof_rewrite_in_progress"].iter().for_each(|it| servers[1].wait_for_info(it, "0"));
+    restart(&mut servers, 1, &old, true);
 }
 
 /// `counts` are the steps and the deletes of each site.
