@@ -31,7 +31,10 @@ fn lowest_limit(mount: &Path, membership: &str) -> Option<u64> {
             _ => return None,
         };
         let limit = |group: &Path| read_to_string(root.join(group).join(file)).ok()?.trim().parse::<u64>().ok();
-        Path::new(path.trim_start_matches('/')).ancestors().filter_map(limit).min()
+        // Version 1 also reports the limit of ancestors that a container cannot see.
+        let stat = read_to_string(root.join("memory.stat")).unwrap_or_default();
+        let inherited = stat.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit ")?.parse().ok());
+        Path::new(path.trim_start_matches('/')).ancestors().filter_map(limit).chain(inherited).min()
     };
     membership.lines().filter_map(of_line).min()
 }
@@ -47,6 +50,14 @@ mod tests {
             ("0::/", &[("memory.max", "max")], None),
             ("0::/a/b", &[("a/b/memory.max", "300"), ("a/memory.max", "200"), ("c/memory.max", "1")], Some(200)),
             ("5:cpu:/\n4:memory:/docker/id\n0::/", &[("memory/memory.limit_in_bytes", "100")], Some(100)),
+            (
+                "4:memory:/ecs/task/id",
+                &[
+                    ("memory/memory.limit_in_bytes", "9223372036854771712"),
+                    ("memory/memory.stat", "rss 7\nhierarchical_memory_limit 200\nhierarchical_memsw_limit 100"),
+                ],
+                Some(200),
+            ),
             ("nonsense", &[("memory.max", "100")], None),
         ] {
             let mount = tempfile::tempdir().unwrap();
