@@ -12,11 +12,12 @@ const MAX_STANDBYS: usize = 32;
 pub struct Standbys(Vec<Endpoint>);
 
 impl Standbys {
-    /// Ignores a listed address, and those beyond the limit.
-    pub fn add(&mut self, address: Endpoint, list: &GroupList) {
-        if self.0.len() < MAX_STANDBYS && !list.has(&address) && !self.0.iter().any(|it| it.is(&address)) {
-            self.0.push(address);
-        }
+    /// Ignores a listed address. Returns false if there is no room for a new one.
+    pub fn add(&mut self, address: Endpoint, list: &GroupList) -> bool {
+        let is_known = list.has(&address) || self.0.iter().any(|it| it.is(&address));
+        let has_room = self.0.len() < MAX_STANDBYS;
+        self.0.extend((!is_known && has_room).then_some(address));
+        is_known || has_room
     }
 
     pub fn remove(&mut self, address: &Endpoint) {
@@ -25,5 +26,18 @@ impl Standbys {
 
     pub fn addresses(&self) -> &[Endpoint] {
         &self.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_new_address_is_refused_when_the_list_is_full() {
+        let (mut standbys, list) = (Standbys::default(), GroupList::parse("shop a:1 b:1 c:1").unwrap());
+        let mut add = |address: &str| standbys.add(Endpoint::parse(address).unwrap(), &list);
+        assert!((1..=MAX_STANDBYS).all(|port| add(&format!("d:{port}"))));
+        assert_eq!(["e:1", "d:1", "a:1"].map(add), [false, true, true]);
     }
 }

@@ -26,12 +26,17 @@ pub(crate) fn serve(call: &mut Call<'_, '_>, forgets: bool) -> Done {
     let changed = server.features.get::<Group>().and_then(|group| {
         group.with(|member| {
             member.stored.as_mut().filter(|stored| !stored.is_dissolved).map(|stored| match forgets {
-                true => stored.standbys.remove(&address),
+                true => {
+                    stored.standbys.remove(&address);
+                    true
+                }
                 false => stored.standbys.add(address, &stored.list),
             })
         })
     });
-    changed.ok_or_else(|| refused("this server is no member"))?;
+    if !changed.ok_or_else(|| refused("this server is no member"))? {
+        return Err(refused("the list of standbys is full. Remove one with REPLCONF forget-standby"));
+    }
     call.client.out.ok();
     Ok(())
 }
