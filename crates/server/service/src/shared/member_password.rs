@@ -28,7 +28,8 @@ fn tag(password: &[u8]) -> u64 {
 pub(super) fn note_set(retired: &mut Retired, before: &Config, after: &Config) {
     let (old, new) = (words(before), words(after));
     if matches!(new[..], [kept] if old.contains(&kept)) {
-        retired.add(old.into_iter().map(tag));
+        // Release 0.8.0 knows only the plain tag.
+        retired.add(old.into_iter().map(tag).flat_map(|tag| [tag, tag | retired::LASTING]));
     }
     new.into_iter().for_each(|password| retired.remove(tag(password)));
 }

@@ -12,6 +12,9 @@ use super::value::{REMEMBERED, Value};
 /// How many tags a node keeps.
 const KEPT: usize = 4096;
 
+/// Added to the tag of a `member-password` in a baseline. The tags of users do not displace such a one.
+pub(super) const LASTING: u64 = 1 << 40;
+
 /// 32 bits, which are too few to confirm a guess among many. `hash` is hexadecimal.
 pub(super) fn password_tag(user: &[u8], hash: &[u8]) -> u64 {
     crc64(crc64(0, user), hash) >> 32
@@ -52,21 +55,38 @@ pub(super) struct Retired(pub Vec<u64>);
 
 impl Retired {
     pub fn has(&self, tag: u64) -> bool {
-        self.0.contains(&tag)
+        self.0.iter().any(|known| known & !LASTING == tag)
     }
 
     pub fn add(&mut self, tags: impl IntoIterator<Item = u64>) {
         let mut known = BTreeSet::from_iter(self.0.iter().copied());
         self.0.extend(tags.into_iter().filter(|tag| known.insert(*tag)));
+        let excess = self.0.len().saturating_sub(KEPT);
+        self.0.extract_if(.., |tag| *tag & LASTING == 0).take(excess).for_each(drop);
         self.0.drain(..self.0.len().saturating_sub(KEPT));
     }
 
     pub fn remove(&mut self, tag: u64) {
-        self.0.retain(|known| *known != tag);
+        self.0.retain(|known| known & !LASTING != tag);
     }
 
     /// Whether a value still lists all that its last `changes` have retired.
     pub fn can_catch_up(&self, value: &Value, changes: u64) -> bool {
         value.tags_deletions(changes) && value.retired.get(REMEMBERED - 1).is_none_or(|oldest| self.has(*oldest))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_tags_of_users_do_not_displace_a_lasting_one() {
+        let mut retired = Retired::default();
+        retired.add([1, 2 | LASTING]);
+        retired.add(10..10 + 2 * KEPT as u64);
+        assert_eq!((retired.has(1), retired.has(2), retired.0.len()), (false, true, KEPT));
+        retired.remove(2);
+        assert!(!retired.has(2));
     }
 }
