@@ -21,6 +21,7 @@ fn value<'a>(tree: &mut Tree<'a>, input: &mut &'a [u8], depth: usize) -> Result<
         let count = count.filter(|count| *count <= input.len() as u64).ok_or(Stop::Invalid)?;
         (0..count).map(|_| value(tree, input, descend(depth)?)).collect()
     };
+    let start = *input;
     let node = match Marker::from_u8(*input.first().ok_or(Stop::Invalid)?) {
         Marker::Reserved => return Err(Stop::Invalid),
         Marker::FixArray(_) | Marker::Array16 | Marker::Array32 => {
@@ -33,7 +34,11 @@ fn value<'a>(tree: &mut Tree<'a>, input: &mut &'a [u8], depth: usize) -> Result<
         }
         _ => match rmpv::decode::read_value_ref(input).map_err(|_| Stop::Invalid)? {
             ValueRef::Nil => Node::Word("null".to_owned()),
-            ValueRef::String(text) => Node::Text(text.into_str().ok_or(Stop::Invalid)?.as_bytes()),
+            ValueRef::String(text) => {
+                // PHP, Lua and Python 2 write any bytes as a string.
+                let bytes = &start[..start.len() - input.len()][start.len() - input.len() - text.as_bytes().len()..];
+                if text.is_str() { Node::Text(bytes) } else { Node::Binary(bytes) }
+            }
             ValueRef::Binary(bytes) => Node::Binary(bytes),
             ValueRef::Ext(kind, bytes) => {
                 let class = tree.add(Node::Word(format!("extension({kind})")))?;

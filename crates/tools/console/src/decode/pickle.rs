@@ -51,6 +51,11 @@ impl<'a> Machine<'a, '_> {
             0x89 => Node::Word("False".to_owned()),
             b'K' | b'M' | b'J' => Node::Word((number as i32).to_string()),
             0x8a | 0x8b => Node::Word(integer(self.take(number)?)),
+            // Python 2 writes an `int` beyond 32 bits as text.
+            b'I' => {
+                let number: Option<i64> = std::str::from_utf8(self.line()?).ok().and_then(|text| text.parse().ok());
+                Node::Word(number.ok_or(Stop::Invalid)?.to_string())
+            }
             b'G' => Node::Word(format!("{:?}", f64::from_bits(number.swap_bytes()))),
             b'U' | b'T' | b'X' | 0x8c | 0x8d => Node::Text(self.take(number)?),
             b'C' | b'B' | 0x8e | 0x96 => Node::Binary(self.take(number)?),

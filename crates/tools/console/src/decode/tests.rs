@@ -65,6 +65,13 @@ fn text_and_damaged_values_are_not_decoded() {
 }
 
 #[test]
+fn binary_strings_of_messagepack_and_large_integers_of_python_2_are_decoded() {
+    assert_eq!(read(b"\x92\xa1a\xa2\xff\xfe"), read(b"\x92\xa1a\xc4\x02\xff\xfe"));
+    assert_eq!(decode(b"\xa2\xff\xfe").bytes, None, "alone, it could be anything");
+    assert_eq!(read(b"\x80\x02I-1700000000000\n.").1, "-1700000000000");
+}
+
+#[test]
 fn a_call_in_a_pickle_is_printed() {
     assert_eq!(read(b"\x80\x02cos\nsystem\nU\x04true\x85R.").1, r#"os.system("true")"#);
     assert_eq!(read(b"\x80\x02]q\x00h\x00a.").1, "[ <circular reference> ]");
