@@ -25,6 +25,8 @@ pub fn read(path: &Path) -> Result<Vec<u8>, String> {
     Ok(text.strip_prefix("\u{feff}".as_bytes()).map(<[u8]>::to_vec).unwrap_or(text))
 }
 
+const TRUSTED: &[u8] = b"-----BEGIN TRUSTED CERTIFICATE-----";
+
 /// All certificates of a PEM text; there is at least one.
 pub fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     // The parser would fail at the headers of an encrypted key in the same file, so it is started at each certificate.
@@ -32,7 +34,12 @@ pub fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, String>
     let starts =
         (0..text.len()).filter(starts_line).filter(|at| text[*at..].starts_with(b"-----BEGIN CERTIFICATE-----"));
     let all: Result<Vec<_>, _> = starts.map(|at| CertificateDer::from_pem_slice(&text[at..])).collect();
+    let has_trust = || text.windows(TRUSTED.len()).any(|label| label == TRUSTED);
     match all {
+        // Such a block can also mark its certificate as distrusted, so it must not be read as a plain one.
+        Ok(all) if all.is_empty() && has_trust() => {
+            Err("it has only TRUSTED CERTIFICATE blocks. Convert each with openssl x509 -in FILE".to_owned())
+        }
         Ok(all) if all.is_empty() => Err("there is no certificate in it (PEM)".to_owned()),
         Ok(all) => Ok(all),
         Err(_) => Err("it is damaged".to_owned()),

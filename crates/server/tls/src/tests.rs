@@ -301,3 +301,9 @@ fn what_cannot_be_read_is_named() {
     let validity = locked("secret").unwrap().validity;
     assert!(validity.client.is_none() && validity.authority.is_some());
 }
+
+#[test]
+fn a_file_of_trusted_certificates_is_refused_with_the_remedy() {
+    let text = b"-----BEGIN TRUSTED CERTIFICATE-----\nAAAA\n-----END TRUSTED CERTIFICATE-----\n";
+    assert!(crate::files::certificates(text).unwrap_err().contains("openssl x509"));
+}
