@@ -53,7 +53,7 @@ resources:
 # By default what leaves room for a busy member: 50 at 1Gi, and 75 from 6Gi.
 maxmemoryPercent: null
 
-service: {type: ClusterIP, port: 6379, annotations: {}}
+service: {type: ClusterIP, port: 6379, externalTrafficPolicy: "", annotations: {}}
 pdb: {create: true}
 networkPolicy: {enabled: false, clients: [], metricsClients: []}
 podAntiAffinityPreset: soft

@@ -4,6 +4,9 @@ metadata: {{- include "rubellite.metadata" . | nindent 2 }}
   annotations: {{ toJson .Values.service.annotations }}
 spec:
   type: {{ .Values.service.type }}
+  {{- if and .Values.service.externalTrafficPolicy (ne .Values.service.type "ClusterIP") }}
+  externalTrafficPolicy: {{ .Values.service.externalTrafficPolicy }}
+  {{- end }}
   selector: {{ include "rubellite.selector" . }}
   ports:
     - {name: redis, port: {{ .Values.service.port }}, targetPort: group}

@@ -131,6 +131,9 @@ def chart_network_policy() -> None:
         return [(rule["from"], {it["port"] for it in rule["ports"]}) for rule in spec["ingress"]]
 
     assert "NetworkPolicy" not in render()
+    for kind, expected in ("LoadBalancer", "Local"), ("ClusterIP", None):
+        service = objects(service={"type": kind, "externalTrafficPolicy": "Local"})["Service/values"]
+        assert service["spec"].get("externalTrafficPolicy") == expected
     ports = {it["containerPort"] for it in pod()["containers"][0]["ports"]}
     members, shop, prometheus = ([{"podSelector": {"matchLabels": labels}}] for labels in (SELECTOR, {"app": "shop"}, {"app": "prometheus"}))
     assert rules() == [(members, ports), ([{"podSelector": {}}], ports - {9121})]
