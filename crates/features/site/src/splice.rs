@@ -75,7 +75,8 @@ pub(crate) struct Readers {
 
 #[derive(Default)]
 struct Old {
-    connections: Vec<Weak<dyn Any + Send + Sync>>,
+    /// Each with whether it only passes the stream on to an old replica.
+    connections: Vec<(Weak<dyn Any + Send + Sync>, bool)>,
     absent_since_ms: Option<u64>,
     resumable_from: u64,
 }
@@ -99,9 +100,16 @@ impl Readers {
         self.are_upgraded.store(false, Relaxed);
     }
 
+    fn add(&self, old: &mut Old, connection: &Arc<dyn Any + Send + Sync>, is_relay: bool) {
+        old.connections.retain(|(connection, _)| connection.strong_count() > 0);
+        old.connections.push((Arc::downgrade(connection), is_relay));
+        old.absent_since_ms = None;
+        self.are_upgraded.store(false, Relaxed);
+    }
+
     pub fn tick(&self, now_ms: u64, settle_ms: u64) {
         let mut old = self.old.lock();
-        old.connections.retain(|connection| connection.strong_count() > 0);
+        old.connections.retain(|(connection, _)| connection.strong_count() > 0);
         old.absent_since_ms = old.connections.is_empty().then(|| old.absent_since_ms.unwrap_or(now_ms));
         self.are_upgraded.store(old.absent_since_ms.is_some_and(|since| now_ms - since >= settle_ms), Relaxed);
     }
@@ -112,14 +120,26 @@ impl Site {
     /// and the journal has this `end`. Returns the least offset from which the replica may continue.
     pub fn attach_old_replica(&self, connection: Arc<dyn Any + Send + Sync>, end: u64) -> u64 {
         let mut old = self.readers.old.lock();
-        old.connections.retain(|connection| connection.strong_count() > 0);
-        old.connections.push(Arc::downgrade(&connection));
-        old.absent_since_ms = None;
-        self.readers.are_upgraded.store(false, Relaxed);
+        self.readers.add(&mut old, &connection, false);
         if self.readers.has_spliced.swap(false, Relaxed) {
             old.resumable_from = end;
         }
         old.resumable_from
+    }
+
+    /// A replica has reported whether it passes the stream on to such a one.
+    pub fn note_relay(&self, connection: Arc<dyn Any + Send + Sync>, has_old_replica: bool) {
+        let this = Arc::downgrade(&connection);
+        let mut old = self.readers.old.lock();
+        old.connections.retain(|(it, is_relay)| !(*is_relay && it.ptr_eq(&this)));
+        if has_old_replica {
+            self.readers.add(&mut old, &connection, true);
+        }
+    }
+
+    /// Whether such a one reads this node's stream, directly or through other replicas.
+    pub fn has_old_replica(&self) -> bool {
+        self.readers.old.lock().connections.iter().any(|(connection, _)| connection.strong_count() > 0)
     }
 }
 

@@ -138,6 +138,9 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 let position = |word: &[u8]| (i + 2..args.len()).find(|at| args.at(*at).eq_ignore_ascii_case(word));
                 let has_flag = |flag: &[u8]| position(flag).is_some();
                 let declines = has_flag(b"stopping");
+                if let Some(site) = site::driver::site(&server.features) {
+                    site.note_relay(call.client.info.clone(), has_flag(b"old-replica"));
+                }
                 let control = call.executor.present();
                 let sender = server.replication.with(|state| {
                     state.set_declines_promotion(client, declines);

@@ -273,6 +273,19 @@ fn counters_of_many_writers_stay_in_step_with_the_last_release() {
         dataset::wait_until_equal(&servers[0], &replica);
     }
     assert!(!replica.log().contains("journal record"), "{}", replica.log());
+
+    // The same behind an upgraded replica.
+    let primary = servers[1].port().to_string();
+    let relay = Server::start(&["--site-name", "us", "--replicaof", "127.0.0.1", &primary]);
+    relay.wait_for_sync();
+    let last =
+        Server::start_program(&old, &["--site-name", "us", "--replicaof", "127.0.0.1", &relay.port().to_string()]);
+    last.wait_for_sync();
+    let client = &mut servers[1].connect();
+    ["SET marker v", "WAIT 1 0", "ZINCRBY ranks 1 a"].iter().for_each(|line| _ = run(client, line));
+    dataset::wait_until_equal(&servers[1], &last);
+    assert!(!last.log().contains("journal record"), "{}", last.log());
+
     ["CONFIG SET site-json-folding no", "BGREWRITEAOF"].iter().for_each(|it| _ = run(&mut servers[1].connect(), it));
     ["aof_rewrite_scheduled", "aof_rewrite_in_progress"].iter().for_each(|it| servers[1].wait_for_info(it, "0"));
     restart(&mut servers, 1, &old, true);
