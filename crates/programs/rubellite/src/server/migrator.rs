@@ -113,7 +113,12 @@ impl Connections {
         let port = std::str::from_utf8(&order.port).ok().and_then(|port| port.parse().ok()).unwrap_or(0);
         let caller = keys().for_bus();
         let dial = Dial { secure: caller.as_deref(), ..Dial::new(order.source.as_deref(), order.timeout) };
-        let stream = dial.connect(&String::from_utf8_lossy(&order.host), port).map_err(|e| match e.kind() {
+        let stream = dial.connect(&String::from_utf8_lossy(&order.host), port);
+        // The last address of a name may have a new owner, which would get the only copy of the keys.
+        if runtime::resolve::is_unconfirmed(&order.host) {
+            return Err(error::keys::MIGRATE_CONNECT);
+        }
+        let stream = stream.map_err(|e| match e.kind() {
             // Redis and Valkey notice a refusal only when they write.
             ErrorKind::ConnectionRefused => error::keys::MIGRATE_WRITING,
             _ => error::keys::MIGRATE_CONNECT,

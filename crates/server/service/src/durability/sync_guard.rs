@@ -33,10 +33,23 @@ pub fn is_on(server: &Server) -> bool {
     server.control.load().config.replication.repl_sync_guard
 }
 
-/// Whether a replica must verify its primary. While lookups fail, the primary's last address may have a new owner.
+/// Whether lookups of the primary's name fail. Its last address may then have a new owner.
+fn is_unconfirmed(server: &Server) -> bool {
+    matches!(&server.control.load().role, Role::Replica { host, .. } if server.host.is_name_unconfirmed(host))
+}
+
+/// Whether a replica must verify its primary.
 pub fn guards_replica(server: &Server) -> bool {
-    is_on(server)
-        || matches!(&server.control.load().role, Role::Replica { host, .. } if server.host.is_name_unconfirmed(host))
+    is_on(server) || is_unconfirmed(server)
+}
+
+/// At an unconfirmed address, only a replication ID identifies the primary. The guard alone would also accept a server
+/// with enough keys, and any server if this replica has none.
+fn identify(server: &Server, own: &Dataset, has_id: impl Fn(&[u8]) -> bool) -> Result<(), String> {
+    match is_unconfirmed(server) && !own.history.iter().any(|id| has_id(id)) {
+        true => Err(log_text::replica::sync_unconfirmed(log_text::replica::PRIMARY_UNRELATED)),
+        false => Ok(()),
+    }
 }
 
 fn refusal(server: &Server, why: &str) -> String {
@@ -53,13 +66,15 @@ pub fn status(server: &Server) -> Option<&'static str> {
 pub fn verify_primary(server: &Server, primary: &Dataset) -> Result<(), String> {
     let (own, keepalive_bytes) = (dataset(server), server.replication.keepalive_bytes());
     let verdict = server.replication.with(|state| state.guard.judge_primary(&own, keepalive_bytes, primary));
-    verdict.map_err(|why| refusal(server, why))
+    verdict.map_err(|why| refusal(server, why))?;
+    identify(server, &own, |id| primary.history.iter().any(|theirs| theirs == id) || primary.descends_from(id))
 }
 
 /// Judges a primary that forbids INFO by the ID that `+FULLRESYNC` announces. The error is for the log.
 pub fn verify_snapshot(server: &Server, id: ReplId) -> Result<(), String> {
     let own = dataset(server);
-    server.replication.with(|state| state.guard.judge_snapshot(&own, id)).map_err(|why| refusal(server, why))
+    server.replication.with(|state| state.guard.judge_snapshot(&own, id)).map_err(|why| refusal(server, why))?;
+    identify(server, &own, |known| known == id.as_bytes())
 }
 
 /// Checks whether this server may serve the `PSYNC` of a replica at this position.

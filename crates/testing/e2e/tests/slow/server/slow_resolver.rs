@@ -78,6 +78,43 @@ fn a_replica_returns_to_the_last_address_but_does_not_copy_a_stranger_there() {
 }
 
 #[test]
+fn a_replica_does_not_take_a_stranger_for_its_primary_by_the_number_of_keys() {
+    for keys in [0, 1] {
+        let (builder, _library) = with_slow_resolver();
+        let (mut primary, replica) = (Server::start(&["--repl-diskless-sync-delay", "0"]), builder.server());
+        (0..keys).for_each(|_| primary.connect().expect("SET key value", "OK"));
+        replica.connect().expect(&format!("REPLICAOF db.test {}", primary.port()), "OK");
+        replica.wait_for_sync();
+        begin_outage(&replica);
+        primary.kill();
+
+        // It loads an AOF without a replication ID, as a restarted primary of Valkey does.
+        std::fs::write(primary.file("appendonly.aof"), "*3\r\n$3\r\nSET\r\n$5\r\nother\r\n$1\r\nv\r\n").unwrap();
+        primary.add_arguments(&["--appendonly", "yes"]);
+        primary.boot();
+        assert_eq!(primary.info("master_repl_origin"), "untracked");
+        let is_refused = || replica.log().contains("Refusing a full sync until the DNS resolver");
+        wait::until("the replica decides", || is_refused() || primary.info("sync_full") != "0");
+        assert!(is_refused(), "with {keys} keys");
+    }
+}
+
+#[test]
+fn migrate_moves_no_key_to_the_last_address() {
+    let (builder, _library) = with_slow_resolver();
+    let (source, mut target) = (builder.server(), Server::start(&[]));
+    source.connect().expect("MSET a 1 b 2", "OK");
+    source.connect().expect(&format!("MIGRATE db.test {} a 0 60000", target.port()), "OK");
+    begin_outage(&source);
+    target.kill_and_restart();
+    let migrate = format!("MIGRATE db.test {} b 0 60000", target.port());
+    source.connect().expect(&migrate, "(error) IOERR error or timeout connecting to the client");
+    assert_eq!([&source, &target].map(|server| server.run("EXISTS b").integer()), [1, 0]);
+    std::fs::remove_file(source.file("outage")).unwrap();
+    source.connect().expect(&migrate, "OK");
+}
+
+#[test]
 fn a_site_returns_to_the_last_address() {
     let (builder, _library) = with_slow_resolver();
     let (a, b) = (builder.config("site-name a").server(), Server::start(&["--site-name", "b"]));
