@@ -24,6 +24,10 @@ const WORD: usize = 8;
 /// What the record of a splice is longer than that of a whole field.
 const OVERHEAD: usize = 32;
 
+/// For how long a replica reports an old replica of its own after that has attached. Splices are still on their way then,
+/// so the old one may stop at once, and it waits for up to ten minutes before its next attempt.
+const EXPECTED_MS: u64 = 15 * 60_000;
+
 /// The splice that turns `old` into `new`, if that saves room. Equal bytes are found at the same offset, or at the same
 /// distance from the end: an increment changes one run, and rarely its length.
 pub(crate) fn between(old: &[u8], new: &[u8]) -> Option<Vec<u8>> {
@@ -79,6 +83,7 @@ struct Old {
     connections: Vec<(Weak<dyn Any + Send + Sync>, bool)>,
     absent_since_ms: Option<u64>,
     resumable_from: u64,
+    expected_until_ms: u64,
 }
 
 impl Readers {
@@ -121,6 +126,7 @@ impl Site {
     pub fn attach_old_replica(&self, connection: Arc<dyn Any + Send + Sync>, end: u64) -> u64 {
         let mut old = self.readers.old.lock();
         self.readers.add(&mut old, &connection, false);
+        old.expected_until_ms = self.clock.monotonic_ms() + EXPECTED_MS;
         if self.readers.has_spliced.swap(false, Relaxed) {
             old.resumable_from = end;
         }
@@ -137,9 +143,11 @@ impl Site {
         }
     }
 
-    /// Whether such a one reads this node's stream, directly or through other replicas.
+    /// Whether such a one reads this node's stream, directly or through other replicas, or is expected to return.
     pub fn has_old_replica(&self) -> bool {
-        self.readers.old.lock().connections.iter().any(|(connection, _)| connection.strong_count() > 0)
+        let old = self.readers.old.lock();
+        self.clock.monotonic_ms() < old.expected_until_ms
+            || old.connections.iter().any(|(connection, _)| connection.strong_count() > 0)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Counters that many writers have incremented.
 
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use e2e::{Server, dataset, wait};
@@ -80,36 +80,66 @@ fn a_delete_cancels_the_runs_that_a_concurrent_increment_leaves_out() {
     assert_eq!(found, ["1", "0.5", "2"]);
 }
 
+fn splices(server: &Server) -> usize {
+    let files = std::fs::read_dir(server.file("appendonlydir")).unwrap();
+    let bytes = Vec::from_iter(files.flat_map(|file| std::fs::read(file.unwrap().path()).unwrap()));
+    bytes.windows(11).filter(|bytes| bytes == b"site-splice").count()
+}
+
+fn is_splicing(server: &Server) -> bool {
+    let before = splices(server);
+    increment(server);
+    splices(server) == before + INCREMENTS.len()
+}
+
+/// Sends the handshake of release 0.8.0.
+fn attach_old_replica(server: &Server, position: &str) -> TcpStream {
+    let mut old = TcpStream::connect(server.address()).unwrap();
+    old.write_all(b"REPLCONF capa psync2 capa verifies-primary\r\n").unwrap();
+    old.read_exact(&mut [0; 5]).unwrap();
+    write!(old, "PSYNC {position}\r\n").unwrap();
+    old
+}
+
 #[test]
 fn a_replica_of_an_earlier_release_gets_no_splice() {
     let Some(sites) = Sites::start(2, &ARGUMENTS) else { return };
     age(&sites, 12);
     let server = &sites.servers[0];
-    let splices = || {
-        let files = std::fs::read_dir(server.file("appendonlydir")).unwrap();
-        let bytes = Vec::from_iter(files.flat_map(|file| std::fs::read(file.unwrap().path()).unwrap()));
-        bytes.windows(11).filter(|bytes| bytes == b"site-splice").count()
-    };
-    let is_splicing = || {
-        let before = splices();
-        increment(server);
-        splices() == before + INCREMENTS.len()
-    };
-    wait::until("splices", is_splicing);
+    wait::until("splices", || is_splicing(server));
     let (id, offset) = (server.info("master_replid"), server.info("master_repl_offset"));
-    assert!(is_splicing());
-    let mut old = TcpStream::connect(server.address()).unwrap();
-    old.write_all(b"REPLCONF capa psync2 capa verifies-primary\r\n").unwrap();
-    std::io::Read::read_exact(&mut old, &mut [0; 5]).unwrap();
-    write!(old, "PSYNC {id} {}\r\n", offset.parse::<u64>().unwrap() + 1).unwrap();
+    assert!(is_splicing(server));
+    let old = attach_old_replica(server, &format!("{id} {}", offset.parse::<u64>().unwrap() + 1));
     server.wait_for_info("sync_full", "1");
-    let before = splices();
+    let before = splices(server);
     increment(server);
     sites.settle();
     increment(server);
-    assert_eq!(splices(), before);
+    assert_eq!(splices(server), before);
     drop(old);
-    wait::until("splices again", is_splicing);
+    wait::until("splices again", || is_splicing(server));
     server.connect().expect("CONFIG SET site-json-folding no", "OK");
-    assert!(!is_splicing());
+    assert!(!is_splicing(server));
+}
+
+#[test]
+fn splices_end_for_a_chained_replica_that_has_stopped_at_one() {
+    let Some(sites) = Sites::start(2, &ARGUMENTS) else { return };
+    age(&sites, 12);
+    let server = &sites.servers[0];
+    let relay = Server::start(&["--site-name", "s0", "--replicaof", "127.0.0.1", &server.port().to_string()]);
+    relay.wait_for_sync();
+    wait::until("splices", || is_splicing(server));
+    let old = attach_old_replica(&relay, "? -1");
+    relay.wait_for_info("connected_slaves", "1");
+    drop(old);
+    relay.wait_for_info("connected_slaves", "0");
+    // The primary hears twice from the relay, and reconsiders in between.
+    for _ in 0..2 {
+        let client = &mut server.connect();
+        client.expect("SET marker v", "OK");
+        client.expect("WAIT 1 0", "(integer) 1");
+        sites.settle();
+    }
+    assert!(!is_splicing(server));
 }
