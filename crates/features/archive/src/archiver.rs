@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use crate::feed::Feed;
 use crate::format::{self, Base, BaseInfo, Layout, Move};
 use crate::listing::UsableBase;
+use crate::retention::Keeper;
 use crate::{Error, Store};
 
 /// The history that a primary is archiving.
@@ -22,10 +23,6 @@ pub struct Timeline {
     pub(crate) unbroken_from: u64,
     /// A restore follows this history once its logs have reached this offset and passed this time.
     pub(crate) first: (u64, i64),
-    /// The monotonic time before which retention does not run.
-    pub(crate) probation_end: i64,
-    /// Whether `ARCHIVE TAKEOVER` has begun it.
-    pub(crate) is_takeover: bool,
 }
 
 impl Timeline {
@@ -55,6 +52,8 @@ pub struct Status {
     pub epoch: u64,
     /// Whether the store has been searched for a base that the timeline continues.
     pub is_surveyed: bool,
+    /// `None` unless the server may delete expired objects.
+    pub(crate) keeper: Option<Keeper>,
     /// The history that has `base`.
     base_directory: String,
     /// Only later times can be restored from `base`.
@@ -165,8 +164,10 @@ impl Archiver {
         Ok(())
     }
 
-    pub(crate) fn begin_timeline(&self, timeline: Timeline) {
+    pub(crate) fn begin_timeline(&self, timeline: Timeline, keeper: Keeper) {
         let mut status = self.status.lock();
+        let since = status.keeper.take().filter(|it| it.id == keeper.id).map_or(keeper.since, |waiting| waiting.since);
+        status.keeper = Some(Keeper { since, ..keeper });
         (status.offset, status.until, status.is_surveyed) = (timeline.unbroken_from, 0, false);
         status.timeline = Some(timeline);
     }
@@ -174,7 +175,7 @@ impl Archiver {
     pub(crate) fn end_timeline(&self, leaves_gap: bool) {
         let mut status = self.status.lock();
         (status.timeline, status.base, status.restorable, status.epoch) = (None, None, None, 0);
-        status.gaps += u64::from(leaves_gap);
+        (status.keeper, status.gaps) = (None, status.gaps + u64::from(leaves_gap));
     }
 
     /// The journal before `offset` was given up.

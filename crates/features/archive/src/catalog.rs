@@ -9,9 +9,11 @@
 //! ancestor's logs come first, because its time marks are those of the primary that took the writes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::format::{self, Base, Format, Log, ONLY_SHARD, Origin, Term};
-use crate::{Error, Object, Store};
+use crate::spans::Span;
+use crate::{END, Error, Store, listing};
 
 /// The objects of one replication ID.
 #[derive(Clone, Debug, Default)]
@@ -22,8 +24,13 @@ pub struct History {
     pub origin: Origin,
     /// The complete bases, oldest first.
     pub bases: Vec<Base>,
-    /// The logs with their sizes, in the order of offsets.
-    pub logs: Vec<(Log, u64)>,
+    /// Each sequence of logs without a gap as one log, in the order of offsets. These are not names of objects.
+    pub runs: Vec<Log>,
+    pub(crate) spans: Vec<Span>,
+    /// The first 1,000 logs that may contain a flush, with their sizes.
+    pub(crate) flushes: Vec<(Log, u64)>,
+    /// The damaged logs, which are in no run or span.
+    pub(crate) excluded: BTreeSet<Log>,
     /// When it was the shard's writer. A history of format 1 has none, nor has one whose claim was interrupted.
     pub terms: Vec<Term>,
 }
@@ -31,26 +38,12 @@ pub struct History {
 impl History {
     /// The last time at which its server is known to have been a primary.
     pub(crate) fn end(&self) -> i64 {
-        self.logs.iter().map(|(log, _)| log.until).fold(self.origin.began, i64::max)
+        self.runs.iter().map(|run| run.until).fold(self.origin.began, i64::max)
     }
 
     /// Its replication ID.
     pub fn id(&self) -> &str {
         self.directory.rsplit('/').next().unwrap_or_default()
-    }
-
-    /// An error for each range of offsets that is missing between two of its logs.
-    pub fn holes(&self) -> Vec<Error> {
-        let (mut holes, mut reached) = (Vec::new(), self.logs.first().map_or(0, |(log, _)| log.from));
-        for (log, _) in &self.logs {
-            if log.from > reached {
-                let key = format!("{}/log-{reached:020}-*", self.directory);
-                holes
-                    .push(Error::damaged(&key, format_args!("the logs from there to offset {} are missing", log.from)));
-            }
-            reached = reached.max(log.to);
-        }
-        holes
     }
 }
 
@@ -59,16 +52,6 @@ impl History {
 pub struct Shard {
     /// The histories.
     pub histories: BTreeMap<String, History>,
-}
-
-/// The part of a log that a chain uses.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Link<'a> {
-    pub history: &'a History,
-    pub log: Log,
-    pub size: u64,
-    pub from: u64,
-    pub to: u64,
 }
 
 /// A base, and what can be restored from it in one history.
@@ -84,7 +67,7 @@ pub(crate) struct Chain<'a> {
     /// The highest floor of the histories from that of the base on.
     pub floor: i64,
     /// The periods that belong to other histories, in order: later terms, and in format 1 the lives of successors.
-    pub replaced: Vec<(i64, i64)>,
+    pub replaced: Arc<[(i64, i64)]>,
 }
 
 impl Chain<'_> {
@@ -95,7 +78,7 @@ impl Chain<'_> {
     /// The first and last time of each range in which no successor was the primary.
     pub fn ranges(&self) -> Vec<(i64, i64)> {
         let (mut ranges, mut first) = (Vec::new(), self.first());
-        for &(began, ended) in &self.replaced {
+        for &(began, ended) in &*self.replaced {
             ranges.push((first, began.min(self.until)));
             first = first.max(ended.saturating_add(1));
         }
@@ -106,13 +89,6 @@ impl Chain<'_> {
 }
 
 impl Shard {
-    /// Lists one shard.
-    pub(crate) fn read(store: &dyn Store, name: &str) -> Result<(Shard, Vec<Object>), Error> {
-        let objects = store.list(name, "").map_err(Error::store("list", name))?;
-        let shard = assemble(store, &objects, &mut Vec::new())?.remove(name).unwrap_or_default();
-        Ok((shard, objects))
-    }
-
     /// A history and those of its ancestors that are in the archive, oldest first, each with the end of its shared bytes.
     pub(crate) fn lineage<'a>(&'a self, id: &'a str) -> Vec<(&'a History, u64)> {
         let (mut lineage, mut seen, mut queue) = (Vec::new(), BTreeSet::new(), vec![(id, u64::MAX)]);
@@ -126,29 +102,22 @@ impl Shard {
         lineage
     }
 
-    /// The logs that continue from `start` without a gap.
-    pub(crate) fn links<'a>(&'a self, id: &'a str, start: u64) -> Vec<Link<'a>> {
-        let (mut links, mut at) = (Vec::new(), start);
-        for (history, limit) in self.lineage(id) {
-            for &(log, size) in &history.logs {
-                let to = log.to.min(limit);
-                // An empty link says that nothing was written until then, which only the history itself can know.
-                if log.from <= at && (at < to || at == to && limit == u64::MAX) {
-                    links.push(Link { history, log, size, from: at, to });
-                    at = to;
-                }
+    /// The log with the byte before `offset` of this history: its own, or else one that a successor has uploaded.
+    pub(crate) fn log_before<'a>(
+        &'a self,
+        store: &dyn Store,
+        id: &str,
+        offset: u64,
+    ) -> Result<Option<(&'a History, Log, u64)>, Error> {
+        let continues = |it: &&History| it.origin.parents.iter().any(|fork| fork.id == id && fork.offset >= offset);
+        let has_byte = |log: Log| log.from < offset && offset <= log.to;
+        for history in self.histories.get(id).into_iter().chain(self.histories.values().filter(continues)) {
+            if let Some(span) = history.spans.iter().find(|span| has_byte(span.whole())) {
+                let found = history.load(store, span)?.iter().find(|(log, _)| has_byte(*log));
+                return Ok(found.map(|&(log, size)| (history, log, size)));
             }
         }
-        links
-    }
-
-    /// The log with the byte before `offset` of this history: its own, or else one that a successor has uploaded.
-    pub(crate) fn log_before<'a>(&'a self, id: &str, offset: u64) -> Option<(&'a History, Log, u64)> {
-        let continues = |it: &&History| it.origin.parents.iter().any(|fork| fork.id == id && fork.offset >= offset);
-        self.histories.get(id).into_iter().chain(self.histories.values().filter(continues)).find_map(|history| {
-            let (log, size) = history.logs.iter().find(|(log, _)| log.from < offset && offset <= log.to)?;
-            Some((history, *log, *size))
-        })
+        Ok(None)
     }
 
     /// The bases that a history can start from, oldest first.
@@ -176,20 +145,25 @@ impl Shard {
         let (mut chains, ends) = (Vec::new(), self.ends());
         for (id, history) in &self.histories {
             // A writer stores `parent.json`, its term and its logs in this order, and may stop after the first.
-            let is_format_1 = |it: &History| it.terms.is_empty() && (history.terms.is_empty() || !it.logs.is_empty());
+            let is_format_1 = |it: &History| it.terms.is_empty() && (history.terms.is_empty() || !it.runs.is_empty());
             let successors = self
                 .histories
                 .iter()
                 .filter(|(_, it)| is_format_1(it) && it.origin.parents.iter().any(|fork| fork.id == *id));
-            let replaced: Vec<_> = successors.map(|(id, it)| (it.origin.began, ends[&**id])).collect();
+            let replaced: Arc<[_]> = successors.map(|(id, it)| (it.origin.began, ends[&**id])).collect();
             let lineage = self.lineage(id);
             for base in self.bases(id) {
-                let used = lineage.iter().skip_while(|(it, _)| !std::ptr::eq(*it, base.0));
-                let floor = used.map(|(it, _)| it.origin.floor).max().unwrap_or(0);
+                let floor = floor(&lineage, base.0);
                 // A base counts only once a log has reached its offset, which shows that its writes were committed.
-                let links = self.links(id, base.1.offset);
-                let own = links.iter().filter(|link| std::ptr::eq(link.history, history));
-                if let Some((until, to)) = own.map(|link| (link.log.until, link.to)).max() {
+                let (mut at, mut end) = (base.1.offset, None);
+                for &(it, limit) in &lineage {
+                    for run in &it.runs {
+                        if run.advance(&mut at, limit) && std::ptr::eq(it, history) {
+                            end = end.max(Some((run.until, at)));
+                        }
+                    }
+                }
+                if let Some((until, to)) = end {
                     chains.push(Chain { id, history, base, to, until, floor, replaced: replaced.clone() });
                 }
             }
@@ -208,18 +182,20 @@ impl Shard {
             }
         }
         terms.sort_unstable();
-        let mut end = i64::MAX;
-        for (epoch, since, id) in terms.into_iter().rev() {
-            let is_earlier = |history: &History| match history.terms.iter().min() {
-                Some(first) => first.epoch < epoch,
-                None => history.origin.began <= since,
-            };
-            let displaced =
-                chains.iter_mut().filter(|chain| since < end && chain.id != id && is_earlier(chain.history));
-            displaced.for_each(|chain| chain.replaced.push((since, end)));
-            end = end.min(since);
+        for chains in chains.chunk_by_mut(|a, b| a.id == b.id) {
+            let (history, mut replaced, mut end) = (chains[0].history, chains[0].replaced.to_vec(), i64::MAX);
+            for &(epoch, since, id) in terms.iter().rev() {
+                let is_earlier = match history.terms.iter().min() {
+                    Some(first) => first.epoch < epoch,
+                    None => history.origin.began <= since,
+                };
+                replaced.extend((since < end && chains[0].id != id && is_earlier).then_some((since, end)));
+                end = end.min(since);
+            }
+            replaced.sort_unstable();
+            let replaced = Arc::from(replaced);
+            chains.iter_mut().for_each(|chain| chain.replaced = Arc::clone(&replaced));
         }
-        chains.iter_mut().for_each(|chain| chain.replaced.sort_unstable());
     }
 
     /// The history with the newest term, or in format 1 the one that began last.
@@ -252,10 +228,15 @@ impl Shard {
             // A deposed primary's last logs may overlap those of its successor in any way.
             !self.histories.values().flat_map(|it| &it.origin.parents).any(|fork| history.directory.ends_with(&fork.id))
         };
-        let newest =
-            self.histories.values().filter(is_needed).flat_map(|it| &it.logs).map(|(log, _)| log.until).max()?;
+        let newest = self.histories.values().filter(is_needed).flat_map(|it| &it.runs).map(|run| run.until).max()?;
         (newest > restorable).then_some((restorable, newest))
     }
+}
+
+/// The highest floor in a lineage, from the history `first` on.
+pub(crate) fn floor(lineage: &[(&History, u64)], first: &History) -> i64 {
+    let used = lineage.iter().skip_while(|(it, _)| !std::ptr::eq(*it, first));
+    used.map(|(it, _)| it.origin.floor).max().unwrap_or(0)
 }
 
 /// A whole archive.
@@ -278,8 +259,8 @@ impl Catalog {
             Err(Error::NoArchive) => None,
             format => Some(format?),
         };
-        let (objects, mut damage) = (store.list("", "").map_err(Error::store("list", ""))?, Vec::new());
-        let mut shards = assemble(store, &objects, &mut damage)?;
+        let mut damage = Vec::new();
+        let (mut shards, bytes) = assemble(store, &mut damage)?;
         let format = match format {
             Some(format) => format,
             None if shards.is_empty() => return Err(Error::NoArchive),
@@ -291,18 +272,21 @@ impl Catalog {
             }
         };
         shards.retain(|name, _| format.cluster != (name == ONLY_SHARD));
-        let bytes = objects.iter().map(|object| object.size).fold(0, u64::saturating_add);
         Ok(Catalog { format, shards, bytes, damage })
     }
 
     /// Stops using a damaged base or log. False if the key is neither.
-    pub fn exclude(&mut self, key: &str) -> bool {
-        let Some((shard, id, name)) = split(key) else { return false };
-        let Some(history) = self.shards.get_mut(shard).and_then(|it| it.histories.get_mut(id)) else { return false };
-        let before = history.bases.len() + history.logs.len();
+    pub fn exclude(&mut self, store: &dyn Store, key: &str) -> Result<bool, Error> {
+        let Some((shard, id, name)) = split(key) else { return Ok(false) };
+        let Some(history) = self.shards.get_mut(shard).and_then(|it| it.histories.get_mut(id)) else {
+            return Ok(false);
+        };
+        if let Some(log) = Log::parse(name) {
+            return history.exclude_log(store, log);
+        }
+        let before = history.bases.len();
         history.bases.retain(|base| Base::parse(name).is_none_or(|(damaged, _)| damaged != *base));
-        history.logs.retain(|(log, _)| Log::parse(name) != Some(*log));
-        history.bases.len() + history.logs.len() < before
+        Ok(history.bases.len() < before)
     }
 }
 
@@ -313,27 +297,30 @@ pub(crate) fn split(key: &str) -> Option<(&str, &str, &str)> {
     ((shard == ONLY_SHARD || format::is_id(shard)) && format::is_id(id)).then_some((shard, id, name))
 }
 
-fn assemble(store: &dyn Store, objects: &[Object], damage: &mut Vec<Error>) -> Result<BTreeMap<String, Shard>, Error> {
-    let mut shards = BTreeMap::<String, Shard>::new();
-    let snapshots: BTreeSet<&str> = objects.iter().map(|it| &*it.key).filter(|key| key.ends_with(".rdb")).collect();
-    for object in objects {
+/// Reads the listing once. Returns the shards, and the size of all objects.
+fn assemble(store: &dyn Store, damage: &mut Vec<Error>) -> Result<(BTreeMap<String, Shard>, u64), Error> {
+    let (mut shards, mut snapshots, mut bytes) = (BTreeMap::<String, Shard>::new(), BTreeSet::new(), 0_u64);
+    for object in listing::objects(store, "", "", END) {
+        let object = object?;
+        bytes = bytes.saturating_add(object.size);
         let Some((shard, id, name)) = split(&object.key) else { continue };
         let history = shards.entry(shard.to_owned()).or_default().histories.entry(id.to_owned());
         let history = history.or_insert_with(|| History { directory: format!("{shard}/{id}"), ..History::default() });
         if let Some(log) = Log::parse(name) {
-            history.logs.push((log, object.size));
+            history.add_log(log, object.size);
         } else if let Some(term) = Term::parse(name) {
             history.terms.push(term);
         } else if let Some((base, "json")) = Base::parse(name) {
-            match base.key(&history.directory, "rdb") {
-                key if snapshots.contains(&*key) => history.bases.push(base),
-                key => damage.push(Error::damaged(&key, "it is missing")),
-            }
+            history.bases.push(base);
+        } else if name.ends_with(".rdb") {
+            snapshots.insert(object.key);
         }
     }
     for history in shards.values_mut().flat_map(|shard| shard.histories.values_mut()) {
         history.bases.sort_unstable();
-        history.logs.sort_unstable();
+        let key = |base: &Base| base.key(&history.directory, "rdb");
+        let incomplete = history.bases.extract_if(.., |base| !snapshots.contains(&key(base)));
+        damage.extend(incomplete.map(|base| Error::damaged(&key(&base), "it is missing")));
         let key = format::origin_key(&history.directory);
         match format::read_json(store, &key) {
             Ok(Some(origin)) => history.origin = origin,
@@ -342,5 +329,5 @@ fn assemble(store: &dyn Store, objects: &[Object], damage: &mut Vec<Error>) -> R
             Err(error) => return Err(error),
         }
     }
-    Ok(shards)
+    Ok((shards, bytes))
 }

@@ -79,6 +79,8 @@ pub enum Error {
     Moving { time: i64, shard: String },
     /// The logs of this shard go on after a gap, and no base follows it.
     Stranded { shard: String, restorable: i64, newest: i64 },
+    /// The wall clock is this many milliseconds ahead of the time by which retention goes.
+    Clock(i64),
     /// The snapshot or the restored data cannot be processed.
     Local(String),
 }
@@ -91,6 +93,12 @@ impl Error {
 
     pub(crate) fn store(action: &'static str, key: &str) -> impl FnOnce(StoreError) -> Error {
         move |cause| Error::Store { action, key: key.to_owned(), cause }
+    }
+
+    /// The logs of a history that follow `offset` are gone.
+    pub(crate) fn missing_logs(directory: &str, offset: u64, next: u64) -> Error {
+        let key = format!("{directory}/log-{offset:020}-*");
+        Error::damaged(&key, format_args!("the logs from there to offset {next} are missing"))
     }
 
     pub(crate) fn damaged(key: &str, cause: impl fmt::Display) -> Error {
@@ -155,6 +163,12 @@ impl fmt::Display for Error {
                 "the logs of {shard} reach {}, but a log or base is missing after {}; choose a time with --to-time",
                 Utc(*newest),
                 Utc(*restorable)
+            ),
+            Error::Clock(ms) => write!(
+                f,
+                "the clock has jumped ahead by {} s, or nothing was archived for that long; check the clock. Retention \
+                 counts that time only after a day",
+                ms / 1000
             ),
             Error::Local(cause) => f.write_str(cause),
         }

@@ -291,12 +291,29 @@ pub struct Log {
 }
 
 impl Log {
+    /// If it continues a chain that has reached `at`, moves `at` to its end. `limit` is the end of an ancestor's shared bytes.
+    pub(crate) fn advance(self, at: &mut u64, limit: u64) -> bool {
+        let to = self.to.min(limit);
+        // An empty link says that nothing was written until then, which only the history itself can know.
+        let continues = self.from <= *at && (*at < to || *at == to && limit == u64::MAX);
+        if continues {
+            *at = to;
+        }
+        continues
+    }
+
+    /// Whether a restore from this base may need it.
+    pub(crate) fn is_after(self, base: Base) -> bool {
+        (self.to, self.until) > (base.offset, base.time)
+    }
+
     pub(crate) fn key(self, directory: &str) -> String {
         let suffix = if self.may_flush { "-flush" } else { "" };
         format!("{directory}/log-{:020}-{:020}-{}{suffix}", self.from, self.to, self.until)
     }
 
-    pub(crate) fn parse(name: &str) -> Option<Log> {
+    /// `None` for the name of any other object.
+    pub fn parse(name: &str) -> Option<Log> {
         let name = name.strip_prefix("log-")?;
         let stem = name.strip_suffix("-flush");
         let mut numbers = stem.unwrap_or(name).splitn(3, '-');

@@ -8,6 +8,7 @@ use xxhash_rust::xxh3::Xxh3;
 use crate::catalog::{History, Shard};
 use crate::format::{self, Base, BaseInfo, Log};
 use crate::segment::Segment;
+use crate::store::PAGE;
 use crate::{Error, Store, StoreError};
 
 /// Bytes of a base that are read at a time.
@@ -67,7 +68,7 @@ pub(crate) fn read_base(
     if checksum.finish() == info.checksum { Ok(()) } else { Err(Error::damaged(&key, "its checksum does not match")) }
 }
 
-pub(crate) fn segment(store: &dyn Store, history: &History, log: Log, size: u64) -> Result<Segment, Error> {
+pub(crate) fn segment(store: &dyn Store, (history, log, size): (&History, Log, u64)) -> Result<Segment, Error> {
     let (key, range) = request((history, log, size));
     decode(&key, log, store.get(&key, range))
 }
@@ -112,9 +113,15 @@ impl Shard {
     /// Every `FLUSHALL` and `FLUSHDB`, in the order of time. Restoring to its time or offset undoes it.
     pub fn flushes(&self, store: &dyn Store, damage: &mut Vec<Error>) -> Result<Vec<(Mark, &'static str)>, Error> {
         let mut found = Vec::new();
-        let logs = self.all_logs().filter(|(_, log, _)| log.may_flush);
-        for ((_, log, _), segment) in logs.clone().zip(segments(store, logs)) {
-            found.extend(tolerate(segment, damage)?.iter().flat_map(|segment| segment.flushes(log)));
+        for history in self.histories.values() {
+            let is_complete = history.flushes.len() < PAGE;
+            let known = history.flushes.iter().filter(|_| is_complete).copied().map(Ok);
+            let listed = history.logs(store, history.spans.iter().filter(|_| !is_complete));
+            let logs = known.chain(listed.filter(|it| it.as_ref().map_or(true, |(log, _)| log.may_flush)));
+            read_each(store, history, logs, |(log, _), segment| {
+                found.extend(tolerate(segment, damage)?.iter().flat_map(|segment| segment.flushes(log)));
+                Ok(())
+            })?;
         }
         found.sort_by_key(|(mark, _)| mark.time);
         // A successor may have uploaded the same command again.
@@ -130,10 +137,9 @@ impl Shard {
                 let read = |info| read_base(store, history, base, &info, &mut |bytes| progress(bytes.len() as u64));
                 tolerate(base_info(store, history, base).and_then(read), damage)?;
             }
-        }
-        for ((_, _, size), segment) in self.all_logs().zip(segments(store, self.all_logs())) {
-            tolerate(segment, damage)?;
-            progress(size);
+            read_each(store, history, history.logs(store, history.spans.iter()), |(_, size), segment| {
+                tolerate(segment, damage).map(|_| progress(size))
+            })?;
         }
         Ok(())
     }
@@ -141,19 +147,33 @@ impl Shard {
     /// The missing logs, apart from those before the oldest base, which retention deletes in any order.
     pub fn missing_logs(&self) -> Vec<Error> {
         let oldest = self.histories.values().flat_map(|it| &it.bases).map(|base| base.time).min().unwrap_or(0);
-        let holes = |mut history: History| {
-            let needed = history.logs.iter().position(|(log, _)| log.until >= oldest).unwrap_or(history.logs.len());
-            history.logs.drain(..needed);
+        let mut holes = Vec::new();
+        for History { directory, bases, runs, .. } in self.histories.values() {
+            let Some(needed) = runs.iter().position(|run| run.until >= oldest) else { continue };
             // A base needs the logs from its own offset on.
-            let start = history.bases.first().filter(|base| base.time == oldest && needed > 0);
-            let start = start.map(|it| (Log { from: it.offset, to: it.offset, until: it.time, may_flush: false }, 0));
-            history.logs.splice(..0, start);
-            history.holes()
-        };
-        self.histories.values().cloned().flat_map(holes).collect()
+            let start = bases.first().filter(|base| base.time == oldest && needed > 0);
+            let mut reached = start.map_or(runs[needed].from, |base| base.offset);
+            for run in &runs[needed..] {
+                holes.extend((run.from > reached).then(|| Error::missing_logs(directory, reached, run.from)));
+                reached = reached.max(run.to);
+            }
+        }
+        holes
     }
+}
 
-    fn all_logs(&self) -> impl Iterator<Item = (&History, Log, u64)> + Clone {
-        self.histories.values().flat_map(|history| history.logs.iter().map(move |&(log, size)| (history, log, size)))
+/// Reads logs while they are being listed.
+fn read_each(
+    store: &dyn Store,
+    history: &History,
+    logs: impl Iterator<Item = Result<(Log, u64), Error>>,
+    mut each: impl FnMut((Log, u64), Result<Segment, Error>) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let mut logs = logs.peekable();
+    while logs.peek().is_some() {
+        let page: Vec<_> = logs.by_ref().take(PAGE).collect::<Result<_, _>>()?;
+        let segments = segments(store, page.iter().map(|&(log, size)| (history, log, size)));
+        page.iter().zip(segments).try_for_each(|(log, segment)| each(*log, segment))?;
     }
+    Ok(())
 }

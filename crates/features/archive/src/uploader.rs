@@ -103,6 +103,15 @@ impl Uploader {
                 has_write.then(|| end.0.saturating_sub(run.start)),
             ),
         };
+        if self.writer.is_none() {
+            // Only retention can make room for the claim that a full store has refused.
+            let (keeper, blocked) = (&mut archiver.status.lock().keeper, self.lineage.blocked.take());
+            let is_outdated = |epoch| blocked.as_ref().is_some_and(|it| it.epoch != epoch);
+            keeper.take_if(|it| {
+                it.id != run.id || is_outdated(it.epoch) || !situation.is_primary || self.refused.is_some()
+            });
+            *keeper = keeper.take().or(blocked);
+        }
         if result != Ok(false) {
             self.unsaved = self.lineage.save(local).err();
         }

@@ -8,7 +8,7 @@ use journal::{Mark, ReplOffset};
 use crate::feed::Run;
 use crate::format::{self, Fork, HEARTBEAT_MS, LOG_BYTES, Log, Notes, WriterNote};
 use crate::lineage::Tenure;
-use crate::lineage::claim::Reason;
+use crate::retention::Keeper;
 use crate::segment::Segment;
 use crate::{Archiver, Error, Local, Situation, Status, Store, Timeline};
 
@@ -60,14 +60,13 @@ impl Writer {
         let (claim, now) = (&tenure.claim, situation.monotonic);
         let start = run.start.max(claim.inherited);
         archiver.feed.release(run.serial, start, 0);
-        archiver.begin_timeline(Timeline {
+        let timeline = Timeline {
             shard: tenure.shard.clone(),
             id: run.id.clone(),
             unbroken_from: start,
             first: (run.origin.parents.first().map_or(0, |fork| fork.offset), claim.since),
-            probation_end: now + i64::from(claim.probation_ms),
-            is_takeover: claim.reason == Reason::Takeover,
-        });
+        };
+        archiver.begin_timeline(timeline, Keeper::new(&tenure.shard, claim, now));
         let note = WriterNote { written: start, ..claim.note.clone() };
         Writer { tenure, serial: run.serial, note, last: now, is_behind: true, was_empty: false, probed: now }
     }

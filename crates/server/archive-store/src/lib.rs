@@ -4,6 +4,7 @@
 #[cfg(feature = "cloud")]
 mod cloud;
 mod directory;
+mod sort;
 
 use std::fmt;
 use std::path::Path;

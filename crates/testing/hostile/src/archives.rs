@@ -8,7 +8,7 @@ use archive::catalog::Catalog;
 use archive::format::BaseInfo;
 use archive::plan::{Point, plan};
 use archive::read::Target;
-use archive::{Object, Store, StoreError};
+use archive::{Listing, Object, Store, StoreError};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 struct Objects(BTreeMap<String, Vec<u8>>);
@@ -23,8 +23,9 @@ impl Store for Objects {
         Ok(content.iter().take(range.end as usize).skip(range.start as usize).copied().collect())
     }
 
-    fn list(&self, _: &str, _: &str) -> Result<Vec<Object>, StoreError> {
-        Ok(self.0.iter().map(|(key, content)| Object { key: key.clone(), size: content.len() as u64 }).collect())
+    fn list<'a>(&'a self, _: &str, after: &str, before: &str) -> Listing<'a> {
+        let found = Vec::from_iter(self.0.iter().filter(|(key, _)| key.as_str() > after && key.as_str() < before));
+        Box::new(found.into_iter().map(|(key, content)| Ok(Object { key: key.clone(), size: content.len() as u64 })))
     }
 
     fn delete(&self, key: &str) -> Result<(), StoreError> {

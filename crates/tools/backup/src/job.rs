@@ -161,7 +161,7 @@ impl<'a> Job<'a> {
 
 /// A shard whose last log cannot be read counts as running, so that it does not block the restore of another.
 fn stopped_shards(store: &dyn Store, catalog: &Catalog) -> Vec<String> {
-    let plans = catalog.shards.iter().filter_map(|(name, shard)| ShardPlan::latest(name, shard).ok().flatten());
+    let plans = catalog.shards.iter().filter_map(|(name, shard)| ShardPlan::latest(store, name, shard).ok().flatten());
     plans.filter(|plan| plan.ends_with_shutdown(store) == Ok(true)).map(|plan| plan.name.to_owned()).collect()
 }
 

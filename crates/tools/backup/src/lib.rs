@@ -102,12 +102,10 @@ pub fn past_time(text: &str) -> Result<String, String> {
     if time.0 > output::now() { Err(format!("{time} is in the future")) } else { Ok(time.to_string()) }
 }
 
-/// The ID of each history in an archive, and the Unix time in milliseconds up to which its log is uploaded.
+/// The history of each shard's writer, and the Unix time in milliseconds up to which its log is uploaded.
 pub fn last_uploads(url: &str) -> Result<BTreeMap<String, i64>, String> {
     let store = archive_store::open(url).map_err(|error| error.to_string())?;
-    let shards = Catalog::read(&*store).map_err(|error| error.to_string())?.shards;
-    let histories = shards.values().flat_map(|shard| &shard.histories);
-    Ok(histories.filter_map(|(id, it)| Some((id.clone(), it.logs.iter().map(|(log, _)| log.until).max()?))).collect())
+    archive::last_uploads(&*store).map_err(|error| error.to_string())
 }
 
 /// The IDs of the archived shards that were the last to have any of these slots.
@@ -195,7 +193,7 @@ fn run_jobs(options: &Options, mut run: impl FnMut(&mut Job<'_>) -> Result<(), E
         let Err(error) = result else { return Ok(()) };
         let advice = match &error {
             Error::Damaged { key, .. }
-                if catalog.exclude(key) && (point != Point::Latest || options.allows_partial) =>
+                if catalog.exclude(&*store, key)? && (point != Point::Latest || options.allows_partial) =>
             {
                 complain(format_args!("rubellite restore: {error}; trying without it"));
                 damaged.push(key.clone());

@@ -40,7 +40,7 @@ impl<'a> Replayer<'a> {
         let (mut infos, mut bytes) = (BTreeMap::new(), 0_u64);
         for &index in importers.iter().chain(&job.chosen) {
             let info = plan.shards[index].base_info(job.store)?;
-            bytes = bytes.saturating_add(info.size).saturating_add(plan.shards[index].log_bytes());
+            bytes = bytes.saturating_add(info.size).saturating_add(plan.shards[index].log_bytes);
             infos.insert(index, info);
         }
         let databases = infos.values().map(|info| info.databases).max().unwrap_or(0);

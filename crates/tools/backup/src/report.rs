@@ -47,8 +47,7 @@ pub fn list(store: &dyn Store, mut catalog: Catalog) -> Result<bool, Error> {
                 Some(fork) => format!("replaces {} at offset {}", fork.id.escape_debug(), fork.offset),
                 None => "starts".to_owned(),
             };
-            let end =
-                history.logs.last().map_or(String::new(), |(log, _)| format!(", archived up to offset {}", log.to));
+            let end = history.runs.last().map_or(String::new(), |run| format!(", archived up to offset {}", run.to));
             events.push((history.origin.began, "history", format!("{id} {origin}{end}")));
             for &base in &history.bases {
                 match read::base_info(store, history, base) {
@@ -104,7 +103,11 @@ fn confirm(store: &dyn Store, damage: &mut Vec<Error>) -> Result<Catalog, Error>
     let mut catalog = Catalog::read(store)?;
     let gaps: Vec<Error> = catalog.shards.values().flat_map(Shard::missing_logs).collect();
     let key = |error: &Error| if let Error::Damaged { key, .. } = error { key.clone() } else { String::new() };
-    damage.retain(|error| catalog.damage.contains(error) || catalog.exclude(&key(error)));
+    for error in std::mem::take(damage) {
+        if catalog.damage.contains(&error) || catalog.exclude(store, &key(&error))? {
+            damage.push(error);
+        }
+    }
     damage.extend(gaps);
     Ok(catalog)
 }
@@ -120,19 +123,29 @@ fn rehearse(store: &dyn Store, catalog: &Catalog, offline: Offline) -> Result<()
 
 #[cfg(test)]
 mod tests {
-    use archive::format::{Log, ONLY_SHARD};
+    use archive::format::ONLY_SHARD;
 
     use super::*;
 
     #[test]
     fn an_object_that_was_deleted_after_the_listing_is_no_damage() {
-        let url = concat!("file://", env!("CARGO_MANIFEST_DIR"), "/../../features/archive/fixtures/format-1/failover");
-        let store = archive_store::open(url).unwrap();
-        let (mut shard, mut damage) = (Catalog::read(&*store).unwrap().shards[ONLY_SHARD].clone(), Vec::new());
-        let expired = Log { from: 0, to: 0, until: 1, may_flush: false };
-        shard.histories.values_mut().for_each(|history| history.logs.insert(0, (expired, 1)));
-        shard.check(&*store, &mut damage, &|_| ()).unwrap();
+        let fixture =
+            concat!("file://", env!("CARGO_MANIFEST_DIR"), "/../../features/archive/fixtures/format-1/failover");
+        let (fixture, copy) = (archive_store::open(fixture).unwrap(), tempfile::tempdir().unwrap());
+        let store = archive_store::open(&format!("file://{}", copy.path().display())).unwrap();
+        for object in fixture.list("", "", archive::END).map(Result::unwrap) {
+            store.put(&object.key, object.size, &mut &*fixture.get(&object.key, 0..object.size).unwrap()).unwrap();
+        }
+        let histories = Catalog::read(&*store).unwrap().shards.remove(ONLY_SHARD).unwrap().histories;
+        let expired = Vec::from_iter(histories.values().map(|it| format!("{}/log-{1:020}-{1:020}-1", it.directory, 0)));
+        expired.iter().for_each(|key| store.put(key, 0, &mut std::io::empty()).unwrap());
+        let mut damage = Vec::new();
+        Catalog::read(&*store).unwrap().shards[ONLY_SHARD].check(&*store, &mut damage, &|_| ()).unwrap();
+        store.delete(&expired[0]).unwrap();
         assert_eq!(damage.len(), 2);
+        confirm(&*store, &mut damage).unwrap();
+        assert_eq!(damage.len(), 1, "the other is still there");
+        store.delete(&expired[1]).unwrap();
         confirm(&*store, &mut damage).unwrap();
         assert_eq!(damage, []);
     }

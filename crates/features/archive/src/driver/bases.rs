@@ -6,8 +6,9 @@
 use std::io::{self, Read};
 use std::time::Duration;
 
+use crate::clock::HOLD_MS;
 use crate::format::{Base, BaseInfo};
-use crate::{Checksum, Error, Maintenance, Store, Timeline};
+use crate::{Checksum, Error, Expired, Maintenance, Policy, Store, Timeline};
 use node::persistence::backups::BackupHandle;
 use persistence::export::{Closed, Export, Sink, Step};
 use platform::LogLevel;
@@ -48,7 +49,14 @@ impl Bases {
     /// Does the most urgent work that is due.
     pub fn step(&mut self, server: &BackupHandle<'_>, archive: &Archive, store: &dyn Store) {
         let (control, status) = (server.control.load(), archive.archiver.status());
-        let (config, now) = (&control.config.archive, server.engine.clock().unix_millis());
+        let config = &control.config.archive;
+        let policy = Policy {
+            retention: config.retention as i64 * 1000,
+            interval: i64::from(config.interval) * 1000,
+            base_interval: config.base_interval as i64 * 1000,
+        };
+        // On a replica too, so that it has seen a jump of the clock when it is promoted.
+        let is_due = self.maintenance.is_base_due(&archive.archiver, time(server), policy);
         self.unsent.take_if(|snapshot| status.timeline.as_ref() != Some(&snapshot.timeline));
         // A replica that is promoted before its first sync has no journal.
         if !control.is_replica() && !control.loading && !server.journal.is_awake() {
@@ -60,48 +68,56 @@ impl Bases {
                 }
             });
         }
-        let Some(timeline) = status.timeline.as_ref().filter(|_| !control.is_replica()) else {
+        if control.is_replica() || status.keeper.is_none() {
             return [Work::Bases, Work::Retention].into_iter().for_each(|work| archive.forget(work));
-        };
+        }
         let is_requested =
             archive.requested(Goal::Base).is_some_and(|time| status.base.is_none_or(|base| base.time <= time));
-        if !is_requested && monotonic_ms(server) < self.retry_at {
-            return;
+        let timeline = status.timeline.as_ref().filter(|_| is_requested || monotonic_ms(server) >= self.retry_at);
+        // Retention makes room for the next base. Only the first attempt at an urgent one does not wait for it.
+        if timeline.is_none() || self.is_unfinished || status.base.is_some() && !is_requested {
+            self.expire(server, archive, store, policy);
         }
-        let is_due = status.base.is_none_or(|base| now - base.time >= config.base_interval as i64 * 1000);
+        let Some(timeline) = timeline else { return };
         let result = if status.is_surveyed && (is_due || self.is_unfinished || is_requested) {
             let stored = store_base(server, store, archive, timeline, &mut self.unsent);
             self.is_unfinished = stored != Ok(true);
             stored
         } else {
-            self.maintenance.audit(&archive.archiver, store, (now, monotonic_ms(server)))
+            self.maintenance.audit(&archive.archiver, store, time(server))
         };
         if result != Ok(false) {
             archive.report(Work::Bases, result.as_ref().err());
         }
-        match result {
-            Ok(true) => {}
-            Ok(false) => self.expire(server, archive, store, now, config.retention as i64 * 1000),
-            Err(error) => {
-                self.retry_at = monotonic_ms(server) + RETRY_MS;
-                answer(server, archive, failure(&error), |request| request.goal == Goal::Base || status.base.is_none());
-            }
+        if let Err(error) = result {
+            self.retry_at = monotonic_ms(server) + RETRY_MS;
+            answer(server, archive, failure(&error), |request| request.goal == Goal::Base || status.base.is_none());
         }
     }
 
-    fn expire(&mut self, server: &BackupHandle<'_>, archive: &Archive, store: &dyn Store, now: i64, period: i64) {
-        match self.maintenance.expire(&archive.archiver, store, (now, monotonic_ms(server)), period) {
-            None => {}
-            Some(Err(error @ Error::Damaged { .. })) => archive.report(Work::Bases, Some(&error)),
-            Some(result) => {
-                archive.report(Work::Retention, result.as_ref().err());
-                if let Ok(deleted @ 1..) = result {
-                    let text = format!("Archive: deleted {deleted} objects beyond archive-retention");
-                    server.host.log(LogLevel::Notice, &text);
-                }
-            }
+    fn expire(&mut self, server: &BackupHandle<'_>, archive: &Archive, store: &dyn Store, policy: Policy) {
+        let Expired { deleted, jumped, silent } =
+            match self.maintenance.expire(&archive.archiver, store, time(server), policy) {
+                None => return,
+                Some(Err(error)) => return archive.report(Work::Retention, Some(&error)),
+                Some(Ok(expired)) => expired,
+            };
+        // A short silence is ordinary downtime, and no reason for an alert.
+        let (clock, is_suspect) = (Error::Clock(jumped + silent), jumped > 0 || silent > HOLD_MS);
+        archive.report(Work::Retention, is_suspect.then_some(&clock));
+        if silent > 0 && !is_suspect {
+            server.host.log(LogLevel::Notice, &format!("Archive: {clock}"));
+        }
+        if deleted > 0 {
+            server.host.log(LogLevel::Notice, &format!("Archive: deleted {deleted} objects beyond archive-retention"));
         }
     }
+}
+
+/// The wall clock and the monotonic one. A delay between the readings looks like a brief jump ahead, which has no lasting effect.
+fn time(server: &BackupHandle<'_>) -> (i64, i64) {
+    let monotonic = monotonic_ms(server);
+    (server.engine.clock().unix_millis(), monotonic)
 }
 
 /// A snapshot stays in `unsent` until the store has it. Returns false if none can be taken now.

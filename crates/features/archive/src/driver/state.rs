@@ -134,7 +134,7 @@ impl Archive {
         drop(state);
         match (before, error) {
             (before, Some(error)) if before.as_ref().is_none_or(|before| state_name(before) != state_name(error)) => {
-                let suffix = if error.is_refusal() { "" } else { "; retrying" };
+                let suffix = if error.is_refusal() || matches!(error, Error::Clock(_)) { "" } else { "; retrying" };
                 self.platform.host.log(LogLevel::Warning, &format!("Archive: {error}{suffix}"));
             }
             (Some(_), None) => self.platform.host.log(LogLevel::Notice, "Archive: working again"),

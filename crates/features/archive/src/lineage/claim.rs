@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::format::{self, Origin, WriterNote};
-use crate::{Error, Store};
+use crate::{END, Error, Store};
 
 /// Why the writer has changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -54,7 +54,8 @@ pub(crate) fn key(shard: &str, epoch: u64) -> String {
 /// The epochs of the claims after `after`, ascending.
 pub(crate) fn epochs(store: &dyn Store, shard: &str, after: u64) -> Result<Vec<u64>, Error> {
     let directory = format!("{shard}/claims");
-    let objects = store.list(&directory, &key(shard, after)).map_err(Error::store("list", &directory))?;
+    let objects: Result<Vec<_>, _> = store.list(&directory, &key(shard, after), END).collect();
+    let objects = objects.map_err(Error::store("list", &directory))?;
     let parse = |key: &str| key.rsplit('/').next()?.strip_suffix(".json")?.parse::<u32>().ok().map(u64::from);
     let mut epochs: Vec<u64> = objects.iter().filter_map(|object| parse(&object.key)).collect();
     epochs.sort_unstable();

@@ -25,7 +25,7 @@ pub(crate) fn join(store: &dyn Store, situation: &Situation, run: &Run, known: O
         Err(Error::NoArchive) if situation.is_primary => {
             let is_own =
                 |(shard, id, _): (&str, &str, &str)| relatives.iter().any(|name| *name == shard || *name == id);
-            let objects = listing::page(store, "", "", listing::PAGE)?;
+            let objects = listing::page(store, "", "")?;
             let is_unused = objects.iter().all(|object| catalog::split(&object.key).is_none_or(is_own));
             if is_unused || is_forced || has_relative()? {
                 let founder = if cluster { situation.shard.clone() } else { run.id.clone() };

@@ -17,8 +17,9 @@ use self::rules::Candidate;
 pub(crate) use self::tenure::Tenure;
 use crate::feed::{PARENTS, Run};
 use crate::format::{self, Format, GRACE_MS, HEARTBEAT_MS, ID_FILE, Log, Origin, TICKET_FILE, Ticket, WriterNote};
+use crate::retention::Keeper;
 use crate::segment::Segment;
-use crate::{Error, Loaded, Local, Refusal, Situation, Store, listing};
+use crate::{Error, Loaded, Local, Refusal, Situation, Store, StoreError, listing};
 
 /// How long a candidate watches a writer whose log is overdue. After an outage of the store, the writer retries within this time.
 const WATCH_MS: i64 = 3000;
@@ -52,13 +53,15 @@ pub(crate) struct Lineage {
     released_to: String,
     /// Whether the files lack `deployment` or `ticket`.
     is_unsaved: bool,
+    /// Set when only a full store has kept the last attempt from making this server the writer.
+    pub blocked: Option<Keeper>,
 }
 
 impl Lineage {
     pub fn new(loaded: Loaded, local: &dyn Local) -> Self {
         let ticket = local.read(TICKET_FILE).and_then(|bytes| Ticket::parse(&bytes)).unwrap_or_default();
-        let (deployment, watch, beaten, served, released_to, is_unsaved) = Default::default();
-        Lineage { loaded, deployment, ticket, watch, beaten, served, released_to, is_unsaved }
+        let (deployment, watch, beaten, served, released_to, is_unsaved, blocked) = Default::default();
+        Lineage { loaded, deployment, ticket, watch, beaten, served, released_to, is_unsaved, blocked }
     }
 
     /// Whether this directory has been a writer's.
@@ -164,7 +167,12 @@ impl Lineage {
         // the archive, so a failure is only reported, by the next call.
         self.set_ticket(Ticket { histories, ..self.ticket.clone() });
         let _ = self.save(local);
-        if !claim.create(store, shard)? {
+        let (keeper, stored_epoch) = (Keeper::new(shard, &claim, situation.monotonic), newest.unwrap_or(0));
+        let blocked = |error: &Error, epoch| {
+            let is_full = matches!(error, Error::Store { cause: StoreError::Full(_), .. });
+            is_full.then(|| Keeper { epoch, ..keeper.clone() })
+        };
+        if !claim.create(store, shard).inspect_err(|error| self.blocked = blocked(error, stored_epoch))? {
             return Ok(None);
         }
         (self.beaten, self.served) = (None, situation.takeover.max(self.served));
@@ -176,7 +184,7 @@ impl Lineage {
         });
         let promised = claim.note.next_ms.into();
         let tenure = Tenure { shard: shard.clone(), claim, format, confirmed: situation.monotonic, promised };
-        tenure.describe(store)?;
+        tenure.describe(store).inspect_err(|error| self.blocked = blocked(error, keeper.epoch))?;
         Ok(Some(tenure))
     }
 

@@ -70,7 +70,7 @@ pub(super) fn align<'a>(
         let any_time = Scope { allows_partial: true, ..Scope::default() };
         for (index, shard) in shards.iter().enumerate() {
             if cuts.plans[index].is_none() && scope.requires(shard.name) {
-                cuts.plans[index] = any_time.plan(shard, point).filter(|plan| time_of(plan) > oldest);
+                cuts.plans[index] = any_time.plan(store, shard, point)?.filter(|plan| time_of(plan) > oldest);
                 cuts.read_notes(index)?;
             }
         }
@@ -141,7 +141,7 @@ impl Cuts<'_, '_> {
             if let Some((index, later)) = needed {
                 let shard = &self.shards[index];
                 let moving = || Error::Moving { time, shard: shard.name.to_owned() };
-                self.plans[index] = Some(shard.plan(Point::Time(later)).ok_or_else(moving)?);
+                self.plans[index] = Some(shard.plan(self.store, Point::Time(later))?.ok_or_else(moving)?);
                 unchecked.extend(self.read_notes(index)?);
             }
         }
@@ -150,8 +150,7 @@ impl Cuts<'_, '_> {
     /// Reads the layout and the moves at a shard's cut, and returns the moves.
     fn read_notes(&mut self, index: usize) -> Result<Vec<Move>, Error> {
         let Some(plan) = &mut self.plans[index] else { return Ok(Vec::new()) };
-        let Some(link) = plan.links.last() else { return Ok(Vec::new()) };
-        let (notes, time) = (read::segment(self.store, link.history, link.log, link.size)?.notes, time_of(plan));
+        let (notes, time) = (read::segment(self.store, plan.last)?.notes, time_of(plan));
         let layout = notes.layouts.iter().rfind(|(since, _)| *since < time).or(notes.layouts.first());
         plan.layout = layout.map(|(_, layout)| layout.clone());
         self.moves[index] = notes.latest_moves(time);
@@ -165,7 +164,7 @@ impl Cuts<'_, '_> {
         };
         let (shard, plan) = (self.shards[index].shard, self.plans[index].as_ref());
         let cut = plan.map_or(time, time_of);
-        let Some((history, log, size)) = shard.log_before(id, offset) else {
+        let Some((history, log, size)) = shard.log_before(self.store, id, offset)? else {
             // In any other history of the shard, the keys were lost by a failover or a restart, or they are in a base.
             let is_ahead = plan.is_some_and(|plan| plan.chain.id == id && plan.chain.to < offset);
             return if is_ahead {
@@ -177,7 +176,7 @@ impl Cuts<'_, '_> {
         if log.until < cut {
             return Ok(None);
         }
-        let marks = read::segment(self.store, history, log, size)?.marks;
+        let marks = read::segment(self.store, (history, log, size))?.marks;
         let written = marks.iter().rfind(|mark| mark.offset < offset).map(|mark| mark.time);
         let written = written.filter(|written| (cut..=log.until).contains(written));
         Ok(written.map(|written| (index, written + 1)))
@@ -222,11 +221,17 @@ fn first_layout(
     times: &Range<i64>,
     is_wanted: impl Fn(&Layout) -> bool,
 ) -> Result<Option<i64>, Error> {
-    let logs = shard.histories.values().flat_map(|history| history.logs.iter().map(move |log| (history, *log)));
-    let mut logs: Vec<_> = logs.filter(|(_, (log, _))| log.until > times.start).collect();
+    let spans = shard.histories.values().flat_map(|history| history.spans.iter().map(move |span| (history, span)));
+    let spans = spans.filter(|(_, span)| span.last.until > times.start);
+    let enough = spans.clone().map(|(_, span)| span.last.until).filter(|until| *until >= times.end).min();
+    let mut logs = Vec::new();
+    for (history, span) in spans.filter(|(_, span)| enough.is_none_or(|enough| span.first.until <= enough)) {
+        let later = history.load(store, span)?.iter().filter(|(log, _)| log.until > times.start);
+        logs.extend(later.map(|log| (history, *log)));
+    }
     logs.sort_by_key(|(_, (log, _))| log.until);
     for (history, (log, size)) in logs {
-        let mut layouts = read::segment(store, history, log, size)?.notes.layouts.into_iter();
+        let mut layouts = read::segment(store, (history, log, size))?.notes.layouts.into_iter();
         let found = layouts.find(|(since, layout)| times.contains(since) && is_wanted(layout));
         if found.is_some() || log.until >= times.end {
             return Ok(found.map(|(since, _)| since));

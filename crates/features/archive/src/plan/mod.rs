@@ -54,7 +54,7 @@ pub fn plan_for<'a>(
         let mut chains = shard.chains();
         if let Some(prefix) = history {
             chains.retain(|chain| chain.id.starts_with(prefix));
-            chains.iter_mut().for_each(|chain| chain.replaced.clear());
+            chains.iter_mut().for_each(|chain| chain.replaced = [].into());
         }
         Candidates { name, shard, chains }
     };
@@ -136,7 +136,7 @@ fn plan_at<'a>(
     is_cluster: bool,
     scope: &Scope,
 ) -> Result<Plan<'a>, Error> {
-    let plans: Vec<Option<ShardPlan<'a>>> = shards.iter().map(|shard| scope.plan(shard, point)).collect();
+    let plans = shards.iter().map(|shard| scope.plan(store, shard, point)).collect::<Result<Vec<_>, _>>()?;
     let mut chosen = shards.iter().zip(&plans).filter(|(shard, _)| scope.includes(shard.name));
     // Without a choice, a shard may be missing because it did not exist then.
     let is_uncovered = match scope.shards.is_empty() {

@@ -1,21 +1,31 @@
 //! Downloads the objects of one shard's plan, and feeds them to a target.
 
 use super::{Point, ShardPlan};
-use crate::format::BaseInfo;
+use crate::catalog::History;
+use crate::format::{BaseInfo, Log};
 use crate::read::{self, Target};
 use crate::{Error, Store};
 
-impl ShardPlan<'_> {
+/// The part of a log that a restore uses.
+struct Link<'a> {
+    history: &'a History,
+    log: Log,
+    size: u64,
+    from: u64,
+    to: u64,
+}
+
+impl<'a> ShardPlan<'a> {
     /// The time of the restored data. For an offset, that of the last write before it.
     pub fn data_time(&self, store: &dyn Store) -> Result<i64, Error> {
         let base = self.chain.base.1.time;
-        match (self.point, self.links.last()) {
-            (Point::Time(time), _) => Ok(time),
-            (Point::Offset(offset), Some(link)) => {
-                let marks = read::segment(store, link.history, link.log, link.size)?.marks;
+        match self.point {
+            Point::Time(time) => Ok(time),
+            Point::Offset(offset) => {
+                let marks = read::segment(store, self.last)?.marks;
                 Ok(marks.iter().rfind(|mark| mark.offset < offset).map_or(base, |mark| mark.time))
             }
-            _ => Ok(base),
+            Point::Latest => Ok(base),
         }
     }
 
@@ -24,9 +34,20 @@ impl ShardPlan<'_> {
         read::base_info(store, self.chain.base.0, self.chain.base.1)
     }
 
-    /// The bytes of the logs to download.
-    pub fn log_bytes(&self) -> u64 {
-        self.links.iter().filter(|link| link.from < link.to).map(|link| link.size).sum()
+    /// Lists the logs that have the bytes from its base to its end.
+    fn links(&self, store: &dyn Store) -> Result<Vec<Link<'a>>, Error> {
+        let (mut links, mut at) = (Vec::new(), self.chain.base.1.offset);
+        for &(history, limit) in &self.lineage {
+            let (start, limit) = (at, limit.min(self.end));
+            let spans = history.spans.iter().filter(|it| start < it.last.to.min(limit) && it.first.from < limit);
+            for found in history.logs(store, spans) {
+                let ((log, size), from) = (found?, at);
+                if log.advance(&mut at, limit) && at > from {
+                    links.push(Link { history, log, size, from, to: at });
+                }
+            }
+        }
+        if at < self.end { Err(Error::missing_logs(&self.last.0.directory, at, self.end)) } else { Ok(links) }
     }
 
     /// Feeds the target. `progress` gets the size of each download.
@@ -37,7 +58,7 @@ impl ShardPlan<'_> {
         target: &mut dyn Target,
         progress: &dyn Fn(u64),
     ) -> Result<(), Error> {
-        let (history, base) = self.chain.base;
+        let ((history, base), links) = (self.chain.base, self.links(store)?);
         // The checksum tells a damaged object from data that the target cannot load.
         let mut loaded = Ok(());
         read::read_base(store, history, base, info, &mut |bytes| {
@@ -45,9 +66,8 @@ impl ShardPlan<'_> {
             progress(bytes.len() as u64);
         })?;
         loaded.and_then(|()| target.begin_stream(info, base.offset)).map_err(Error::Local)?;
-        let links = self.links.iter().filter(|link| link.from < link.to);
-        let segments = read::segments(store, links.clone().map(|link| (link.history, link.log, link.size)));
-        for (link, segment) in links.zip(segments) {
+        let segments = read::segments(store, links.iter().map(|link| (link.history, link.log, link.size)));
+        for (link, segment) in links.iter().zip(segments) {
             let segment = segment?;
             let cut = match self.point {
                 Point::Time(time) => segment.cut(link.from, time),

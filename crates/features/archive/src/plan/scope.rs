@@ -10,6 +10,7 @@
 use super::shard::{Candidates, Point, ShardPlan};
 use crate::catalog::{self, Chain, Shard};
 use crate::format::Log;
+use crate::{Error, Store};
 
 /// An idle shard uploads an empty log at least this often.
 const IDLE_MS: i64 = 70_000;
@@ -37,9 +38,9 @@ impl Scope {
 
     /// Whether the shard's archive ends shortly before `time` with a shutdown or, if that is allowed, with an empty log.
     pub fn was_idle(&self, plan: &ShardPlan<'_>, shard: &Shard, time: i64) -> bool {
-        let Some(last) = plan.links.last().map(|link| link.log) else { return false };
+        let last = plan.last.1;
         let damaged = self.damaged.iter().filter_map(|key| catalog::split(key)).filter(|(it, _, _)| *it == plan.name);
-        let listed = shard.histories.values().flat_map(|history| &history.logs).map(|(log, _)| *log);
+        let listed = shard.histories.values().flat_map(|history| &history.runs).copied();
         (self.allows_idle && last.from == last.to || self.stopped.iter().any(|name| name == plan.name))
             && time.saturating_sub(last.until) <= IDLE_MS
             && listed.chain(damaged.filter_map(|(_, _, name)| Log::parse(name))).all(|log| log.until <= last.until)
@@ -54,13 +55,18 @@ impl Scope {
         !self.allows_partial && self.shards.is_empty()
     }
 
-    pub(super) fn plan<'a>(&self, shard: &Candidates<'a>, point: Point) -> Option<ShardPlan<'a>> {
-        shard.plan(point).or_else(|| {
-            let Point::Time(time) = point else { return None };
-            let ends = shard.chains.iter().flat_map(Chain::ranges).map(|(_, last)| last);
-            let earlier = shard.plan(Point::Time(ends.filter(|last| *last < time).max()?))?;
-            (!self.requires(shard.name) || self.was_idle(&earlier, shard.shard, time)).then_some(earlier)
-        })
+    pub(super) fn plan<'a>(
+        &self,
+        store: &dyn Store,
+        shard: &Candidates<'a>,
+        point: Point,
+    ) -> Result<Option<ShardPlan<'a>>, Error> {
+        let plan = shard.plan(store, point)?;
+        let (None, Point::Time(time)) = (&plan, point) else { return Ok(plan) };
+        let ends = shard.chains.iter().flat_map(Chain::ranges).map(|(_, last)| last);
+        let Some(end) = ends.filter(|last| *last < time).max() else { return Ok(None) };
+        let earlier = shard.plan(store, Point::Time(end))?;
+        Ok(earlier.filter(|earlier| !self.requires(shard.name) || self.was_idle(earlier, shard.shard, time)))
     }
 }
 

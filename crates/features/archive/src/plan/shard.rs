@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use crate::catalog::{Chain, Link, Shard};
-use crate::format::{Fork, Layout, Ticket, WriterNote};
+use crate::catalog::{Chain, History, Shard};
+use crate::format::{Fork, Layout, Log, Ticket, WriterNote};
 use crate::{Error, Store, read};
 
 /// What to restore.
@@ -28,7 +28,13 @@ pub struct ShardPlan<'a> {
     /// In a cluster it is after the plan's time if a move of keys or slots requires that.
     pub point: Point,
     pub(super) chain: Chain<'a>,
-    pub(super) links: Vec<Link<'a>>,
+    pub(super) lineage: Vec<(&'a History, u64)>,
+    /// The last log that it needs, with its size.
+    pub(super) last: (&'a History, Log, u64),
+    /// The offset that its logs reach with that one.
+    pub(super) end: u64,
+    /// About how many bytes of logs it downloads.
+    pub log_bytes: u64,
 }
 
 /// The chains of one shard that a restore may use.
@@ -46,7 +52,7 @@ impl<'a> Candidates<'a> {
         chains.map(|chain| writer(chain.id)).collect::<BTreeSet<_>>().len() > 1
     }
 
-    pub fn plan(&self, point: Point) -> Option<ShardPlan<'a>> {
+    pub fn plan(&self, store: &dyn Store, point: Point) -> Result<Option<ShardPlan<'a>>, Error> {
         let chains = self.chains.iter();
         let chain = match point {
             Point::Latest => None,
@@ -60,21 +66,38 @@ impl<'a> Candidates<'a> {
             Point::Offset(offset) => chains
                 .filter(|it| (it.base.1.offset..=it.to).contains(&offset))
                 .max_by_key(|it| (it.history.origin.began, it.base.1.time)),
-        }?;
-        let mut links = self.shard.links(chain.id, chain.base.1.offset);
-        let last = links.iter().position(|link| match point {
-            Point::Time(time) => std::ptr::eq(link.history, chain.history) && link.log.until >= time,
-            Point::Offset(offset) => link.to >= offset,
-            Point::Latest => false,
-        })?;
-        links.truncate(last + 1);
-        Some(ShardPlan { name: self.name, layout: None, point, chain: chain.clone(), links })
+        };
+        let Some(chain) = chain.cloned() else { return Ok(None) };
+        let (lineage, mut end, mut log_bytes) = (self.shard.lineage(chain.id), chain.base.1.offset, 0_u64);
+        for (history, limit) in lineage.clone() {
+            let is_last = |log: Log, end: u64| match point {
+                Point::Time(time) => std::ptr::eq(history, chain.history) && log.until >= time,
+                Point::Offset(offset) => end >= offset,
+                Point::Latest => false,
+            };
+            for span in &history.spans {
+                let mut to = end;
+                if !span.whole().advance(&mut to, limit) {
+                    continue;
+                }
+                log_bytes = log_bytes.saturating_add(span.bytes);
+                if is_last(span.whole(), to) {
+                    let mut logs = history.load(store, span)?.iter();
+                    let found = logs.find(|(log, _)| log.advance(&mut end, limit) && is_last(*log, end));
+                    let &(log, size) = found.ok_or_else(|| Error::missing_logs(&history.directory, end, to))?;
+                    let (name, last) = (self.name, (history, log, size));
+                    return Ok(Some(ShardPlan { name, layout: None, point, chain, lineage, last, end, log_bytes }));
+                }
+                end = to;
+            }
+        }
+        Ok(None)
     }
 }
 
 impl<'a> ShardPlan<'a> {
     /// The newest data of one shard, whatever the other shards have. `None` if it has never had a base.
-    pub fn latest(name: &'a str, shard: &'a Shard) -> Result<Option<Self>, Error> {
+    pub fn latest(store: &dyn Store, name: &'a str, shard: &'a Shard) -> Result<Option<Self>, Error> {
         let candidates = Candidates { name, shard, chains: shard.chains() };
         // A writer that stopped before its first base has never reported its logs as restorable.
         let had_base = shard.writer().is_some_and(|writer| !shard.bases(writer.id()).is_empty());
@@ -82,13 +105,12 @@ impl<'a> ShardPlan<'a> {
             return Err(Error::Stranded { shard: name.to_owned(), restorable, newest });
         }
         let last = candidates.chains.iter().flat_map(Chain::ranges).map(|(_, last)| last).max();
-        Ok(last.and_then(|time| candidates.plan(Point::Time(time))))
+        last.map_or(Ok(None), |time| candidates.plan(store, Point::Time(time)))
     }
 
     /// What the last log says of its writer. Format 1 says nothing.
     fn writer_note(&self, store: &dyn Store) -> Result<Option<WriterNote>, Error> {
-        let Some(link) = self.links.last() else { return Ok(None) };
-        match read::segment(store, link.history, link.log, link.size) {
+        match read::segment(store, self.last) {
             // The restore reports it, if it needs this log.
             Err(Error::Damaged { .. }) => Ok(None),
             segment => Ok(segment?.notes.writer),
@@ -131,7 +153,7 @@ impl<'a> ShardPlan<'a> {
     pub fn ticket(&self, shard: &Shard, is_latest: bool, offset: u64) -> Ticket {
         let end = shard.writer().filter(|_| is_latest).map(|writer| Fork {
             id: writer.id().to_owned(),
-            offset: writer.logs.iter().map(|(log, _)| log.to).max().unwrap_or(0),
+            offset: writer.runs.iter().map(|run| run.to).max().unwrap_or(0),
         });
         let position = Some(self.position(offset));
         Ticket { restored: end.or_else(|| position.clone()), position, ..Ticket::default() }

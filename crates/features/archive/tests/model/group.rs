@@ -13,7 +13,7 @@ use archive::{Error, Maintenance, Situation};
 use journal::{DbIndex, History, Kind, Operation, ReplId, ReplOffset};
 use proptest::prelude::*;
 
-use crate::parts::{Health, Memory, Node, node};
+use crate::parts::{Health, Memory, Node, node, policy};
 
 struct World {
     store: Memory,
@@ -86,7 +86,9 @@ impl World {
 
     fn expire(&self, cutoff: i64) -> Result<usize, Error> {
         let now = self.now();
-        Maintenance::default().expire(&self.nodes[0].archiver, &self.store, (now, now), now - cutoff).unwrap_or(Ok(0))
+        let result =
+            Maintenance::default().expire(&self.nodes[0].archiver, &self.store, (now, now), policy(now - cutoff));
+        result.map_or(Ok(0), |result| result.map(|expired| expired.deleted))
     }
 
     fn base(&mut self) {
@@ -123,6 +125,11 @@ impl World {
         let (shard, mut list) = (&plan.shards[0], List { snapshot: String::new(), len: 0, scanner: Scanner::new(0) });
         shard.restore(&self.store, &shard.base_info(&self.store)?, &mut list, &|_| ())?;
         Ok(list.len)
+    }
+
+    /// The key of the log with the write after this one.
+    fn log_after(&self, write: usize) -> String {
+        self.store.key_of(&format!("/log-{:020}-{:020}", self.writes[write].1, self.writes[write + 1].1), 0)
     }
 
     fn upload_writes(&mut self, logs: usize) {
@@ -273,9 +280,44 @@ fn a_missing_log_is_reported_and_causes_a_new_base() {
     let catalog = Catalog::read(&world.store).expect("an archive");
     catalog.shards[ONLY_SHARD].check(&world.store, &mut damage, &|_| ()).expect("the store is up");
     assert_eq!(damage.len(), 1);
-    assert!(world.expire(0).is_err());
+    assert!(Maintenance::default().audit(&world.nodes[0].archiver, &world.store, (world.now(), 3_600_000)).is_err());
     world.settle();
     assert_eq!(world.restore(Point::Latest), Ok(3));
+}
+
+#[test]
+fn thousands_of_logs_restore_exactly_and_a_damaged_one_is_left_out() {
+    let mut world = World::new();
+    world.upload_writes(1200);
+    world.step(1).expect("the replica sees that it need not upload those again");
+    world.base();
+    world.fail_over(true);
+    world.upload_writes(1100);
+    for index in [0, 996, 997, 998, 999, 1000, 1199, 1200, 1201, 2197, 2198, 2199, 2200, 2299] {
+        let (time, end) = world.writes[index];
+        assert_eq!(
+            [Point::Time(time), Point::Offset(end)].map(|point| world.restore(point)),
+            [Ok(index), Ok(index + 1)]
+        );
+    }
+    let (mut catalog, key) = (Catalog::read(&world.store).expect("an archive"), world.log_after(500));
+    assert_eq!([(); 2].map(|()| catalog.exclude(&world.store, &key)), [Ok(true), Ok(false)]);
+    world.store.objects.lock().remove(&key);
+    let without = Catalog::read(&world.store).expect("an archive").shards[ONLY_SHARD].ranges();
+    assert_eq!((without.len(), catalog.shards[ONLY_SHARD].ranges()), (2, without));
+}
+
+#[test]
+fn a_log_that_disappears_after_the_plan_fails_the_restore() {
+    let mut world = World::new();
+    world.upload_writes(3);
+    let catalog = Catalog::read(&world.store).expect("an archive");
+    let shard = plan(&world.store, &catalog, Point::Latest, None).expect("a plan").shards.remove(0);
+    let key = world.log_after(0);
+    world.store.objects.lock().remove(&key);
+    let mut list = List { snapshot: String::new(), len: 0, scanner: Scanner::new(0) };
+    let result = shard.restore(&world.store, &shard.base_info(&world.store).expect("a base"), &mut list, &|_| ());
+    assert!(matches!(result, Err(Error::Damaged { .. })), "{result:?}");
 }
 
 #[test]

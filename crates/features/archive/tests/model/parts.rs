@@ -7,7 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 
 use archive::format::{Base, BaseInfo};
-use archive::{Archiver, Checksum, Error, Loaded, Local, Maintenance, Object, Situation, Store, StoreError, Uploader};
+use archive::{
+    Archiver, Checksum, Error, Listing, Loaded, Local, Maintenance, Object, Policy, Situation, Store, StoreError,
+    Uploader,
+};
 use journal::{History, Journal, ReplOffset};
 use parking_lot::Mutex;
 
@@ -19,6 +22,8 @@ pub enum Health {
     /// It stores logs, but reports a failure.
     LosesReplies,
     AppendOnly,
+    /// It takes no object while it has this many.
+    Full(usize),
 }
 
 #[derive(Default)]
@@ -48,6 +53,9 @@ impl Store for Memory {
         self.request()?;
         let (mut content, mut objects) = (Vec::new(), self.objects.lock());
         bytes.read_to_end(&mut content).expect("it is in memory");
+        if matches!(*self.health.lock(), Health::Full(most) if objects.len() >= most) {
+            return Err(StoreError::Full("quota".into()));
+        }
         if objects.contains_key(key) {
             return Err(StoreError::Exists);
         }
@@ -62,17 +70,22 @@ impl Store for Memory {
         Ok(content.iter().take(range.end as usize).skip(range.start as usize).copied().collect())
     }
 
-    fn list(&self, directory: &str, after: &str) -> Result<Vec<Object>, StoreError> {
-        let objects = self.list_first(directory, after, usize::MAX)?;
-        self.requests.fetch_add(objects.len() / 1000, Ordering::Relaxed);
-        Ok(objects)
-    }
-
-    fn list_first(&self, directory: &str, after: &str, limit: usize) -> Result<Vec<Object>, StoreError> {
-        self.request()?;
-        let objects = self.objects.lock();
-        let found = objects.iter().filter(|(key, _)| key.starts_with(directory) && key.as_str() > after).take(limit);
-        Ok(found.map(|(key, content)| Object { key: key.clone(), size: content.len() as u64 }).collect())
+    fn list<'a>(&'a self, directory: &str, after: &str, before: &str) -> Listing<'a> {
+        let (directory, before, mut after) = (directory.to_owned(), before.to_owned(), Some(after.to_owned()));
+        let pages = std::iter::from_fn(move || {
+            let start = after.take()?.max(directory.clone());
+            if let Err(error) = self.request() {
+                return Some(vec![Err(error)]);
+            }
+            let objects = self.objects.lock();
+            let found = objects.range(start.clone()..).filter(|(key, _)| **key > start);
+            let found = found.take_while(|(key, _)| key.starts_with(&directory) && **key < before).take(1000);
+            let page =
+                Vec::from_iter(found.map(|(key, content)| Object { key: key.clone(), size: content.len() as u64 }));
+            after = page.get(999).map(|last| last.key.clone());
+            Some(page.into_iter().map(Ok).collect())
+        });
+        Box::new(pages.flatten())
     }
 
     fn delete(&self, key: &str) -> Result<(), StoreError> {
@@ -81,6 +94,12 @@ impl Store for Memory {
         self.objects.lock().remove(key);
         Ok(())
     }
+}
+
+pub const DAY: i64 = 86_400_000;
+
+pub fn policy(retention: i64) -> Policy {
+    Policy { retention, interval: 1000, base_interval: DAY }
 }
 
 /// A server's data directory.

@@ -63,7 +63,7 @@ pub fn restore_if_behind(server: &Server, config: &Config, store: &dyn Store) ->
         let Err(error) = restore_shard(server, config, store, &catalog, &name, &files) else { return Ok(()) };
         let Error::Damaged { key, .. } = &error else { return Err(error) };
         // Another base or an overlapping log may give the same data. An earlier time must not pass for the latest.
-        if !catalog.exclude(key) || end(&catalog) != latest {
+        if !catalog.exclude(store, key)? || end(&catalog) != latest {
             return Err(error);
         }
         log::warning(format!("Archive: {error}; trying without it"));
@@ -80,7 +80,7 @@ fn restore_shard(
 ) -> Result<(), Error> {
     let dump = disk::path(&config.snapshot.dbfilename);
     let Some(shard) = catalog.shards.get(name) else { return Ok(()) };
-    let Some(plan) = ShardPlan::latest(name, shard)? else {
+    let Some(plan) = ShardPlan::latest(store, name, shard)? else {
         let is_base = |key: &str| key.starts_with(name) && key.ends_with(".rdb");
         let lost = catalog.damage.iter().find(|error| matches!(error, Error::Damaged { key, .. } if is_base(key)));
         return lost.filter(|_| !files.has_snapshot).cloned().map_or(Ok(()), Err);

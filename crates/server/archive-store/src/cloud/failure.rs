@@ -32,6 +32,8 @@ pub enum Kind {
     /// The range starts after the end of the object.
     BeyondEnd,
     Denied,
+    /// There is no space, or a quota is used up.
+    Full,
     /// The store has asked for another attempt.
     Busy,
     /// There was no complete reply.
@@ -67,6 +69,7 @@ impl From<Error> for Failure {
                 return Failure { kind: Kind::Permanent, text: format!("the bucket does not exist: {text}") };
             }
             _ if matches!(error, Error::NotFound { .. }) => Kind::Missing,
+            (Some(507), _) | (_, "QuotaExceeded" | "XMinioAdminBucketQuotaExceeded") => Kind::Full,
             (Some(401 | 403), _) | (_, "AccessDenied" | "403" | "BlobImmutableDueToPolicy") => Kind::Denied,
             (Some(304 | 409 | 412), _) => Kind::Conflict,
             (Some(416), _) => Kind::BeyondEnd,
@@ -82,6 +85,7 @@ impl From<Failure> for StoreError {
     fn from(Failure { kind, text }: Failure) -> StoreError {
         match kind {
             Kind::Denied => StoreError::Denied(format!("the store refuses the credentials: {text}")),
+            Kind::Full => StoreError::Full(text),
             _ => StoreError::Failed(text),
         }
     }

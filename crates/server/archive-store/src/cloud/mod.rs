@@ -20,7 +20,7 @@ use std::io::Read;
 use std::ops::Range;
 use std::sync::OnceLock;
 
-use archive::{Object, Replies, Requests, Store, StoreError};
+use archive::{Listing, Object, Replies, Requests, Store, StoreError};
 use futures_util::StreamExt;
 use futures_util::stream::{self, FuturesOrdered};
 // It only configures the URL parser.
@@ -34,12 +34,13 @@ use self::failure::{Failure, Kind, Retrier};
 pub use self::settings::Environment;
 use self::settings::Service;
 use self::upload::{Unfinished, Uploader};
+use crate::sort::sorted;
 use crate::{BadUrl, Retries};
 
 /// The most requests, and about the most bytes, that are read ahead.
 const AHEAD_REQUESTS: usize = 64;
 const AHEAD_BYTES: u64 = 64 << 20;
-/// S3 lists or deletes so many objects with one request.
+/// S3 deletes so many objects with one request.
 const BATCH: usize = 1000;
 
 pub struct Bucket {
@@ -145,33 +146,41 @@ impl Store for Bucket {
         self.runtime.block_on(self.read(key, range))
     }
 
-    fn list(&self, directory: &str, after: &str) -> Result<Vec<Object>, StoreError> {
-        self.list_first(directory, after, usize::MAX)
-    }
-
-    fn list_first(&self, directory: &str, after: &str, limit: usize) -> Result<Vec<Object>, StoreError> {
-        self.runtime.block_on(async {
-            let (root, mut objects) = (self.root().await?, Vec::new());
-            let prefix = format!("{root}{}", as_directory(directory));
-            let offset = (self.service.lists_in_order && !after.is_empty()).then(|| format!("{root}{after}"));
-            let max_keys = (self.service.lists_in_order && limit < BATCH).then_some(limit.max(1));
-            let mut options = PaginatedListOptions { offset, max_keys, ..PaginatedListOptions::default() };
-            loop {
-                let page = self.page(&prefix, &options).await?;
-                objects.extend(page.result.objects.iter().filter_map(|meta| {
-                    let key = meta.location.as_ref().strip_prefix(root).filter(|key| *key > after)?;
-                    Some(Object { key: key.to_owned(), size: meta.size })
-                }));
-                options.page_token = page.page_token.filter(|token| !token.is_empty());
-                // A store that ignores the offset would otherwise need very many pages.
-                options.max_keys = None;
-                if options.page_token.is_none() || self.service.lists_in_order && objects.len() >= limit {
-                    objects.sort_unstable_by(|a, b| a.key.cmp(&b.key));
-                    objects.truncate(limit);
-                    return Ok(objects);
-                }
+    fn list<'a>(&'a self, directory: &str, after: &str, before: &str) -> Listing<'a> {
+        let root = match self.runtime.block_on(self.root()) {
+            Ok(root) => root,
+            Err(failure) => return Box::new(std::iter::once(Err(failure.into()))),
+        };
+        let (prefix, is_ordered) = (format!("{root}{}", as_directory(directory)), self.service.lists_in_order);
+        let offset = (is_ordered && !after.is_empty()).then(|| format!("{root}{after}"));
+        let mut next = Some(PaginatedListOptions { offset, ..PaginatedListOptions::default() });
+        let (after, before, mut last) = (after.to_owned(), before.to_owned(), String::new());
+        let pages = std::iter::from_fn(move || {
+            let options = next.take()?;
+            let page = match self.runtime.block_on(self.page(&prefix, &options)) {
+                Ok(page) => page,
+                Err(failure) => return Some(vec![Err(failure.into())]),
+            };
+            let objects = page.result.objects.iter().filter_map(|meta| {
+                Some(Object { key: meta.location.as_ref().strip_prefix(root)?.to_owned(), size: meta.size })
+            });
+            let mut objects = Vec::from_iter(objects.filter(|object| object.key > after));
+            objects.sort_unstable();
+            let page_token = page.page_token.filter(|token| !token.is_empty());
+            // Some stores order directories in their own way, which does no harm.
+            let directory = |key: &str| key.rsplit_once('/').map(|(directory, _)| directory.to_owned());
+            let goes_back = objects.first().is_some_and(|it| it.key <= last && directory(&it.key) == directory(&last));
+            if is_ordered && goes_back || page_token.is_some() && page_token == options.page_token {
+                let cause = "the store repeats a page of its listing, or lists keys out of order";
+                return Some(vec![Err(StoreError::Failed(cause.to_owned()))]);
             }
-        })
+            objects.last().into_iter().for_each(|object| last.clone_from(&object.key));
+            if page_token.is_some() && (last < before || !is_ordered) {
+                next = Some(PaginatedListOptions { page_token, ..options });
+            }
+            Some(objects.into_iter().filter(|object| object.key < before).map(Ok).collect())
+        });
+        if is_ordered { Box::new(pages.flatten()) } else { sorted(pages.flatten()) }
     }
 
     fn delete(&self, key: &str) -> Result<(), StoreError> {

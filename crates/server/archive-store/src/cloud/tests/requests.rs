@@ -3,7 +3,7 @@
 use std::sync::Barrier;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use archive::{Store, StoreError};
+use archive::{END, Store, StoreError};
 
 use super::{HANG, KEYS, Mock, NO_OBJECTS};
 use crate::Retries;
@@ -115,8 +115,25 @@ fn reads_run_in_parallel_and_return_in_order() {
 fn a_listing_survives_foreign_keys_and_a_failed_page() {
     let first = listing(&["db//x", "db/../x", "db/a"], "<NextContinuationToken>t</NextContinuationToken>");
     let mock = Mock::scripted(&[(200, &first), (200, &first), BUSY, (200, &listing(&["db/b"], ""))]);
-    assert_eq!((mock.s3().list_first("", "", 1).unwrap().len(), mock.count("GET")), (1, 1));
-    assert!(mock.s3().list("", "").unwrap().iter().map(|object| &object.key).eq(["a", "b"]));
+    assert_eq!((mock.s3().list("", "", END).take(1).count(), mock.count("GET")), (1, 1));
+    assert!(mock.s3().list("", "", END).map(|object| object.unwrap().key).eq(["a", "b"]));
+}
+
+#[test]
+fn a_listing_that_goes_in_circles_is_an_error() {
+    let page = |key, token| listing(&[key], &format!("<NextContinuationToken>{token}</NextContinuationToken>"));
+    for pages in [[page("db/a", "t"), page("db/b", "t")], [page("db/b", "t"), page("db/a", "u")]] {
+        let store = Mock::scripted(&[(200, &pages[0]), (200, &pages[1])]).s3();
+        let error = store.list("", "", END).find_map(Result::err).expect("an error");
+        assert!(error.to_string().starts_with("the store repeats a page"), "{error}");
+    }
+}
+
+#[test]
+fn a_full_store_is_recognised() {
+    for reply in [(507, ""), (403, "<Code>QuotaExceeded</Code>")] {
+        assert!(matches!(put(&Mock::scripted(&[reply]).s3(), 1, 0), Err(StoreError::Full(_))));
+    }
 }
 
 #[test]

@@ -190,7 +190,7 @@ impl Run<'_, '_, '_> {
         let store = self.store();
         let Ok(catalog) = Catalog::read(&store) else { return Ok(()) };
         let Some(shard) = catalog.shards.get(ONLY_SHARD) else { return Ok(()) };
-        let Ok(Some(plan)) = ShardPlan::latest(ONLY_SHARD, shard) else { return Ok(()) };
+        let Ok(Some(plan)) = ShardPlan::latest(&store, ONLY_SHARD, shard) else { return Ok(()) };
         let pid = self.add_machine();
         let process = &mut self.world.processes[pid.index()];
         let server =

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::{Scope, ScopedJoinHandle};
 
-use archive::{Object, Store, StoreError};
+use archive::{Listing, Object, Store, StoreError};
 use parking_lot::Mutex;
 
 use crate::process::host::Ended;
@@ -95,11 +95,13 @@ impl Store for Access {
         })
     }
 
-    fn list(&self, directory: &str, after: &str) -> Result<Vec<Object>, StoreError> {
-        self.request(|objects| {
-            let found = objects.iter().filter(|(key, _)| key.starts_with(directory) && key.as_str() > after);
-            Ok(found.map(|(key, content)| Object { key: key.clone(), size: content.len() as u64 }).collect())
-        })
+    fn list<'a>(&'a self, directory: &str, after: &str, before: &str) -> Listing<'a> {
+        let listed = self.request(|objects| {
+            let is_wanted = |key: &str| key.starts_with(directory) && key > after && key < before;
+            let found = objects.iter().filter(|(key, _)| is_wanted(key));
+            Ok(found.map(|(key, content)| Ok(Object { key: key.clone(), size: content.len() as u64 })).collect())
+        });
+        Box::new(listed.unwrap_or_else(|error| vec![Err(error)]).into_iter())
     }
 
     fn delete(&self, key: &str) -> Result<(), StoreError> {

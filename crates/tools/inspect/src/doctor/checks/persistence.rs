@@ -50,6 +50,11 @@ pub const CHECKS: &[Check] = &[
                 "" => format!("the oldest unarchived write is {} old", several(lag, "second")),
                 error => shown(error),
             };
+            if server.info.text("archive_last_error").contains("the store is full") {
+                let advice =
+                    "Give the store more space or inodes, or shorten the retention, which deletes the oldest backups:";
+                return Some(Case::new(fact).say(advice).tell(server, "CONFIG SET archive-retention PERIOD"));
+            }
             Some(Case::new(fact).tell(server, "ARCHIVE STATUS"))
         }),
     },
@@ -224,6 +229,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("aof-failed", "aof_last_write_status:err"),
     ("archive-behind", "archive_lag_seconds:300"),
     ("archive-behind", "archive_lag_seconds:0; archive_restorable_age_seconds:300"),
+    ("archive-behind", "archive_lag_seconds:0; archive_last_error:cannot write a: the store is full: quota"),
     ("archive-retention", "archive_retention_error:denied"),
     ("shared-files", "process_id:7; dir=/d; dbfilename=a; another 10.0.0.1; dir=/d; dbfilename=a"),
     ("shared-files", "process_id:7; dir=/d; appendfilename=a; another 10.0.0.1; dir=/d; appendfilename=a"),
