@@ -51,7 +51,7 @@ pub trait Store: Send + Sync {
     }
 
     /// Removes what interrupted uploads have left in `directory` and below it, and returns their number. It spares the
-    /// running uploads of this process, and those that are known to be from the time `before` or later.
+    /// uploads that this process is running or may resume, and those that are known to be from the time `before` or later.
     fn remove_abandoned(&self, _directory: &str, _before: i64) -> Result<usize, StoreError> {
         Ok(0)
     }

@@ -120,7 +120,8 @@ impl Logs {
 /// Times in the archive never go back, so they are wrong until a clock that was set back has caught up.
 fn clock_fault(server: &BackupHandle<'_>, archive: &Archive) -> Option<Error> {
     let until = archive.archiver.status().until;
-    let cause = || format!("the clock was set back, so writes are archived as if made at {}", Utc(until));
+    let cause =
+        || format!("the clock was set back, so writes are archived as if made at {}, until a restart", Utc(until));
     (until - server.engine.clock().unix_millis() > AHEAD_MS).then(|| Error::Local(cause()))
 }
 

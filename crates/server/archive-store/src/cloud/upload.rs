@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io::Read;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use archive::{Checksum, StoreError};
 use http::{Method, Request, StatusCode};
@@ -26,6 +26,8 @@ pub const PART: u64 = 8 << 20;
 const PARTS: u64 = 10_000;
 /// The most interrupted uploads that are kept for another attempt.
 const KEPT: usize = 4;
+/// An interrupted upload counts as abandoned after this time without another attempt.
+const IDLE: Duration = Duration::from_secs(3600);
 
 struct Multipart {
     path: Path,
@@ -38,22 +40,27 @@ struct Multipart {
 #[derive(Default)]
 pub struct Unfinished {
     running: Mutex<BTreeSet<Path>>,
-    /// The oldest first.
-    interrupted: Mutex<VecDeque<Multipart>>,
+    /// With the time of the interruption, the oldest first.
+    interrupted: Mutex<VecDeque<(Multipart, Instant)>>,
 }
 
 impl Unfinished {
     fn take(&self, path: &Path) -> Option<Multipart> {
         let mut interrupted = self.interrupted.lock();
-        let index = interrupted.iter().position(|upload| upload.path == *path)?;
-        interrupted.remove(index)
+        let index = interrupted.iter().position(|(upload, _)| upload.path == *path)?;
+        Some(interrupted.remove(index)?.0)
+    }
+
+    fn is_wanted(&self, path: &Path) -> bool {
+        self.running.lock().contains(path)
+            || self.interrupted.lock().iter().any(|(upload, since)| upload.path == *path && since.elapsed() < IDLE)
     }
 
     /// Returns the upload that has to make room.
     fn keep(&self, upload: Multipart) -> Option<Multipart> {
         let mut interrupted = self.interrupted.lock();
-        interrupted.push_back(upload);
-        if interrupted.len() > KEPT { interrupted.pop_front() } else { None }
+        interrupted.push_back((upload, Instant::now()));
+        if interrupted.len() > KEPT { Some(interrupted.pop_front()?.0) } else { None }
     }
 }
 
@@ -155,7 +162,7 @@ impl Uploader<'_> {
         for upload in listing.uploads {
             let Ok(path) = Path::parse(&upload.key) else { continue };
             let is_old = upload.key.starts_with(prefix) && upload.began().is_none_or(|began| began < before);
-            if is_old && !self.unfinished.running.lock().contains(&path) {
+            if is_old && !self.unfinished.is_wanted(&path) {
                 self.unfinished.take(&path);
                 match self
                     .retrier

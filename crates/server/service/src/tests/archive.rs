@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ::archive::driver::{Archive, Logs};
-use ::archive::{Object, Store, StoreError};
+use ::archive::{Listing, Store, StoreError};
 use config::Config;
 use engine::lease::Taken;
 use node::cluster::ClusterNode;
@@ -32,8 +32,8 @@ impl Store for Uploads {
         Err(StoreError::NotFound)
     }
 
-    fn list(&self, _: &str, _: &str) -> Result<Vec<Object>, StoreError> {
-        Ok(Vec::new())
+    fn list<'a>(&'a self, _: &str, _: &str, _: &str) -> Listing<'a> {
+        Box::new(std::iter::empty())
     }
 
     fn delete(&self, _: &str) -> Result<(), StoreError> {

@@ -73,6 +73,15 @@ fn only_old_uploads_of_the_directory_are_aborted() {
 }
 
 #[test]
+fn an_upload_that_waits_for_its_next_attempt_is_not_aborted() {
+    let listed = "<ListMultipartUploadsResult><Upload><Key>db/key</Key><UploadId>1</UploadId></Upload></ListMultipartUploadsResult>";
+    let store = Mock::scripted(&[MISSING, BEGUN, OK, BUSY, BUSY, BUSY, BUSY, (200, listed)]).s3();
+    assert!(put(&store, PART + 1, 0).is_err());
+    assert_eq!(store.remove_abandoned("", i64::MAX), Ok(0));
+    assert_eq!(Mock::scripted(&[(200, listed)]).s3().remove_abandoned("", i64::MAX), Ok(1), "after a restart");
+}
+
+#[test]
 fn a_tool_waits_longer_than_a_server_and_says_so() {
     static REPORTED: AtomicBool = AtomicBool::new(false);
     let script = [BUSY, BUSY, BUSY, BUSY, (206, "x")];

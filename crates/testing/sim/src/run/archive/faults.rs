@@ -65,8 +65,12 @@ impl Run<'_, '_, '_> {
 
     fn break_store(&mut self, pid: Pid) {
         let mut rate = |rates: &[u64]| *self.random.pick(rates);
-        let faults =
-            Faults { refused: rate(&[0, 0, 100, 1000]), unanswered: rate(&[0, 100, 400]), delayed: rate(&[0, 200]) };
+        let faults = Faults {
+            refused: rate(&[0, 0, 100, 1000]),
+            unanswered: rate(&[0, 100, 400]),
+            delayed: rate(&[0, 200]),
+            full: rate(&[0, 0, 1000]),
+        };
         self.member(pid).faults = (faults, self.world.u.now + self.random.below(8_000_000));
     }
 

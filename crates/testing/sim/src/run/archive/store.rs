@@ -29,6 +29,8 @@ pub struct Faults {
     pub refused: u64,
     pub unanswered: u64,
     pub delayed: u64,
+    /// It concerns only uploads.
+    pub full: u64,
 }
 
 /// The store as one step of one server sees it.
@@ -80,6 +82,9 @@ impl Store for Access {
         let mut content = Vec::new();
         bytes.read_to_end(&mut content).map_err(|error| StoreError::Failed(error.to_string()))?;
         self.request(|objects| {
+            if self.chance(self.faults.full) {
+                return Err(StoreError::Full("quota".to_owned()));
+            }
             if objects.contains_key(key) {
                 return Err(StoreError::Exists);
             }
