@@ -73,14 +73,15 @@ pub(crate) fn histories(store: &dyn Store, shard: &str) -> Result<Vec<String>, E
     Ok(names.into_iter().filter(|name| format::is_id(name)).collect())
 }
 
-/// The history of each shard's writer, and the time up to which it is archived. A shard without claims has all its histories.
+/// The history of each shard's writer, and the time up to which it is archived. A shard without a readable claim has all its histories.
 pub fn last_uploads(store: &dyn Store) -> Result<BTreeMap<String, i64>, Error> {
     let mut uploads = BTreeMap::new();
     for shard in store.directories("").map_err(Error::store("list", ""))? {
         let writer = claim::epochs(store, &shard, 0)?.pop().map(|epoch| Claim::read(store, &shard, epoch));
-        let (ids, since) = match writer.transpose()? {
-            Some(writer) => (vec![writer.history], Some(writer.since)),
-            None => (histories(store, &shard)?, None),
+        let (ids, since) = match writer {
+            Some(Ok(writer)) => (vec![writer.history], Some(writer.since)),
+            Some(Err(error @ Error::Store { .. })) => return Err(error),
+            _ => (histories(store, &shard)?, None),
         };
         for id in ids {
             let until = last_log(store, &format!("{shard}/{id}"), None)?.map(|(log, _)| log.until);

@@ -75,7 +75,7 @@ fn a_replica_whose_clock_has_always_been_wrong_deletes_nothing() {
     bench.jump(30 * DAY);
     let mut replica = bench.replica(&first, &Files::default());
     replica.retention = first.retention;
-    bench.run_in_steps(2 * DAY, HOUR, [&mut replica]);
+    bench.run_in_steps(4 * DAY, HOUR, [&mut replica]);
     replica.promote(2);
     replica.write();
     bench.run_in_steps(6 * HOUR, MINUTE, [&mut replica]);

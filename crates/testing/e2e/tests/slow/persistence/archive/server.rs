@@ -36,6 +36,31 @@ fn a_flush_is_undone_from_s3() {
     undo_a_flush(&archive);
 }
 
+#[test]
+fn histories_of_several_pages_in_s3_are_restored_and_expire() {
+    let (archive, _s3) = s3::bucket();
+    let (mut server, mut moments) = (archive.start(&["--appendonly", "yes"]), Vec::new());
+    for _ in 0..2 {
+        flush(&server);
+        let mut connection = server.connect();
+        for n in 0..1100 {
+            ["INCR n", "ARCHIVE FLUSH"].iter().for_each(|line| assert!(!connection.run(line).is_error()));
+            moments.extend((n % 1050 == 20).then(|| (instant(), server.run("GET n"))));
+        }
+        assert!(server.shut_down("").success());
+        server.boot();
+    }
+    flush(&server);
+    moments.iter().for_each(|(time, n)| assert_eq!(archive.restore(&["--to-time", time])[0].run("GET n"), *n));
+    // A parent stays while the base is at its fork.
+    server.run("INCR n");
+    ["ARCHIVE BASE", "CONFIG SET archive-retention 1"].iter().for_each(|line| server.connect().expect(line, "OK"));
+    let list = || archive.run(&["archive", "list", &archive.url]).stdout;
+    wait::until(list, || list().matches("  history ").count() == 1);
+    assert!(archive.run(&["archive", "verify", &archive.url]).status.success());
+    assert_eq!(archive.restore(&[])[0].run("GET n").text(), "2201");
+}
+
 /// What a digest lacks.
 fn state(server: &Server) -> [String; 3] {
     let expiry = server.run("PEXPIRETIME expiring").to_string();
