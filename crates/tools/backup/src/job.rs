@@ -150,6 +150,8 @@ impl<'a> Job<'a> {
                 Utc(newest)
             ));
         }
+        // After a restart with the right clock, only the logs still have the future times.
+        let newest = plan.shards.iter().map(|shard| shard.latest).fold(newest, i64::max);
         if newest - now() > AHEAD_MS {
             say(format_args!(
                 "Warning: the archive reaches {}. A clock was ahead, so its times are unreliable.",

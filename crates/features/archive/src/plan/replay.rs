@@ -4,6 +4,7 @@ use super::{Point, ShardPlan};
 use crate::catalog::History;
 use crate::format::{BaseInfo, Log};
 use crate::read::{self, Target};
+use crate::time::AHEAD_MS;
 use crate::{Error, Store};
 
 /// The part of a log that a restore uses.
@@ -50,6 +51,18 @@ impl<'a> ShardPlan<'a> {
         if at < self.end { Err(Error::missing_logs(&self.last.0.directory, at, self.end)) } else { Ok(links) }
     }
 
+    /// Whether the times of these logs go back at a fork before `time`, because a clock was wrong. The inherited bytes are then
+    /// older than `time`, whatever their marks say.
+    fn goes_back(&self, links: &[Link<'_>], time: i64) -> bool {
+        let began = self.chain.history.origin.began;
+        let later = self.last.1.until.max(began.saturating_add(AHEAD_MS));
+        began < time && links.iter().any(|link| self.is_inherited(link) && link.log.until >= later)
+    }
+
+    fn is_inherited(&self, link: &Link<'_>) -> bool {
+        !std::ptr::eq(link.history, self.chain.history)
+    }
+
     /// Feeds the target. `progress` gets the size of each download.
     pub fn restore(
         &self,
@@ -67,9 +80,11 @@ impl<'a> ShardPlan<'a> {
         })?;
         loaded.and_then(|()| target.begin_stream(info, base.offset)).map_err(Error::Local)?;
         let segments = read::segments(store, links.iter().map(|link| (link.history, link.log, link.size)));
+        let goes_back = matches!(self.point, Point::Time(time) if self.goes_back(&links, time));
         for (link, segment) in links.iter().zip(segments) {
             let segment = segment?;
             let cut = match self.point {
+                Point::Time(_) if goes_back && self.is_inherited(link) => None,
                 Point::Time(time) => segment.cut(link.from, time),
                 Point::Offset(offset) => Some(offset),
                 Point::Latest => None,

@@ -35,6 +35,8 @@ pub struct ShardPlan<'a> {
     pub(super) end: u64,
     /// About how many bytes of logs it downloads.
     pub log_bytes: u64,
+    /// About the latest time of those logs. It is in the future if a clock was ahead.
+    pub latest: i64,
 }
 
 /// The chains of one shard that a restore may use.
@@ -69,6 +71,7 @@ impl<'a> Candidates<'a> {
         };
         let Some(chain) = chain.cloned() else { return Ok(None) };
         let (lineage, mut end, mut log_bytes) = (self.shard.lineage(chain.id), chain.base.1.offset, 0_u64);
+        let mut latest = 0;
         for (history, limit) in lineage.clone() {
             let is_last = |log: Log, end: u64| match point {
                 Point::Time(time) => std::ptr::eq(history, chain.history) && log.until >= time,
@@ -85,10 +88,10 @@ impl<'a> Candidates<'a> {
                     let mut logs = history.load(store, span)?.iter();
                     let found = logs.find(|(log, _)| log.advance(&mut end, limit) && is_last(*log, end));
                     let &(log, size) = found.ok_or_else(|| Error::missing_logs(&history.directory, end, to))?;
-                    let (name, last) = (self.name, (history, log, size));
-                    return Ok(Some(ShardPlan { name, layout: None, point, chain, lineage, last, end, log_bytes }));
+                    let (name, layout, last, latest) = (self.name, None, (history, log, size), log.until.max(latest));
+                    return Ok(Some(ShardPlan { name, layout, point, chain, lineage, last, end, log_bytes, latest }));
                 }
-                end = to;
+                (end, latest) = (to, span.last.until.max(latest));
             }
         }
         Ok(None)

@@ -123,7 +123,8 @@ impl Store for Generated<'_> {
     }
 }
 
-struct Length(u64);
+/// The offset that a restore reaches.
+pub struct Length(pub u64);
 
 impl Target for Length {
     fn snapshot(&mut self, _: &[u8]) -> Result<(), String> {

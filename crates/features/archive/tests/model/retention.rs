@@ -1,8 +1,10 @@
 //! Retention with a clock that jumps, and with a store that is full.
 
-use archive::plan::Point;
+use archive::catalog::Catalog;
+use archive::plan::{Point, plan};
 use archive::{Error, StoreError};
 
+use crate::age::Length;
 use crate::bench::{Bench, Server};
 use crate::parts::{DAY, Files, Health};
 
@@ -81,6 +83,31 @@ fn a_replica_whose_clock_has_always_been_wrong_deletes_nothing() {
     bench.run_in_steps(6 * HOUR, MINUTE, [&mut replica]);
     assert!(replica.is_writer());
     assert_eq!(bench.follows(early), Ok(1));
+}
+
+#[test]
+fn writes_with_future_times_are_restored_after_a_restart_with_the_right_clock() {
+    let (bench, mut first) = Bench::new();
+    bench.jump(HOUR);
+    first.node.store_base(&bench.store, bench.now(), b"data");
+    for _ in 0..10 {
+        first.write();
+        bench.run_in_steps(MINUTE, 1000, [&mut first]);
+    }
+    bench.jump(-HOUR);
+    let unreliable = Point::Time(bench.now() - MINUTE);
+    let mut second = restart(&bench, &mut first, 2);
+    // The clock passes the times of that base and those logs for a second time.
+    for minute in 0..65 {
+        second.write();
+        bench.run_in_steps(MINUTE, 1000, [&mut second]);
+        let (catalog, mut length) = (Catalog::read(&bench.store).expect("an archive"), Length(0));
+        let shard = plan(&bench.store, &catalog, Point::Latest, None).expect("a plan").shards.remove(0);
+        shard.restore(&bench.store, &shard.base_info(&bench.store).expect("a base"), &mut length, &|_| ()).unwrap();
+        assert_eq!(length.0, second.node.journal.end().0, "after {minute} minutes");
+        let earlier = plan(&bench.store, &catalog, unreliable, None).expect("a plan").shards.remove(0);
+        assert!(minute > 40 || earlier.latest > bench.now(), "a restore can warn of the future times");
+    }
 }
 
 #[test]
