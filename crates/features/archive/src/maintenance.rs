@@ -98,7 +98,8 @@ impl Maintenance {
         let (now, monotonic, period) = (self.clock.read(time), time.1, policy.retention);
         let (needs_room, status) = (self.is_base_due(archiver, time, policy), archiver.status());
         let mut keeper = status.keeper.filter(|it| monotonic >= it.probation_end)?;
-        keeper.epoch = keeper.epoch.max(status.epoch);
+        // The status has an epoch from the first log on.
+        (keeper.epoch, keeper.has_log) = (keeper.epoch.max(status.epoch), status.epoch > 0);
         let jumped = Some(time.0 - now).filter(|jumped| *jumped > AHEAD_MS);
         let inputs = Some((keeper.clone(), status.base, period, jumped.is_some()));
         let is_early = monotonic < self.expires_at || monotonic < self.rests_until && !needs_room;

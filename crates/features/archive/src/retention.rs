@@ -2,10 +2,11 @@
 //!
 //! A history is *live* if it is the current one or has a log in the retention window. It keeps its newest base from before the window,
 //! and everything after that base. Nothing else is kept. Without any such base nothing is deleted: after a long stop, the old history
-//! may be the only good backup.
+//! may be the only good backup. While the current history cannot store a log, the newest others count as live in its place.
 //!
 //! The decision needs the bases and the last log of each history. Other logs are listed only to be deleted.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::catalog::{self, History, Shard};
@@ -28,6 +29,8 @@ pub(crate) struct Keeper {
     pub probation_end: i64,
     /// The time of the `ARCHIVE TAKEOVER` that it comes from.
     pub takeover: Option<i64>,
+    /// Whether it has stored a log since it began.
+    pub has_log: bool,
 }
 
 impl Keeper {
@@ -40,6 +43,7 @@ impl Keeper {
             since: monotonic,
             probation_end: monotonic + i64::from(claim.probation_ms),
             takeover: (claim.reason == Reason::Takeover).then_some(claim.since),
+            has_log: false,
         }
     }
 
@@ -63,7 +67,12 @@ impl Keeper {
         // By history, the base from which on it is needed.
         let mut needed = BTreeMap::<&str, Base>::new();
         let (mut is_covered, mut usable) = (false, BTreeMap::new());
-        for (id, _) in shard.histories.iter().filter(|(id, it)| **id == self.id || it.end() >= cutoff) {
+        let mut newest_first = Vec::from_iter(&shard.histories);
+        newest_first.sort_by_key(|(id, it)| (**id != self.id, Reverse(it.end())));
+        for (id, it) in newest_first {
+            if *id != self.id && it.end() < cutoff && (is_covered || self.has_log) {
+                break;
+            }
             let (lineage, mut older, mut anchor) = (shard.lineage(id), shard.bases(id), Base { offset: 0, time: 0 });
             older.sort_by_key(|(_, base)| *base);
             for (history, base) in older.into_iter().rev().filter(|(_, base)| base.time < cutoff) {

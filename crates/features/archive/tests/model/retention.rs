@@ -143,6 +143,27 @@ fn a_full_store_is_cleaned_even_by_a_server_that_cannot_store_its_claim() {
 }
 
 #[test]
+fn a_store_that_was_full_during_several_restarts_is_cleaned() {
+    let (bench, mut server, early) = aged();
+    let last = Point::Time(server.node.archiver.status().until);
+    *bench.store.health.lock() = Health::Full(bench.count(""));
+    server.retention = 30 * DAY;
+    // The archive never learns of history 2, so it cannot tell that history 3 continues the first.
+    for number in [2, 3] {
+        server.write();
+        server = restart(&bench, &mut server, number);
+        bench.run_in_steps(2 * DAY, HOUR, [&mut server]);
+    }
+    assert_eq!(bench.follows(early), Ok(1));
+    server.retention = DAY;
+    bench.run(1, [&mut server]);
+    assert!(bench.follows(early).is_err());
+    assert_eq!(bench.follows(last), Ok(1));
+    bench.run(10, [&mut server]);
+    assert!(server.is_writer(), "{:?}", server.error);
+}
+
+#[test]
 fn the_last_restorable_base_outlasts_a_store_that_stays_full() {
     let (bench, mut first, _) = aged();
     let last = Point::Time(first.node.archiver.status().until);
