@@ -237,11 +237,13 @@ impl Writer {
             // Nothing suggests a failure, so a file that can be neither checked nor copied must not stop the service.
             None => matches!(relocate(self), Err(AofError::Disk(error)) if !error.is_device_error()),
         };
-        if is_trusted && !self.is_lost() && self.reopen().is_ok() {
+        // A move that has failed may have renamed the file, and not synced that.
+        let has_durable_name = !self.is_replaced || self.platform.disk.sync_folder(&self.dir).is_ok();
+        if is_trusted && has_durable_name && !self.is_lost() && self.reopen().is_ok() {
             self.unsynced = Unsynced::Written;
         } else if self.unsynced != Unsynced::Written {
             self.platform.warning(format!(
-                "The disk may lack the end of {}, as after a failed fsync. Writes wait until it is copied to a new file",
+                "The disk may lack the end of {}, as after a failed fsync. It will be copied to a new file",
                 path.display()
             ));
         }
