@@ -29,6 +29,20 @@ fn sentinels_find_each_other_and_the_replicas() {
 }
 
 #[test]
+fn a_replica_is_read_once_and_written_once() {
+    let listed = [1, 2, 2].map(|number| format!("sentinel known-replica mymaster {} 6379\n", host(number))).concat();
+    let mut it = Universe::new(1, &(FILE.replace("6379 2", "6379 1") + &listed), 1).with_servers(1);
+    it.start_all();
+    it.run(3_000);
+    it.kill(1);
+    it.run_until(30_000, |it| {
+        let file = String::from_utf8_lossy(&it.nodes[0].file).into_owned();
+        assert_eq!(file.matches("known-replica").count(), 1, "{file}");
+        it.any_heard("+switch-master", 0)
+    });
+}
+
+#[test]
 fn a_dead_process_is_replaced_within_seconds_and_comes_back_as_a_replica() {
     let mut it = settled(2);
     it.server(2).offset = 200;

@@ -114,9 +114,9 @@ fn put_group(lines: &mut Lines, sentinel: &Sentinel, group: &Group) {
     lines.put("config-epoch", text!(name, " ", group.config_epoch));
     lines.put("leader-epoch", text!(name, " ", group.leader_epoch));
     let former = &sentinel.primary_of(group.id).addr;
-    for replica in group.replicas.values().map(|id| &sentinel.instance(*id).addr) {
-        // While a failover ends, the promoted replica is the primary already, and the former one a replica.
-        let replica = if replica.same(primary) { former } else { replica };
+    // While a failover ends, the promoted replica is the primary already, and the former one a replica. A template may list that too.
+    let replicas = group.replicas.values().map(|id| &sentinel.instance(*id).addr).filter(|it| !it.same(former));
+    for replica in replicas.map(|it| if it.same(primary) { former } else { it }) {
         lines.put("known-replica", text!(name, " ", sentinel.names.shown(replica), " ", replica.port));
     }
     for other in group.sentinels.values().map(|id| sentinel.instance(*id)) {

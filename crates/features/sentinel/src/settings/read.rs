@@ -155,8 +155,8 @@ fn read_of_group(
             let id = id?;
             let port = number(port).ok_or(PORT)?;
             let addr = sentinel.names.addr(host, port).map_err(bad_addr)?;
-            let duplicate = Reason::fixed("Duplicate hostname and port for replica.");
-            sentinel.add_replica(id, addr).ok_or(duplicate)?;
+            // Earlier releases, Redis and Valkey can write a replica twice.
+            sentinel.add_replica(id, addr);
         }
         // The oldest form has no run ID, and is of no use.
         ("known-sentinel", [_, _]) => {}
