@@ -30,6 +30,7 @@ pub mod replica;
 pub mod shutdown;
 pub mod snapshot;
 pub mod start;
+pub mod wait;
 
 mod complaint;
 

@@ -153,7 +153,7 @@ pub fn full_sync_loaded(keys: u64, bytes: u64, seconds: f64) -> String {
     format!("Full sync received from the primary: {keys} keys, {bytes} bytes in {seconds:.3} seconds")
 }
 
-pub const PRIMARY_BEHIND: &str = "the primary has restarted with older data than this replica's";
+pub const PRIMARY_BEHIND: &str = "the primary has older data than this replica's";
 pub const PRIMARY_UNRELATED: &str =
     "the server at the primary's address does not have this replica's replication history";
 pub const PRIMARY_FOREIGN: &str = "the server at the primary's address is monitored by other Sentinels";
@@ -163,6 +163,14 @@ pub fn sync_refused(why: &str) -> String {
     format!(
         "Refusing a full sync: {why}. Waiting for the Sentinels to decide. To sync anyway, repeat REPLICAOF on this replica"
     )
+}
+
+pub const SAVING_FIRST: &str =
+    "The primary has other data than this replica. Saving a snapshot to keep in diverged-files before the full sync";
+
+/// `outcome` says where the files are, or why they are not kept.
+pub fn overwritten(outcome: &str) -> String {
+    format!("The primary has unrelated or restored data, so a full sync replaces this replica's. {outcome}")
 }
 
 pub const PRIMARY_LOADING: &str = "the primary is still loading its data";

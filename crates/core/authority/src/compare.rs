@@ -1,4 +1,4 @@
-//! Whether a primary lacks data that a replica has.
+//! Whether a primary lacks data that a replica has, and whether that replica replaces it.
 //!
 //! ```text
 //!   replica at (A, 900)    primary [A]                     the same history
@@ -7,13 +7,19 @@
 //!                          primary [C]                     Unrelated: restarted empty, or another server
 //! ```
 //!
-//! Sentinels, their replicas and cluster replicas all ask [`Dataset::lacks`]. If the logs have diverged, one side loses its
-//! writes either way, and the longer log wins. Expiries and messages do not count towards the primary's length.
+//! If the logs have diverged, [`Dataset::lacks`] prefers the longer one. Expiries and messages do not count towards the primary's length.
+//!
+//! Without a roster, which copy wins is decided once, before the primary's first write. Sentinels, their replicas and cluster replicas
+//! all ask [`Dataset::yields_to`].
 
 use journal::{History, Relation, ReplId, ReplOffset};
 use roster::guesses;
+use roster::weaken::{Rule, is_weak};
 
-use crate::dataset::{Dataset, Origin};
+use crate::dataset::{DataState, Dataset, Origin};
+
+/// How long a primary that loaded no keys stays unsettled after its first write. Otherwise one quick client would cost the dataset.
+pub const GRACE_MS: i64 = 15_000;
 
 /// Why a full sync from a primary would destroy data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,10 +60,46 @@ impl Dataset {
         }
     }
 
-    /// Whether this log has more of the other's previous replication ID than the other has.
-    pub fn continues_past_fork_of(&self, other: &Dataset) -> bool {
-        let Some((own, (id, fork))) = self.log().zip(other.log().and_then(|log| log.second())) else { return false };
-        self.end > fork.0 && own.covers(&id, ReplOffset(fork.0 + 1))
+    /// Whether a replica with more data may still replace this primary. One that does not say so is judged by its age and its writes.
+    pub fn is_unsettled(&self) -> bool {
+        let is_unwritten = match self.fork {
+            Some(fork) => self.data_end.unwrap_or(self.end) <= fork,
+            None => self.keys == 0,
+        };
+        let is_young = self.uptime_ms.is_some_and(|uptime| uptime < GRACE_MS);
+        let is_unsettled = self.state.map_or(is_young || is_unwritten, |state| state != DataState::Settled);
+        is_unsettled || self.has_roster || is_weak(Rule::Settle)
+    }
+
+    /// Why `replica` replaces this primary, if it does.
+    pub fn yields_to(&self, replica: &Dataset) -> Option<Loss> {
+        let loss = self.is_unsettled().then(|| self.lacks(replica))??;
+        let yields = match (self.state, self.log().zip(replica.log())) {
+            _ if self.has_roster || is_weak(Rule::Settle) => true,
+            // It has accepted this primary before.
+            (_, Some((own, theirs))) if theirs.includes(&own.id) => false,
+            // After a restore the replicas have restarted too. One that has kept running has the live data.
+            (Some(DataState::Edited), _) => replica.was_linked,
+            _ if self.origin == Origin::Empty => true,
+            // Its files have no replication ID, and it cannot say whether they were cut.
+            (None, _) if self.fork.is_none() => true,
+            // Being unsettled is not enough: an abandoned replica would win at the next restart of the site.
+            (_, logs) => logs.is_some_and(|(own, theirs)| {
+                let theirs = theirs.previous().filter(|_| replica.origin == Origin::Unverified).unwrap_or(theirs);
+                let loaded = self.data_end.unwrap_or(self.end).min(self.fork.unwrap_or(self.end));
+                own.compare(ReplOffset(loaded), &theirs, ReplOffset(replica.end)) == Relation::Behind
+            }),
+        };
+        yields.then_some(loss)
+    }
+
+    /// Whether a full sync from this primary replaces the keys of `replica` with unrelated or edited data. After a failover it does not.
+    pub fn overwrites(&self, replica: &Dataset) -> bool {
+        let has_id_of = |one: &Dataset, other: &Dataset| {
+            other.history.iter().any(|id| one.history.contains(id) || one.descends_from(id))
+        };
+        let is_related = has_id_of(self, replica) || has_id_of(replica, self);
+        !self.has_roster && (!is_related || self.state == Some(DataState::Edited)) && self.lacks(replica).is_some()
     }
 
     /// Whether the chain has this replication ID.
@@ -110,6 +152,31 @@ mod tests {
         ] {
             assert_eq!((primary.lacks(&running), primary.lacks(&restarted)), (loss, loss), "{primary:?}");
             assert_eq!(primary.lacks(&server("a", -2, 900, 0, "")), None, "a replica without keys has nothing to lose");
+        }
+    }
+
+    #[test]
+    fn only_an_unsettled_primary_yields_and_only_if_it_has_nothing_of_its_own() {
+        let replica =
+            |down_since: i64| server("a", -2, 900, 10, &format!("master_link_down_since_seconds:{down_since}"));
+        let state = |state: &str, origin: &str| format!("master_data_state:{state}\r\nmaster_repl_origin:{origin}");
+        let legacy = |uptime: u64| format!("uptime_in_seconds:{uptime}\r\nrdb_last_load_keys_loaded:5");
+        // Whether it yields to a running replica, and to a restarted one, and whether a sync keeps the replica's files.
+        for (primary, expected) in [
+            (server("c", -2, 5000, 9, &state("unsettled", "empty")), [true, true, true]),
+            (server("c", -2, 5000, 9, &state("settled", "empty")), [false, false, true]),
+            (server("ba", 400, 400, 5, &state("unsettled", "loaded")), [true, true, false]),
+            (server("ba", 400, 500, 5, &state("settled", "loaded")), [false, false, false]),
+            (server("dc", 400, 400, 5, &state("unsettled", "loaded")), [false, false, true]),
+            (server("ba", 400, 400, 5, &state("edited", "loaded")), [true, false, true]),
+            (server("c", -2, 0, 5, &state("edited", "loaded")), [true, false, true]),
+            (server("ba", 400, 500, 5, &legacy(14)), [true, true, false]),
+            (server("ba", 400, 500, 5, &legacy(15)), [false, false, false]),
+            (server("ba", 400, 400, 5, &legacy(99)), [true, true, false]),
+            (server("dc", 400, 500, 5, "durability_state:outside"), [true, true, false]),
+        ] {
+            let [running, restarted] = [3, -1].map(|down_since| primary.yields_to(&replica(down_since)).is_some());
+            assert_eq!([running, restarted, primary.overwrites(&replica(3))], expected, "{primary:?}");
         }
     }
 

@@ -14,6 +14,26 @@ pub struct Watcher {
     pub route: Option<(IpAddr, SocketAddr)>,
 }
 
+/// `master_data_state`: whether a replica with more data may still replace a primary.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DataState {
+    Settled,
+    /// It has restarted, and has not acknowledged a write since. If it loaded no keys, not for 15 seconds.
+    Unsettled,
+    /// It is unsettled, and has loaded other files than it left.
+    Edited,
+}
+
+impl DataState {
+    pub fn name(self) -> &'static str {
+        match self {
+            DataState::Settled => "settled",
+            DataState::Unsettled => "unsettled",
+            DataState::Edited => "edited",
+        }
+    }
+}
+
 /// A server's data set. Fields that INFO lacks keep their defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Dataset {
@@ -34,6 +54,12 @@ pub struct Dataset {
     pub is_cache: bool,
     /// It has the list of a group.
     pub has_group: bool,
+    /// It has a group or `durability replicated`, so a roster decides which copy is complete.
+    pub has_roster: bool,
+    /// Only a primary without a roster reports it, since 0.9.0.
+    pub state: Option<DataState>,
+    /// It is a replica that has had a link since it started.
+    pub was_linked: bool,
     /// The other fields are not final yet.
     pub loading: bool,
     /// It is a primary that holds writes until its role is confirmed.
@@ -67,7 +93,14 @@ impl Dataset {
                 b"loading" => it.loading = value == b"1",
                 b"aof_enabled" => hints.has_aof = value == b"1",
                 b"rdb_enabled" => may_save = value != b"0",
-                b"group_state" => it.has_group = true,
+                b"group_state" => (it.has_group, it.has_roster) = (true, true),
+                b"durability_state" => it.has_roster |= value != b"off",
+                b"master_link_status" => it.was_linked = true,
+                b"master_link_down_since_seconds" => it.was_linked = value != b"-1",
+                b"master_data_state" => {
+                    let all = [DataState::Settled, DataState::Unsettled, DataState::Edited];
+                    it.state = all.into_iter().find(|state| state.name().as_bytes() == value);
+                }
                 b"archive_state" => has_archive = true,
                 b"rdb_last_load_keys_loaded" => hints.has_loaded_keys = number(value).is_some_and(|keys| keys > 0),
                 b"rdb_last_load_keys_expired" => hints.has_loaded_expired_keys = value != b"0",
@@ -101,11 +134,6 @@ impl Dataset {
         it
     }
 
-    /// The uptime, if a low offset of this server shows that it has lost data. It does not if keys were loaded without one.
-    pub fn comparable_uptime_ms(&self) -> Option<i64> {
-        self.uptime_ms.filter(|_| self.origin == Origin::Empty || self.fork.is_some())
-    }
-
     /// Whether the process was certainly running `span_ms` ago. INFO counts whole seconds.
     pub fn is_older_than(&self, span_ms: i64) -> bool {
         self.uptime_ms.is_some_and(|uptime| uptime > span_ms + 2_000)
@@ -133,16 +161,6 @@ fn parsed<T: std::str::FromStr>(field: &[u8], name: &[u8]) -> Option<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn an_outdated_replica_defers_to_a_primary_that_loaded_keys_without_an_offset() {
-        let uptime =
-            |more: &str| Dataset::parse(format!("uptime_in_seconds:2\r\n{more}\r\n").as_bytes()).comparable_uptime_ms();
-        assert_eq!(uptime("aof_enabled:1\r\nsecond_repl_offset:-1\r\ndb0:keys=6,expires=0"), None);
-        assert_eq!(uptime("rdb_last_load_keys_loaded:6\r\nsecond_repl_offset:-1"), None);
-        assert_eq!(uptime("rdb_last_load_keys_loaded:6\r\nsecond_repl_offset:401"), Some(2000));
-        assert_eq!(uptime("aof_enabled:1\r\nsecond_repl_offset:-1"), Some(2000));
-    }
 
     #[test]
     fn watchers_are_read_with_and_without_a_route() {

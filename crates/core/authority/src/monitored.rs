@@ -8,7 +8,7 @@
 //!   it has stalled    ─┼─► writes wait ─┼─ REPLICAOF                                              ─► a replica
 //!   another is named  ─┘                └─ no Sentinel is heard                                   ─► writes continue
 //!
-//!   it has just restarted, and a replica has newer data ─► stale: writes wait, syncs are refused, Sentinels get an error for PING
+//!   it is unsettled, and a replica claims more data ─► stale: writes wait, syncs are refused, Sentinels get an error for PING
 //! ```
 //!
 //! Sentinels of every make publish hellos and count that error as no answer, so this works with those of Redis and Valkey too.
@@ -20,6 +20,7 @@
 //! Times are milliseconds on the monotonic clock.
 
 mod memory;
+mod settlement;
 mod trust;
 
 use std::net::{IpAddr, SocketAddr};
@@ -27,21 +28,22 @@ use std::net::{IpAddr, SocketAddr};
 use journal::{History, ReplId, ReplOffset};
 
 use self::memory::{Memory, Outcome, Watcher};
+pub use self::settlement::{Activity, Start};
+use self::settlement::{Refusers, Unsettled};
 use self::trust::Trust;
 pub use self::trust::{Own, Refusal};
-use crate::dataset::Origin;
+use crate::compare::GRACE_MS;
+use crate::dataset::{DataState, Origin};
 use crate::hello::Hello;
 
-/// For how long after its start a primary accepts that a replica has newer data. Later only the Sentinels decide.
-const YOUNG_MS: i64 = 15_000;
 /// How long Sentinels take to reconnect to a restarted server.
 const RECONNECT_MS: i64 = 1_200;
 /// How long PING fails after the last claim. Redis Sentinel does not reconfigure a server that it sees as down.
 const DOWN_MS: i64 = 3_000;
 /// How long writes wait after the last claim, which covers the time from a promotion to this server's reconfiguration.
 const CLAIM_MS: i64 = 20_000;
-/// How long Sentinels get to replace a stale primary. After that it continues, and replicas that still hear hellos accept it.
-const FAILOVER_MS: i64 = 120_000;
+/// How long Sentinels get to replace a stale primary. After that it continues.
+pub const FAILOVER_MS: i64 = 120_000;
 
 /// Whether a primary holds writes back.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -63,7 +65,7 @@ pub enum Admission {
     Yes,
     /// It may not.
     No,
-    /// It may not, and its offset counts as a [`Monitored::claim`].
+    /// It may not, and its offset counts as a claim, as in [`Monitored::refused_by`].
     Claim,
 }
 
@@ -86,6 +88,8 @@ pub struct Monitored {
     origin: Origin,
     /// When this process began to serve as a primary that no command has confirmed.
     started: Option<i64>,
+    unsettled: Option<Unsettled>,
+    refusers: Refusers,
     /// The first and the last claim of a replica to have newer data.
     claims: Option<(i64, i64)>,
     /// The guard has been seen raised, so its absence means that a command has lifted it.
@@ -138,7 +142,7 @@ impl Monitored {
 
     /// This primary has loaded an AOF that was cut or edited. It has lost its replication ID, but not because it never recorded one.
     pub fn loaded_altered(&mut self) {
-        self.origin = Origin::Loaded;
+        (self.origin, self.unsettled) = (Origin::Loaded, Some(Unsettled::edited()));
     }
 
     /// The server has loaded its files. `is_empty`: see [`Origin::Empty`]. `is_untracked`: from an AOF without a replication ID.
@@ -150,16 +154,6 @@ impl Monitored {
             Origin::Unverified => Origin::Unverified,
             _ => Origin::Loaded,
         };
-    }
-
-    /// The server starts to serve, with the name and text of its file if there is one. Returns whether writes have to wait.
-    pub fn start(&mut self, now: i64, is_primary: bool, file: Option<(Vec<u8>, Vec<u8>)>) -> bool {
-        self.started = is_primary.then_some(now);
-        if let Some((name, text)) = file {
-            self.memory.load(now, name, text, is_primary);
-        }
-        self.is_holding = self.memory.waits();
-        self.is_holding
     }
 
     /// The link to a primary is up, so the data have that primary's replication ID.
@@ -181,7 +175,7 @@ impl Monitored {
     /// `REPLICAOF` has confirmed the current role.
     pub fn role_confirmed(&mut self, now: i64) {
         self.release(now, None);
-        self.started = None;
+        (self.started, self.unsettled) = (None, None);
     }
 
     /// The server has a new role, or another primary.
@@ -207,13 +201,6 @@ impl Monitored {
         is_replaced
     }
 
-    /// A replica reports that it has data which this primary lacks. Returns true if that makes the primary stale.
-    pub fn claim(&mut self, now: i64) -> bool {
-        let is_first = self.claims.is_none() && self.is_young(now);
-        self.claims = self.claims.map(|(first, _)| (first, now)).or(is_first.then_some((now, now)));
-        is_first
-    }
-
     /// Whether a replica may sync. `position` is that of a replica that does not verify its primary itself, as Redis and Valkey do not.
     pub fn admits_sync(
         &self,
@@ -228,7 +215,9 @@ impl Monitored {
             Some((former, _)) => id == former,
             None => self.origin == Origin::Empty,
         });
-        let is_suspect = is_ahead && (is_stale || self.is_young(now));
+        // Such a replica does not say whether it has restarted, or an operator has sent it here.
+        let may_claim = self.is_young(now) && (self.memory.has_roster || self.state() == DataState::Unsettled);
+        let is_suspect = is_ahead && (is_stale || may_claim);
         if is_suspect && (is_stale || self.has_sentinels() || has_sentinel_client()) {
             return Admission::Claim;
         }
@@ -243,7 +232,7 @@ impl Monitored {
         match age {
             _ if self.claims.is_some() => Contact::Unconfirmed,
             Some(0..RECONNECT_MS) => Contact::Possible,
-            Some(0..YOUNG_MS) if !self.has_sentinels() && has_sentinel_client() => Contact::Unconfirmed,
+            Some(0..GRACE_MS) if !self.has_sentinels() && has_sentinel_client() => Contact::Unconfirmed,
             _ => Contact::Settled,
         }
     }
@@ -304,7 +293,7 @@ impl Monitored {
     }
 
     fn is_young(&self, now: i64) -> bool {
-        self.started.is_some_and(|started| now - started < YOUNG_MS)
+        self.started.is_some_and(|started| now - started < GRACE_MS)
     }
 
     fn release(&mut self, now: i64, outcome: Option<Outcome>) {

@@ -516,6 +516,7 @@ impl Cluster {
     }
 
     /// Whether a full sync from the primary, which is at this offset, may replace the data. If not, an election starts.
+    /// True if this replica has synced from that primary before.
     ///
     /// # Errors
     /// The reason, for the log.
@@ -523,10 +524,10 @@ impl Cluster {
         &mut self,
         now: Now,
         offset: u64,
-        uptime_ms: Option<i64>,
+        precedence: crate::Precedence,
         out: &mut Outbox,
-    ) -> Result<(), String> {
-        self.turn(now, out, |cluster, t| cluster.check_full_sync(t, offset, uptime_ms))
+    ) -> Result<bool, String> {
+        self.turn(now, out, |cluster, t| cluster.check_full_sync(t, offset, precedence))
     }
 
     /// The slots in which keys were found after loading, or after becoming a primary ([`Action::Lead`]). Those that

@@ -75,4 +75,5 @@ pub use newtypes::{Slot, SlotSet};
 pub use node::Announced;
 pub use recovery::Loaded;
 pub use turn::Now;
+pub use upstream::Precedence;
 pub use view::{NodeIndex, View, ViewNode};

@@ -8,7 +8,8 @@
 //! ```
 //!
 //! A lower offset means lost data only if the primary is the node that this replica was last in sync with, under the same
-//! config epoch. After a failover the new primary may rightly have less than a sibling.
+//! config epoch. After a failover the new primary may rightly have less than a sibling. The replica then replaces it only if it
+//! [yields](authority::dataset::Dataset::yields_to), and only once it holds its writes.
 //!
 //! The time of the last sync is kept in `nodes.conf`, so that a restarted replica is electable for as long as
 //! `cluster-replica-validity-factor` allows. Redis never elects one.
@@ -27,6 +28,21 @@ use newtypes::UnixMillis;
 const PROOF_MS: i64 = 1500;
 /// How many times per validity period the time of the last sync is written to `nodes.conf`.
 const SAVES_PER_VALIDITY: i64 = 4;
+
+/// What a primary's `INFO` says about a replica with more data.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Precedence {
+    /// The primary forbids `INFO`, or has a roster and this uptime. The replica replaces it if its data or that start are recent.
+    Recent(Option<i64>),
+    /// The primary has settled, so the replica syncs.
+    Settled,
+    /// The replica syncs, unless it has already begun to replace the primary.
+    Primary,
+    /// The replica refuses to sync, and waits until its claim holds the primary's writes.
+    Claim,
+    /// The replica replaces the primary.
+    Replica,
+}
 
 /// What a replica knows about its data in relation to its primary.
 #[derive(Clone, Copy, Default, Debug)]
@@ -180,14 +196,9 @@ impl Cluster {
         Ok(())
     }
 
-    /// Checks the offset of the primary before its data set replaces this replica's.
-    pub(crate) fn check_full_sync(
-        &mut self,
-        t: &mut Turn<'_>,
-        offset: u64,
-        uptime_ms: Option<i64>,
-    ) -> Result<(), String> {
-        let Some(primary) = self.my_primary() else { return Ok(()) };
+    /// Checks the offset of the primary before its data set replaces this replica's. Returns whether it has synced from that primary before.
+    pub(crate) fn check_full_sync(&mut self, t: &mut Turn<'_>, offset: u64, first: Precedence) -> Result<bool, String> {
+        let Some(primary) = self.my_primary() else { return Ok(false) };
         let (node, mine) = (&self.nodes[primary], self.replication.data_offset);
         let has_less = offset < mine;
         if self.recovery.is_loading() && has_less {
@@ -195,13 +206,22 @@ impl Cluster {
         }
         let is_same_history =
             matches!(self.upstream.synced, Synced::WithPrimary(_, epoch) if epoch == node.config_epoch);
-        // A primary that has served for long without this replica has newer data, whatever the offsets say.
-        let has_just_started = uptime_ms.zip(self.validity_ms()).is_some_and(|(uptime, validity)| uptime < validity);
-        let is_recent = self.is_primary_behind() || has_just_started || !self.is_too_old(t.now);
-        let refuses = has_less && node.votes() && is_same_history && is_recent;
-        self.upstream.behind = refuses.then_some(node.config_epoch);
-        self.todo.failover |= refuses;
-        if refuses { Err(text::primary_behind(&self.called(primary), offset, mine)) } else { Ok(()) }
+        let is_loss = has_less && node.votes() && is_same_history;
+        let replaces = match first {
+            Precedence::Recent(uptime_ms) => {
+                let has_just_started = uptime_ms.zip(self.validity_ms()).is_some_and(|(uptime, limit)| uptime < limit);
+                self.is_primary_behind() || has_just_started || !self.is_too_old(t.now)
+            }
+            Precedence::Settled => false,
+            Precedence::Primary | Precedence::Claim => self.is_primary_behind(),
+            Precedence::Replica => true,
+        };
+        self.upstream.behind = (is_loss && replaces).then_some(node.config_epoch);
+        self.todo.failover |= is_loss && replaces;
+        match is_loss && (replaces || first == Precedence::Claim) {
+            true => Err(text::primary_behind(&self.called(primary), offset, mine)),
+            false => Ok(is_same_history),
+        }
     }
 
     /// How old the data of an electable replica may be; `None` without a limit.

@@ -1,10 +1,11 @@
 //! Shares [`Monitored`], what this server knows of its Sentinels, between threads.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use authority::hello::Hello;
 use authority::monitored::Monitored;
+use journal::{History, ReplOffset};
 use parking_lot::Mutex;
 use platform::{Host, LogLevel};
 use session::{ClientInfo, Flag};
@@ -19,6 +20,10 @@ pub struct Watched {
     heartbeat: AtomicI64,
     /// The pass of the disk thread that writes the file.
     pub(crate) save_pass: AtomicU64,
+    /// The last `CLIENT PAUSE` came from a Sentinel.
+    pub(crate) is_paused_by_sentinel: AtomicBool,
+    /// Why writes wait, as it was last logged.
+    pub(crate) logged_wait: Mutex<Option<String>>,
     /// [`Watched::reported`] plus one, so that the default holds no reply.
     unreported_from: AtomicU64,
 }
@@ -90,7 +95,12 @@ pub(crate) fn file_name(control: &Control) -> Vec<u8> {
     }
 }
 
+/// Names the data of a log that ends at `end`, whichever unused IDs restarts have added.
+pub(crate) fn position(history: &History, end: ReplOffset) -> String {
+    format!("{} {end}", history.last_written(end))
+}
+
 /// Whether a client has the name that Sentinels give their connections.
-pub(crate) fn is_sentinel(info: &ClientInfo) -> bool {
+pub fn is_sentinel(info: &ClientInfo) -> bool {
     info.texts.lock().name.starts_with(b"sentinel-")
 }

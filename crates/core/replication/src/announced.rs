@@ -8,6 +8,9 @@ use keyspace::RdbFeatures;
 /// The `REPLCONF capa` with which a replica tells a restarted primary that it has newer data.
 pub const NEWER_DATA: &[u8] = b"newer-data";
 
+/// The `REPLCONF capa` of a replica that refuses to sync without such a claim. Both let the primary's Sentinels find the replica.
+pub const SYNC_REFUSED: &[u8] = b"sync-refused";
+
 /// The `REPLCONF capa` of a replica with `shared-config yes`.
 pub(crate) const SHARED_CONFIG: &[u8] = b"shared-config";
 

@@ -40,7 +40,7 @@ pub use self::receiver::{DRAIN_BYTES, HANDOVER_MS, Next, Receiver};
 pub use self::silence::Inquiry;
 use self::silence::Silence;
 use crate::link::{Action, Link, Settings};
-use crate::{LinkStage, NEWER_DATA, Replication, Target};
+use crate::{LinkStage, Replication, Target};
 
 /// How often [`Follower::poll`] is to be called while connected, in ms.
 pub const PATIENCE_MS: u64 = 50;
@@ -306,8 +306,8 @@ impl<'s, L: Local> Follower<'s, L> {
                 Action::Log(text) => self.note(text),
                 Action::Probed(replies) => {
                     let verdict = self.local.verify(&replies);
-                    if let Err(LinkError::Untrusted { is_stale: true, .. }) = verdict {
-                        send(line, &[b"REPLCONF", b"capa", NEWER_DATA])?;
+                    if let Err(LinkError::Untrusted { notice: Some(notice), .. }) = verdict {
+                        send(line, &[b"REPLCONF", b"capa", notice])?;
                     }
                     verdict?;
                     let mut next = Vec::new();

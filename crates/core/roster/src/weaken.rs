@@ -93,12 +93,28 @@ pub enum Rule {
     Base,
     /// A primary serves a partial sync from its AOF although a digest does not match.
     Digest,
+    /// Sentinel's rule 1: a primary takes writes right after a stall.
+    Hold,
+    /// Sentinel's rule 2: a replica with a longer log replaces any primary.
+    Settle,
+    /// Sentinel's rule 3: no silent or loading replica is waited for.
+    AwaitReplica,
+    /// Sentinel's rule 4: a replica goes on refusing a settled primary.
+    EndRefusal,
+    /// Sentinel's rule 5: a restored snapshot counts as lost data.
+    Restore,
+    /// Sentinel's rule 6: a primary does not list the replicas that refuse it.
+    Discover,
+    /// Sentinel's rule 7: a rebuilt host is foreign.
+    Rebuilt,
+    /// Sentinel's rule 8: an empty replica is promoted.
+    PromoteEmpty,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number. Further ways to weaken one add a multiple of 100.
-    pub const NUMBERED: [(u8, Rule); 44] = [
+    pub const NUMBERED: [(u8, Rule); 52] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -128,6 +144,14 @@ impl Rule {
         (40, Rule::Apply),
         (41, Rule::Base),
         (42, Rule::Digest),
+        (51, Rule::Hold),
+        (52, Rule::Settle),
+        (53, Rule::AwaitReplica),
+        (54, Rule::EndRefusal),
+        (55, Rule::Restore),
+        (56, Rule::Discover),
+        (57, Rule::Rebuilt),
+        (58, Rule::PromoteEmpty),
         (101, Rule::Seats),
         (102, Rule::Half),
         (103, Rule::Keep),

@@ -26,8 +26,11 @@
 //! An unknown history alone is innocent: a member that restarted empty has one until it has synced. Such a server receives orders
 //! but no hellos, which would introduce this Sentinel to another deployment if it turns out to be foreign. A new, empty server at a
 //! member's address cannot be told from that member. The primary's address is judged in [`crate::succession`].
+//!
+//! A rebuilt host is watched only by its own, new Sentinel. It is ours if both have known addresses, and the server has started empty.
 
 use newtypes::LogLevel;
+use roster::weaken::{Rule, is_weak};
 
 use crate::address::Addr;
 use crate::dataset::Origin;
@@ -68,7 +71,7 @@ impl Sentinel {
             return !is_ours;
         }
         if !group.is_outside(&instance.data.history) {
-            return group.chain.is_empty() && self.lists_only_others(instance);
+            return group.chain.is_empty() && self.lists_only_others(instance) && !self.is_listed_refuser(instance);
         }
         instance.claimed_at.is_some_and(|at| self.now - at < CLAIM)
             || self.claimed_by_another(group.id, &instance.addr, &instance.data.history).is_some()
@@ -78,7 +81,7 @@ impl Sentinel {
     /// Whether a server shows that it is not a member that has restarted.
     pub(crate) fn is_stranger(&self, id: InstanceId) -> bool {
         let server = self.instance(id);
-        if self.is_member(server) || self.lists_us(server) {
+        if self.is_member(server) || self.lists_us(server) || self.is_listed_refuser(server) {
             return false;
         }
         let is_known = |(host, port): &(Vec<u8>, i64)| self.is_in_group(server.group, host, *port);
@@ -98,13 +101,54 @@ impl Sentinel {
             || server.identity.member.as_ref().is_some_and(|(runid, _)| server.runid.as_ref() == Some(runid))
     }
 
-    /// Whether a server remembers being watched by a Sentinel of this group. Until this Sentinel has met another,
-    /// those that the primary listed before a restart count too.
+    /// Whether a server remembers being watched by a Sentinel of this group.
     pub(crate) fn lists_us(&self, server: &Instance) -> bool {
-        let Group { sentinels, succession, .. } = self.group(server.group);
-        let was_listed = |id| sentinels.is_empty() && server.is_primary() && succession.watchers.contains(id);
+        let Group { sentinels, trusted, .. } = self.group(server.group);
         let mut ids = server.data.watchers.iter().map(|watcher| &watcher.id);
-        ids.any(|id| *id == self.myid || sentinels.contains_key(id) || was_listed(id))
+        ids.any(|id| *id == self.myid || sentinels.contains_key(id) || trusted.contains(id))
+    }
+
+    /// An unknown Sentinel at `sender` names `primary`. If the two are a rebuilt host, that Sentinel is trusted from now on.
+    pub(crate) fn note_rebuilt_host(
+        &mut self,
+        id: GroupId,
+        runid: &[u8],
+        sender: &Addr,
+        primary: &Addr,
+        out: &mut Outbox,
+    ) {
+        let group = self.group(id);
+        let is_new = !group.sentinels.contains_key(runid) && !group.trusted.iter().any(|known| known == runid);
+        let is_known_address = group.sentinels.values().any(|id| self.instance(*id).addr.same(sender));
+        let is_rebuilt = |server: &&Instance| {
+            server.addr.same(primary)
+                && self.is_identified(server.id)
+                && server.data.origin == Origin::Empty
+                && !server.identity.predates
+                && server.listed.iter().all(|(host, port)| self.is_in_group(id, host, *port))
+        };
+        let server = group.replicas.values().chain([&group.primary]).map(|id| self.instance(*id)).find(is_rebuilt);
+        let is_ours = is_new && is_known_address && self.member.is_none() && !is_weak(Rule::Rebuilt);
+        if let Some(server) = server.map(|it| it.id).filter(|_| is_ours) {
+            self.group_mut(id).trust(runid);
+            self.send_info(server, out);
+        }
+    }
+
+    /// Whether a list of replicas in an INFO has this server.
+    pub(crate) fn is_among(&self, server: &Instance, list: &[(Vec<u8>, i64)]) -> bool {
+        list.iter().any(|(host, port)| i64::from(server.addr.port) == *port && self.names.is_at(&server.addr, host))
+    }
+
+    /// Whether a replica takes the primary for its own, restarted, and refuses to sync. It may list only former Sentinels.
+    fn is_listed_refuser(&self, server: &Instance) -> bool {
+        let primary = self.primary_of(server.group);
+        server.refuses_since.is_some() && primary.data.state.is_some() && self.is_among(server, &primary.listed)
+    }
+
+    /// Whether the primary holds its writes for this replica.
+    pub(crate) fn is_claimant(&self, server: &Instance) -> bool {
+        self.is_among(server, &self.primary_of(server.group).claimants)
     }
 
     /// Whether a server is watched by Sentinels, but by none of this group. A Sentinel that knows no others cannot say.
@@ -153,7 +197,8 @@ impl Sentinel {
             }
             false if group.place_in_chain(&server.data.history).is_some() => true,
             false => {
-                !server.foreign && !self.follows_outsider(server) && (self.is_member(server) || self.lists_us(server))
+                let is_known = self.is_member(server) || self.lists_us(server) || self.is_listed_refuser(server);
+                !server.foreign && !self.follows_outsider(server) && is_known
             }
         };
         self.is_identified(id) && is_ours

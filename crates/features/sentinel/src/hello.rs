@@ -25,6 +25,7 @@ use crate::event::{Action, Outbox};
 use crate::instance::{GroupId, Guard, Instance, InstanceId, Kind, Ms, Role};
 use crate::link::Asked;
 use crate::machine::Sentinel;
+use crate::succession::Verdict;
 use crate::text::text;
 
 /// How many Sentinels a group may have.
@@ -41,18 +42,15 @@ impl Sentinel {
     /// Tells one instance who we are and who the primary is.
     pub(crate) fn say_hello(&mut self, id: InstanceId, out: &mut Outbox) {
         let instance = self.instance(id);
-        // A replica that refuses a full sync takes continued hellos as approval of its primary.
-        let would_approve = instance.refuses_since.is_some() && !self.is_refusal_unfounded(id);
+        // A replica that refuses a stranger, or a primary with a roster, takes continued hellos as approval of it.
+        let would_approve = instance.refuses_since.is_some()
+            && (self.group_of(id).succession.verdict == Verdict::Stranger
+                || self.is_durable(instance.group) && !self.is_refusal_unfounded(id));
         if !instance.is_sentinel() && !self.is_our_channel(id) || would_approve {
             return;
         }
         let group = self.group(instance.group);
-        let host = match (&self.announce_ip, self.link(id).local) {
-            (Some(host), _) => host.clone(),
-            (None, Some(ip)) => ip.to_string().into_bytes(),
-            (None, None) => return,
-        };
-        let port = if self.announce_port != 0 { self.announce_port } else { self.own.port };
+        let Some((host, port)) = self.own_address(id) else { return };
         let primary = self.current_primary(instance.group);
         let hello = text!(
             host,
@@ -80,6 +78,12 @@ impl Sentinel {
                 self.group_mut(group).vouched_until = Some(now + VOUCHED);
             }
         }
+    }
+
+    /// The address that this Sentinel announces to an instance.
+    fn own_address(&self, id: InstanceId) -> Option<(Vec<u8>, u16)> {
+        let host = self.announce_ip.clone().or_else(|| Some(self.link(id).local?.to_string().into_bytes()))?;
+        Some((host, if self.announce_port != 0 { self.announce_port } else { self.own.port }))
     }
 
     /// The primary's address, or the promoted replica's once it is known to serve as primary.
@@ -119,6 +123,11 @@ impl Sentinel {
             Ok(hello) => hello,
             Err(why) => return self.ignore_hello(why, payload, out),
         };
+        // A partial resynchronization replays old hellos. This Sentinel's predecessor would raise the majority for good.
+        let own = heard_on.filter(|id| self.instances.contains_key(id)).and_then(|id| self.own_address(id));
+        if own.is_some_and(|(host, port)| host == hello.host && port == hello.port) {
+            return;
+        }
         let named = self.group_named(hello.group);
         if let Some(id) = heard_on.filter(|id| self.instances.get(id).is_some_and(|i| Some(i.group) != named)) {
             self.instance_mut(id).claimed_at = Some(self.now);
@@ -138,6 +147,7 @@ impl Sentinel {
             out.push(Action::Resolve { name: primary.host, port: primary.port });
             return;
         }
+        self.note_rebuilt_host(group, hello.runid, &sender, &primary, out);
         if !self.is_believable(group, &hello, &primary, heard_on) {
             if self.knows_server(group, &primary) {
                 // The next hello is judged again, when the servers have been identified.
@@ -170,13 +180,19 @@ impl Sentinel {
     /// Whether a hello comes from this deployment.
     fn is_believable(&self, id: GroupId, hello: &Hello<'_>, primary: &Addr, heard_on: Option<InstanceId>) -> bool {
         let group = self.group(id);
-        if group.sentinels.contains_key(hello.runid) {
+        let is_forgotten = group.sentinels.is_empty() && group.trusted.iter().any(|known| known == hello.runid);
+        if group.sentinels.contains_key(hello.runid) || is_forgotten {
             return true;
         }
         let mut servers = group.replicas.values().chain([&group.primary]).map(|id| self.instance(*id));
         let named = servers.find(|server| server.addr.same(primary));
-        // A witness that names a lost primary is of this deployment, and its vote is needed to replace that primary.
-        let is_primary_suspect = group.succession.verdict.is_lost() && !self.has_seat(id, hello.runid);
+        // A Sentinel that names a lost primary may belong to a new deployment there, but its vote may be needed to replace that primary.
+        // It is ours if it is a witness, or has reached a replica that has no link to a stale primary.
+        let verdict = group.succession.verdict;
+        let is_unlinked = |server: &Instance| server.is_replica() && !server.primary_link_up && !self.is_durable(id);
+        let is_ours = self.has_seat(id, hello.runid)
+            || verdict == Verdict::Stale && heard_on.and_then(|id| self.instances.get(&id)).is_some_and(is_unlinked);
+        let is_primary_suspect = verdict.is_lost() && !is_ours;
         let is_other = |server: &Instance| server.foreign || server.is_primary() && is_primary_suspect;
         let Some(server) = heard_on.and_then(|id| self.instances.get(&id)).filter(|i| i.group == id) else {
             return named.is_some_and(|named| !is_other(named));

@@ -12,6 +12,8 @@ pub(crate) struct Report {
     pub role: Role,
     /// `slaveN` lines: host and port.
     pub replicas: Vec<(Vec<u8>, i64)>,
+    /// Those of them whose claim holds the primary's writes.
+    pub claimants: Vec<(Vec<u8>, i64)>,
     pub primary_link_down_ms: i64,
     pub primary_host: Option<Vec<u8>>,
     pub primary_port: Option<i64>,
@@ -37,6 +39,7 @@ impl Report {
         let mut report = Report {
             role: Role::Unknown,
             replicas: Vec::new(),
+            claimants: Vec::new(),
             primary_link_down_ms: 0,
             primary_host: None,
             primary_port: None,
@@ -80,7 +83,10 @@ impl Report {
                 }
             }
             _ if name.strip_prefix(b"slave").is_some_and(|n| n.first().is_some_and(u8::is_ascii_digit)) => {
-                self.replicas.extend(replica_line(value).filter(|_| self.replicas.len() < MOST_REPLICAS));
+                let replica = replica_line(value).filter(|_| self.replicas.len() < MOST_REPLICAS);
+                let claims = value.split(|byte| *byte == b',').any(|item| item == b"state=claims");
+                self.claimants.extend(replica.clone().filter(|_| claims));
+                self.replicas.extend(replica);
             }
             _ => {}
         }

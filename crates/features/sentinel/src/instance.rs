@@ -135,12 +135,16 @@ pub(crate) struct Instance {
     pub guard: Guard,
     pub guard_since: Ms,
     pub data: Dataset,
+    /// While it loads, what it reported before that.
+    pub before_load: Option<Dataset>,
     pub identity: Identity,
     pub calls: crate::witness::Calls,
     /// The connection on which the last INFO arrived.
     pub info_conn: Option<ConnId>,
     /// The replicas that its INFO lists: host and port.
     pub listed: Vec<(Vec<u8>, i64)>,
+    /// Those of them whose claim holds its writes.
+    pub claimants: Vec<(Vec<u8>, i64)>,
     pub script_kill_sent: bool,
     /// Since when its INFO asks for a failover because it is shutting down.
     pub stopping_since: Option<Ms>,
@@ -205,10 +209,12 @@ impl Instance {
             hand_over_since: now,
             guard: Guard::Open,
             data: Dataset::default(),
+            before_load: None,
             identity: Identity::default(),
             calls: Default::default(),
             info_conn: None,
             listed: Vec::new(),
+            claimants: Vec::new(),
             script_kill_sent: false,
             stopping_since: None,
             rebooted_since: None,
@@ -317,6 +323,8 @@ pub(crate) struct Group {
     pub vouched_until: Option<Ms>,
     /// Run IDs of processes that started empty at a member's address, newest first. They are no strangers at another address either.
     pub restarted: Vec<Vec<u8>>,
+    /// IDs of Sentinels that are this deployment's although they are not in `sentinels`, newest first. Servers go on listing them.
+    pub trusted: Vec<Vec<u8>>,
     pub failover: Failover,
     pub stale_clients: Option<crate::stale_clients::StaleClients>,
     /// A majority has seen the primary's process dead, and we still do.
@@ -342,7 +350,17 @@ pub(crate) const NOTHING: u64 = 1;
 /// How many histories a group remembers.
 const LONGEST_CHAIN: usize = 64;
 
+/// How many IDs of Sentinels it remembers beside those that it knows.
+const MOST_TRUSTED: usize = 64;
+
 impl Group {
+    /// Remembers that a Sentinel is, or was, one of this deployment.
+    pub fn trust(&mut self, runid: &[u8]) {
+        self.trusted.retain(|known| known != runid);
+        self.trusted.truncate(MOST_TRUSTED - 1);
+        self.trusted.insert(0, runid.to_vec());
+    }
+
     /// Remembers what the primary's INFO tells of its history, oldest first.
     pub fn extend_chain(&mut self, history: &[Vec<u8>]) {
         for id in history.iter().rev() {

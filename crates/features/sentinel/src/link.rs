@@ -550,7 +550,10 @@ impl Sentinel {
             (Asked::Auth, _) => self.auth_answered(id, kind, &value, out),
             (Asked::Myid, _) => self.myid_answered(id, &value, out),
             (Asked::Ping, _) => self.ping_answered(id, &value, sent, out),
-            (Asked::Pause, Some(who)) => self.pause_answered(who, &value, out),
+            (Asked::Pause, Some(who)) => {
+                self.note_paused(who);
+                self.pause_answered(who, &value, out);
+            }
             (Asked::Order, _) if value.as_error().is_some_and(|error| error.starts_with(b"EXECABORT")) => {
                 for args in fallback {
                     self.send(id, args, Asked::Order, out);

@@ -74,7 +74,7 @@ impl Sentinel {
         // A former primary stays paused until it is a replica, and the current one while it is being replaced.
         let is_settled = server.role_reported == Role::Replica
             || server.is_primary() && !group.failover.in_progress() && !self.is_overtaken(group.id);
-        let is_in_use = server.hand_over == HandOver::Running || group.holds_writes_back();
+        let is_in_use = server.hand_over == HandOver::Running || group.holds_writes_back() || self.wants_pause(id);
         if is_paused && is_settled && !is_in_use {
             self.send_unpause(id, out);
         }

@@ -42,19 +42,22 @@ impl Sentinel {
         if self.instance(id).is_primary() {
             self.note_primary(group, is_new, out);
         }
-        if self.group(group).succession.verdict.serves() {
-            if self.instance(id).is_primary() {
-                if report.role == Role::Primary {
-                    self.group_mut(group).extend_chain(&report.data.history);
-                    self.group_mut(group).note_written(&report.data.history, report.data.end);
-                    let watchers = report.data.watchers.iter().map(|watcher| watcher.id.clone());
-                    self.group_mut(group).succession.watchers = watchers.collect();
-                    self.note_identity(id);
-                }
-                self.note_replicas(id, &report.replicas, out);
-            } else {
-                self.note_followed_history(id, &report);
+        let verdict = self.group(group).succession.verdict;
+        if self.instance(id).is_primary() {
+            if verdict.serves() && report.role == Role::Primary {
+                self.group_mut(group).extend_chain(&report.data.history);
+                self.group_mut(group).note_written(&report.data.history, report.data.end);
+                self.note_identity(id);
             }
+            if verdict.serves() || verdict != Verdict::Stranger && !report.data.loading && !report.data.has_roster {
+                self.note_replicas(id, &report.replicas, out);
+                // Once this Sentinel has met another, the primary would otherwise look foreign for listing their predecessors.
+                if self.group(group).sentinels.is_empty() && self.member.is_none() {
+                    report.data.watchers.iter().for_each(|watcher| self.group_mut(group).trust(&watcher.id));
+                }
+            }
+        } else if verdict.serves() {
+            self.note_followed_history(id, &report);
         }
         let foreign = self.check_foreign(id, out);
         self.judge_primary(group, out);
@@ -120,8 +123,9 @@ impl Sentinel {
         let now = self.now;
         let instance = self.instance_mut(id);
         instance.primary_link_down_ms = report.primary_link_down_ms;
-        instance.data = report.data.clone();
-        instance.listed = report.replicas.clone();
+        let before = std::mem::replace(&mut instance.data, report.data.clone());
+        instance.before_load = instance.before_load.take().or(Some(before)).filter(|_| report.data.loading);
+        (instance.listed, instance.claimants) = (report.replicas.clone(), report.claimants.clone());
         instance.refuses_since = report.refuses.then(|| instance.refuses_since.unwrap_or(now));
         instance.stopping_since = report.is_stopping.then(|| instance.stopping_since.unwrap_or(now));
         let host = report.primary_host.as_ref().or(instance.primary_host.as_ref());
@@ -219,16 +223,9 @@ impl Sentinel {
     /// Whether the primary can be told about: it is one, says so, is up, and its INFO is fresh.
     fn primary_looks_sane(&self, id: InstanceId) -> bool {
         let (group, primary) = (self.group_of(id), self.primary_of(self.instance(id).group));
-        // An order would make a replica that has more data accept a provisional primary's.
-        let keeps_data = match group.succession.verdict {
-            Verdict::Provisional => {
-                let replica = self.instance(id);
-                primary.data.lacks(&replica.data).or(self.loss(group.id, replica)).is_none()
-                    || self.has_left(group.id, replica)
-            }
-            verdict => verdict == Verdict::Verified,
-        };
-        keeps_data
+        group.succession.verdict.serves()
+            // An order would make it give up its data, although a failover may still come.
+            && !(group.succession.is_open && self.successors_with_more(group.id).any(|(it, _)| it.id == id))
             && (self.member.is_none() || primary.calls.part.leads())
             && self.is_identified(primary.id)
             && primary.role_reported == Role::Primary

@@ -58,6 +58,7 @@ impl Sentinel {
             vote_generation: 0,
             vouched_until: None,
             restarted: Vec::new(),
+            trusted: Vec::new(),
             failover: Failover::default(),
             stale_clients: None,
             dead_agreed: false,
@@ -124,7 +125,11 @@ impl Sentinel {
     pub(crate) fn remove_instance(&mut self, id: InstanceId, out: &mut Outbox) {
         self.release_link(id, out);
         let Some(instance) = self.instances.remove(&id) else { return };
+        let is_trusted = instance.is_sentinel() && self.member.is_none();
         let group = self.group_mut(instance.group);
+        if is_trusted {
+            group.trust(&instance.name);
+        }
         match instance.kind {
             Kind::Replica => group.replicas.remove(&instance.name),
             Kind::Sentinel => group.sentinels.remove(&instance.name),

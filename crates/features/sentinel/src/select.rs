@@ -33,6 +33,7 @@ use crate::machine::Sentinel;
 use crate::succession::Verdict;
 use crate::witness::is_impaired;
 use authority::compare::Loss;
+use roster::weaken::{Rule, is_weak};
 use std::cmp::Reverse;
 
 /// How long candidates have to answer the INFO before the choice.
@@ -185,6 +186,7 @@ impl Sentinel {
         // Its link has been up, so it only looks empty: this Sentinel has missed the primary's last replication ID.
         let has_synced = replica.data.keys > 0 && self.follows(replica, primary) && replica.primary_link_down_ms > 0;
         group.failover.plan.insists
+            || is_weak(Rule::PromoteEmpty)
             || (has_nothing_to_lose || is_lost_cache(primary)) && self.are_all_replicas_empty(id)
             || self.is_primary_overdue(id) && (is_cache || has_nothing_to_lose || has_synced)
     }

@@ -1,14 +1,16 @@
 //! Decides whether a new process at the primary's address is still the primary.
 //!
 //! ```text
-//!   another run ID ─► Checking ─┬─ no replica has more ───────────────────────► Verified
-//!                               ├─ a replica that cannot be promoted now may ─► Provisional ─ the window ends ─► Verified
-//!                               ├─ a replica that can be promoted has more ───► Stale      SDOWN at once
+//!   another run ID ─► Checking ─┬─ no replica replaces it ────────────────────► Verified
+//!                               ├─ a silent or loading replica may ───────────► Awaiting   its writes are paused
+//!                               ├─ a replica that can be promoted does ───────► Stale      paused, and SDOWN at once
 //!                               └─ it is another server ──────────────────────► Stranger   SDOWN after down-after
 //! ```
 //!
-//! The verdict is derived again on every tick until it is `Verified`. Only a `Verified` or `Provisional` primary receives hellos,
-//! extends the group's history and introduces replicas, so a restarted Rubellite primary holds its writes during the check.
+//! [`Dataset::yields_to`] says which replica replaces it. The verdict is derived again on every tick until the primary has settled. Only a
+//! `Verified` primary receives hellos and extends the group's history, so a restarted Rubellite primary holds its writes during the check.
+//!
+//! A write would settle the primary. So it is `Stale` only if it is still unsettled in an INFO from after its writes were stopped.
 //!
 //! `Stale` needs no waiting time: the former process has ended, and the failover will discard whatever the new one accepts. A
 //! stranger proves nothing about the primary, which may be running at another address.
@@ -18,8 +20,10 @@
 use newtypes::LogLevel;
 
 use authority::compare::Loss;
+use authority::monitored::FAILOVER_MS;
+use roster::weaken::{Rule, is_weak};
 
-use crate::dataset::{Dataset, Origin};
+use crate::dataset::{DataState, Dataset, Origin};
 use crate::event::Outbox;
 use crate::instance::{GroupId, Guard, Instance, InstanceId, Ms, Role, place_in};
 use crate::link::Asked;
@@ -29,10 +33,10 @@ use crate::text::text;
 /// How long replicas have to answer INFO during a check.
 const ANSWER_TIME: Ms = 1_000;
 
-/// The shortest time for which a returning replica can still replace a provisional primary.
+/// The shortest time for which a server that has loaded another history counts as a stranger.
 const LEAST_WINDOW: Ms = 60_000;
 
-/// How long a stale primary is paused, which is about what its replacement takes.
+/// How long a primary is paused at a time, which is about what its replacement takes.
 const PAUSE: Ms = 3_000;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -40,7 +44,7 @@ pub(crate) enum Verdict {
     #[default]
     Verified,
     Checking,
-    Provisional,
+    Awaiting,
     Stale,
     Stranger,
 }
@@ -48,7 +52,7 @@ pub(crate) enum Verdict {
 impl Verdict {
     /// Whether the process is treated as the primary.
     pub fn serves(self) -> bool {
-        matches!(self, Verdict::Verified | Verdict::Provisional)
+        self == Verdict::Verified
     }
 
     /// Whether the primary has to be replaced.
@@ -63,18 +67,18 @@ pub(crate) struct Succession {
     pub verdict: Verdict,
     /// The run ID of the last verified process.
     pub verified: Option<Vec<u8>>,
-    /// When that process last reported INFO as the primary.
+    /// That process has not settled, so its verdict can still change.
+    pub is_open: bool,
+    /// When it last reported INFO as the primary.
     pub seen: Option<Ms>,
-    /// Its replication offset then.
-    offset: Option<u64>,
-    /// The Sentinels that the last process to serve has listed.
-    pub watchers: Vec<Vec<u8>>,
+    /// This Sentinel has seen the process before the current one.
+    saw_restart: bool,
     /// When the current process was first seen.
     pub since: Ms,
     /// The group's chain before that.
     chain: Vec<Vec<u8>>,
-    /// A process has started empty here since the last verified one, so an AOF holds only what was written after that.
-    was_wiped: bool,
+    /// When it answered the first pause of this check.
+    paused_at: Option<Ms>,
     /// Its progress towards leading a durability roster.
     pub startup: roster::StartupWatch,
 }
@@ -89,55 +93,69 @@ impl Succession {
 impl Sentinel {
     /// INFO has arrived from the primary's address. `is_new`: from another process than the last one, or still loading then.
     pub(crate) fn note_primary(&mut self, id: GroupId, is_new: bool, out: &mut Outbox) {
-        let (now, runid, end) = (self.now, self.primary_of(id).runid.clone(), self.primary_of(id).data.end);
+        let (now, primary) = (self.now, self.primary_of(id));
+        let (runid, is_replica) = (primary.runid.clone(), primary.role_reported == Role::Replica);
         let group = self.group_mut(id);
         let it = &mut group.succession;
-        if runid == it.verified {
-            (it.verdict, it.seen, it.offset, it.was_wiped) = (Verdict::Verified, Some(now), Some(end), false);
+        if runid == it.verified && (!it.is_open || it.verdict.serves()) {
+            (it.verdict, it.seen, it.is_open) = (Verdict::Verified, Some(now), it.is_open && !is_replica);
         } else if is_new {
-            match it.verdict {
-                Verdict::Verified => it.chain = group.chain.clone(),
-                // Copies of a provisional primary are the group's data too, but rank below those from before it.
-                _ => {
-                    group.chain.sort_by_key(|id| it.chain.contains(id));
-                    it.chain = group.chain.clone();
-                }
+            if it.verdict.serves() {
+                it.chain = group.chain.clone();
             }
-            (it.verdict, it.since) = (Verdict::Checking, now);
+            (it.verdict, it.since, it.saw_restart, it.paused_at) = (Verdict::Checking, now, it.seen.is_some(), None);
             self.ask_candidates(id, out);
         }
         self.judge_primary(id, out);
     }
 
-    /// Derives the verdict, and acts if it has changed.
+    /// A server has answered `CLIENT PAUSE`.
+    pub(crate) fn note_paused(&mut self, server: InstanceId) {
+        let (now, group) = (self.now, self.instance(server).group);
+        if self.wants_pause(server) {
+            self.group_mut(group).succession.paused_at.get_or_insert(now);
+        }
+    }
+
+    /// Derives the verdict, and acts on it.
     pub(crate) fn judge_primary(&mut self, id: GroupId, out: &mut Outbox) {
-        let (primary, before) = (self.group(id).primary, self.group(id).succession.verdict);
+        let (now, group) = (self.now, self.group(id));
+        let (primary, before) = (group.primary, group.succession.verdict);
+        if before.serves() && !group.succession.is_open {
+            return;
+        }
         // An election under way relies on the verdict, and changes the replicas that it was derived from.
-        let is_fixed = before.is_lost() && self.group(id).failover.in_progress();
-        if before == Verdict::Verified || is_fixed {
-            return;
+        let is_fixed = before.is_lost() && group.failover.in_progress();
+        let (verdict, reason) = if is_fixed { (before, Vec::new()) } else { self.verdict(id) };
+        let instance = self.instance(primary);
+        if verdict.serves() {
+            let is_final = self.is_of_group(instance).is_some() || instance.calls.part.leads();
+            let (runid, is_open) = (instance.runid.clone(), !is_final && instance.data.is_unsettled());
+            let it = &mut self.group_mut(id).succession;
+            (it.verified, it.is_open, it.paused_at) = (runid, is_open, None);
         }
-        let (verdict, reason) = self.verdict(id);
-        if verdict == before {
-            return;
+        if verdict != before {
+            self.change_verdict(id, verdict, reason, out);
         }
-        let (now, instance) = (self.now, self.instance(primary));
-        let (runid, role, data) = (instance.runid.clone(), instance.role_reported, instance.data.clone());
+        let (group, paused_until) = (self.group(id), self.instance(primary).identity.paused_until);
+        // Like a claim, a pause must not stop the writes for good if no failover succeeds.
+        let may_renew = now - group.succession.since < FAILOVER_MS.max(group.failover_timeout);
+        let is_due = verdict != before || may_renew && paused_until.is_none_or(|until| until - now < PAUSE / 2);
+        if is_due && self.wants_pause(primary) && self.can_pause(self.instance(primary)) {
+            self.send_pause(primary, PAUSE, out);
+            self.send_info(primary, out);
+        }
+    }
+
+    fn change_verdict(&mut self, id: GroupId, verdict: Verdict, reason: Vec<u8>, out: &mut Outbox) {
+        let (now, instance) = (self.now, self.primary_of(id));
+        let (primary, role, history) = (instance.id, instance.role_reported, instance.data.history.clone());
         let group = self.group_mut(id);
         group.succession.verdict = verdict;
-        match verdict {
-            Verdict::Stale | Verdict::Provisional => group.succession.was_wiped |= data.origin == Origin::Empty,
-            Verdict::Verified => group.succession.was_wiped = false,
-            Verdict::Checking | Verdict::Stranger => {}
-        }
         match verdict.serves() {
-            true if role == Role::Primary => group.extend_chain(&data.history),
+            true if role == Role::Primary => group.extend_chain(&history),
             true => {}
             false => group.chain = group.succession.chain.clone(),
-        }
-        if verdict == Verdict::Verified {
-            let it = &mut group.succession;
-            (it.verified, it.seen, it.offset) = (runid, Some(now), Some(data.end));
         }
         self.note_persistence(primary);
         if !reason.is_empty() {
@@ -145,14 +163,32 @@ impl Sentinel {
         }
         if verdict == Verdict::Stale {
             self.draw_first_candidate(id);
-            if !data.holds_writes && !self.is_stranger(primary) && self.tilt.since.is_none() {
-                self.send_pause(primary, PAUSE, out);
+        }
+        if verdict.serves() {
+            self.group_mut(id).succession.seen = Some(now);
+            // A hello would wait for the pause, and block the command that ends it.
+            self.end_forgotten_pause(primary, out);
+            if self.instance(primary).info_refresh < Some(now) {
+                self.send_info(primary, out);
             }
         }
-        if verdict.serves() && before != Verdict::Provisional && self.instance(primary).info_refresh < Some(now) {
-            self.send_info(primary, out);
-        }
         self.hurry();
+    }
+
+    /// Whether this is a primary whose writes have to stay paused, because a replica may replace it.
+    pub(crate) fn wants_pause(&self, id: InstanceId) -> bool {
+        let (server, group) = (self.instance(id), self.group_of(id));
+        matches!(group.succession.verdict, Verdict::Awaiting | Verdict::Stale)
+            && server.is_primary()
+            && server.role_reported == Role::Primary
+            && !group.failover.is_promoted()
+    }
+
+    /// Whether a pause can reach the primary, and neither a claim nor a roster stops its writes already.
+    fn can_pause(&self, primary: &Instance) -> bool {
+        let is_held =
+            primary.guard == Guard::Stale || primary.data.has_roster || primary.role_reported != Role::Primary;
+        !is_held && self.is_identified(primary.id) && !self.is_stranger(primary.id) && self.tilt.since.is_none()
     }
 
     /// The verdict, and the reason for the log.
@@ -174,15 +210,13 @@ impl Sentinel {
         let is_other =
             is_outside && !self.lists_us(primary) && (primary.identity.predates || has_other_history && in_window);
         let looks_foreign = is_other || (is_outside || it.chain.is_empty()) && self.lists_only_others(primary);
-        if looks_foreign && !self.leads_our_replica(id) {
+        if looks_foreign && primary.runid != it.verified && !self.leads_our_replica(id) {
             let reason = "is not the primary: another server, with another replication history, answers at its address. It \
                           counts as down. If this is intended, run SENTINEL RESET";
             return (Verdict::Stranger, reason.into());
         }
         // The primary itself, restarted as a replica, has the usual time to be given its role back.
-        let has_moved_here =
-            it.seen.is_some_and(|seen| primary.data.is_older_than(primary.info_refresh.unwrap_or(seen) - seen));
-        if has_moved_here && primary.role_reported == Role::Replica {
+        if self.has_moved_here(id) && primary.role_reported == Role::Replica {
             return (
                 Verdict::Stranger,
                 "is not the primary: a replica answers at its address. It counts as down".into(),
@@ -194,26 +228,21 @@ impl Sentinel {
         }
         let replicas = || group.replicas.values().map(|id| self.instance(*id)).filter(|replica| !replica.foreign);
         let is_fresh = |replica: &Instance| replica.info_refresh >= Some(it.since);
-        let ahead = || replicas().filter_map(|replica| Some((replica, self.loss(id, replica)?)));
-        // Without having seen the restart, a replica that is ahead may be one that the last failover left out.
-        // A Sentinel that has just started knows no history, but its epoch says that the primary was promoted. That leaves a
-        // second ID, which only an old process may have dropped.
-        let is_young = primary.data.uptime_ms.is_some_and(|uptime| uptime < passed + LEAST_WINDOW);
-        let contradicts_epoch =
-            it.chain.is_empty() && group.config_epoch > 0 && is_young && primary.data.origin == Origin::Empty;
-        let was_never_promoted = (is_outside || contradicts_epoch) && primary.data.history.len() == 1;
-        // Another server was promoted after this one last had the group's history, and may be any of the silent replicas.
-        let is_superseded = place_in(&it.chain, &primary.data.history).is_some_and(|place| place + 1 < it.chain.len())
-            && it.chain.last().is_some_and(|newest| !primary.data.descends_from(newest));
-        let is_certain = |replica: &Instance| {
-            it.seen.is_some()
-                || was_never_promoted
-                || is_superseded
-                || replica.refuses_since.is_some() && self.follows(replica, primary)
-                || primary.guard == Guard::Stale
+        // Without having seen the restart, a replica that follows the primary and does not refuse may have begun a full sync.
+        let is_certain = |replica: &Instance| match self.follows(replica, primary) {
+            _ if it.saw_restart || primary.guard == Guard::Stale => true,
+            true => replica.refuses_since.is_some(),
+            false => !primary.data.has_roster,
         };
-        let mut successors = self.successors_with_more(id);
-        if let Some((replica, loss)) = successors.find(|(replica, _)| is_fresh(replica) && is_certain(replica)) {
+        // Clients avoid a primary that is marked down, so one that cannot be replaced must not stay so.
+        let is_futile = passed >= FAILOVER_MS && 1 + self.reachable_voters(id).count() < self.needed_votes(id);
+        let successor = self.successors_with_more(id).find(|(replica, _)| is_fresh(replica) && is_certain(replica));
+        if let Some((replica, loss)) = successor.filter(|_| !is_futile || primary.data.has_roster) {
+            let is_stopped =
+                it.verdict == Verdict::Stale || it.paused_at.is_some_and(|at| primary.info_refresh >= Some(at));
+            if !is_stopped && !primary.s_down && self.can_pause(primary) {
+                return (Verdict::Awaiting, Vec::new());
+            }
             let what = match loss {
                 Loss::Behind => "has restarted with older data than replica ",
                 Loss::Unrelated => "has restarted without the data of replica ",
@@ -223,23 +252,52 @@ impl Sentinel {
                 text!(what, replica.name, ". It counts as down at once, and a replica replaces it"),
             );
         }
-        let is_awaited = |replica: &Instance| !is_fresh(replica) && !replica.s_down;
-        let may_return = it.seen.is_some() && ahead().any(|(replica, _)| !is_fresh(replica))
-            || is_superseded && !replicas().all(is_fresh);
-        if passed < ANSWER_TIME && replicas().any(is_awaited) || passed < group.down_after && may_return {
+        let may_answer =
+            replicas().any(|it| !is_fresh(it) && !it.s_down) || self.successors_with_more(id).next().is_some();
+        if it.verdict == Verdict::Checking && passed < ANSWER_TIME && may_answer {
             return (Verdict::Checking, Vec::new());
         }
-        // A replica's last INFO can be ten seconds old, so a silent one may have more even if that INFO shows less.
-        let is_history_in_doubt = is_outside || is_superseded || it.chain.is_empty();
-        let is_missing = |replica: &Instance| match replica.foreign {
-            true => is_history_in_doubt,
-            false => replica.data.loading || !is_fresh(replica),
+        let Some(replica) = replicas().find(|it| self.is_awaited(id, it)) else {
+            return (Verdict::Verified, Vec::new());
         };
-        let is_unknown = group.replicas.values().any(|id| is_missing(self.instance(*id)));
-        match in_window && (is_unknown || ahead().next().is_some()) {
-            true => (Verdict::Provisional, Vec::new()),
-            false => (Verdict::Verified, Vec::new()),
-        }
+        let why = "has restarted, and its writes wait for a replica that may have more data: ";
+        (Verdict::Awaiting, text!(why, replica.name, ". To end the wait, run REPLICAOF NO ONE on the primary"))
+    }
+
+    /// Whether a replica that is silent or loading may yet replace the primary, and still has time to.
+    fn is_awaited(&self, id: GroupId, replica: &Instance) -> bool {
+        let (group, primary) = (self.group(id), self.primary_of(id));
+        let (it, last) = (&group.succession, replica.before_load.as_ref().unwrap_or(&replica.data));
+        let limit = match replica.info_refresh >= Some(it.since) {
+            true if replica.data.loading && !replica.s_down && !primary.data.has_roster => group.failover_timeout,
+            true => return false,
+            false => group.down_after,
+        };
+        let is_in_time = self.now - it.since < limit && (it.saw_restart || !primary.data.is_older_than(limit));
+        // It has asked this primary for a sync, or it kept its data only in a process that has ended.
+        let is_out = self.is_among(replica, &primary.listed) && !self.is_claimant(replica)
+            || replica.identity.is_cache && self.link(replica.id).refused.is_some();
+        let has_synced = primary.data.history.first().is_some_and(|newest| last.history.contains(newest));
+        let is_empty = primary.data.origin == Origin::Empty && primary.data.is_unsettled() && !primary.data.has_roster;
+        is_in_time
+            && (primary.data.has_roster || replica.priority != 0 && !is_out && !is_weak(Rule::AwaitReplica))
+            && (is_empty && !has_synced || self.is_superseded(id) || self.loss_of(id, replica, last).is_some())
+    }
+
+    /// Whether the process at the primary's address was already running while the last verified one was there.
+    fn has_moved_here(&self, id: GroupId) -> bool {
+        let (it, primary) = (&self.group(id).succession, self.primary_of(id));
+        let is_older = |seen: Ms| primary.data.is_older_than(primary.info_refresh.unwrap_or(seen) - seen);
+        primary.runid != it.verified && it.seen.is_some_and(is_older)
+    }
+
+    /// Whether another server was promoted after this one last had the group's history. It may be any of the silent replicas.
+    fn is_superseded(&self, id: GroupId) -> bool {
+        let (chain, primary) = (&self.group(id).succession.chain, &self.primary_of(id).data);
+        place_in(chain, &primary.history).is_some_and(|place| place + 1 < chain.len())
+            && chain.last().is_some_and(|newest| !primary.descends_from(newest))
+            && primary.state != Some(DataState::Edited)
+            && (primary.state != Some(DataState::Settled) || self.has_moved_here(id))
     }
 
     /// Whether a replica of this group is in the roster and has the newest history of the server at the primary's address. It syncs
@@ -254,77 +312,45 @@ impl Sentinel {
         primary.calls.part.leads() && self.group(id).replicas.values().any(|id| is_led(self.instance(*id)))
     }
 
-    /// What a full sync from the primary would cost this replica, if its data are the group's.
+    /// Why this replica would replace the primary, if its data are the group's.
     pub(crate) fn loss(&self, id: GroupId, replica: &Instance) -> Option<Loss> {
+        self.loss_of(id, replica, &replica.data)
+    }
+
+    fn loss_of(&self, id: GroupId, replica: &Instance, data: &Dataset) -> Option<Loss> {
         let (chain, primary) = (&self.group(id).succession.chain, self.primary_of(id));
-        let origin = match primary.data.origin {
-            Origin::Untracked if self.group(id).succession.was_wiped => Origin::Empty,
-            origin => origin,
-        };
-        if self.has_outgrown(id, replica) || self.has_left(id, replica) {
-            return None;
+        let place = place_in(chain, &data.history);
+        let is_current = chain.is_empty() || place.is_some() && place >= place_in(chain, &primary.data.history);
+        if is_current && self.is_superseded(id) {
+            return primary.data.lacks(data);
         }
-        // Without a chain, the epoch and a second ID show that the primary was promoted. A primary with one ID never was.
-        let was_promoted = chain.is_empty() && self.group(id).config_epoch > 0 && primary.data.history.len() > 1;
-        if was_promoted && replica.role_reported == Role::Primary && replica.data.history.len() == 1 {
-            return primary.data.lacks(&replica.data).filter(|_| origin != Origin::Empty || primary.data.keys == 0);
-        }
-        let place = place_in(chain, &replica.data.history);
-        // A member that restarted from an AOF without a replication ID is still better than an empty primary.
-        let has_reloaded =
-            replica.data.origin == Origin::Untracked && (self.follows(replica, primary) || self.lists_us(replica));
-        // So is any member, if the primary has begun a history from nothing. The chain may have gaps: this Sentinel may have
-        // restarted, and a server shows only its last two IDs.
-        let has_started_over = primary.data.history.len() == 1 && place_in(chain, &primary.data.history).is_none();
-        let is_member = self.lists_us(replica) || self.is_member(replica);
-        let is_better = origin == Origin::Empty && (has_reloaded || has_started_over && is_member);
-        if !chain.is_empty() && !is_better && (place.is_none() || place < place_in(chain, &primary.data.history)) {
-            return None;
-        }
-        Dataset { origin, ..primary.data.clone() }.lacks(&replica.data)
+        // Any member is better than an empty primary. The chain may have gaps: this Sentinel may have restarted, and a server shows
+        // only its last two IDs, or has lost them with its AOF.
+        let has_reloaded = data.origin == Origin::Untracked && self.follows(replica, primary);
+        let is_member = self.lists_us(replica) || self.is_member(replica) || self.is_claimant(replica) || has_reloaded;
+        let is_better = is_member && (primary.data.origin == Origin::Empty || !primary.data.has_roster);
+        primary.data.yields_to(data).filter(|_| is_current || is_better)
     }
 
-    /// Whether a replica became a primary without a failover, while the group went on. Its writes since are not the group's.
-    pub(crate) fn has_left(&self, id: GroupId, replica: &Instance) -> bool {
-        let chain = &self.group(id).succession.chain;
-        matches!(&replica.data.history[..], [newest, former] if !chain.contains(newest) && chain.contains(former))
-            && !replica.calls.part.is_member
-            && self.primary_of(id).data.continues_past_fork_of(&replica.data)
-    }
-
-    /// Whether the primary has loaded the group's data under IDs that this Sentinel has missed. Only the offset then
-    /// relates it to a replica whose ID was abandoned, or is older than those that the primary reports.
-    fn has_outgrown(&self, id: GroupId, replica: &Instance) -> bool {
-        let (it, primary) = (&self.group(id).succession, self.primary_of(id));
-        // What a replica has received after a failover left it out does not count.
-        let is_left_out = place_in(&it.chain, &replica.data.history).is_some_and(|place| place + 1 < it.chain.len());
-        let needed = it.offset.filter(|_| is_left_out).unwrap_or(replica.data.end);
-        primary.data.origin == Origin::Loaded
-            && !it.was_wiped
-            && self.lists_us(primary)
-            && place_in(&it.chain, &primary.data.history).is_none()
-            && primary.data.fork >= Some(needed)
-            && primary.data.data_end.is_none_or(|end| end >= needed)
-    }
-
-    /// A replica has called the primary stale, but has no data of the group that the primary lacks: lets the primary continue.
+    /// A replica has called the primary stale, but none replaces it: lets the primary continue, which settles it.
     pub(crate) fn release_primary(&mut self, primary: InstanceId, out: &mut Outbox) {
         let (instance, group) = (self.instance(primary), self.group_of(primary));
         let replicas = || group.replicas.values().map(|id| self.instance(*id));
         let has_answered = |replica: &Instance| {
-            replica.info_refresh > Some(instance.guard_since) && self.loss_is_ruled_out(group.id, replica)
+            let cannot_replace =
+                replica.priority == 0 && !instance.data.has_roster || self.loss(group.id, replica).is_none();
+            let is_ruled_out = replica.role_reported == Role::Replica && !replica.data.loading && cannot_replace;
+            replica.info_refresh > Some(instance.guard_since) && (replica.foreign || is_ruled_out)
         };
-        // A replica that is down may be the accuser, unless one that answers has no link to the primary.
-        let is_explained = replicas().any(|it| has_answered(it) && self.follows(it, instance) && !it.primary_link_up);
-        let is_cleared = replicas().all(|it| has_answered(it) || it.s_down && is_explained);
-        let is_settled = group.succession.verdict.serves() && !group.failover.in_progress();
-        if is_settled && !instance.s_down && !group.replicas.is_empty() && is_cleared {
+        // A replica that is down may be the claimant. A primary that lists none has another one if that answers and has no link.
+        let is_explained = !instance.claimants.is_empty()
+            || replicas().any(|it| has_answered(it) && self.follows(it, instance) && !it.primary_link_up);
+        let is_cleared = replicas().all(|it| has_answered(it) || it.s_down && is_explained && !self.is_claimant(it))
+            && replicas().filter(|it| self.is_claimant(it)).count() >= instance.claimants.len();
+        let is_calm = group.succession.verdict.serves() && !group.failover.in_progress();
+        if is_calm && !instance.s_down && !group.replicas.is_empty() && is_cleared {
             let args = vec![self.renamed(primary, "SLAVEOF"), b"NO".to_vec(), b"ONE".to_vec()];
             self.send(primary, args, Asked::Order, out);
         }
-    }
-
-    fn loss_is_ruled_out(&self, id: GroupId, replica: &Instance) -> bool {
-        replica.foreign || replica.role_reported == Role::Replica && self.loss(id, replica).is_none()
     }
 }

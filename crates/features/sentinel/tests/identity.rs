@@ -79,7 +79,7 @@ fn loaded_at(offset: u64) -> String {
 fn a_replica_that_returns_as_a_primary_wins_only_with_writes_from_before_that() {
     for (replica_fork, is_replaced) in [(100, false), (6_000, true)] {
         let mut it = with_two_replicas(&patient());
-        // The primary stays provisional, because this replica does not return.
+        // This replica does not return.
         it.stop(3);
         it.stop(2);
         it.stop(1);
@@ -96,7 +96,7 @@ fn a_replica_that_returns_as_a_primary_wins_only_with_writes_from_before_that() 
 }
 
 #[test]
-fn a_provisional_primary_that_restarts_again_does_not_wait_for_a_dead_replica() {
+fn an_unsettled_primary_that_restarts_again_does_not_wait_for_a_dead_replica() {
     let mut it = with_data(&patient(), 2);
     it.stop(2);
     let mut former = String::new();
@@ -113,18 +113,49 @@ fn a_provisional_primary_that_restarts_again_does_not_wait_for_a_dead_replica() 
 }
 
 #[test]
-fn a_dead_replica_holds_a_primary_only_if_no_other_can_have_called_it_stale() {
-    for is_unlinked in [true, false] {
+fn a_dead_replica_holds_a_primary_only_if_it_is_a_listed_claimant() {
+    for (claimant, is_released) in [(2, true), (3, false)] {
         let mut it = with_two_replicas(FILE);
         it.kill(3);
         it.run(5_000);
         it.stop(1);
-        (it.server(1).extra_info, it.server(2).lags) = (loaded_at(100), is_unlinked);
+        it.server(1).extra_info = loaded_at(100);
         it.restart(1);
         it.run(5_000);
-        it.server(1).extra_info += "sentinel_guard:stale\r\n";
-        it.run(2_500);
-        assert_eq!(it.server(1).orders.contains(&"no one".to_owned()), is_unlinked, "{}", it.story());
+        it.server(1).extra_info +=
+            &format!("sentinel_guard:stale\r\nslave9:ip={},port=6379,state=claims\r\n", host(claimant));
+        it.run(12_500);
+        assert_eq!(it.server(1).orders.contains(&"no one".to_owned()), is_released, "{}", it.story());
+    }
+}
+
+#[test]
+fn an_empty_primary_is_paused_while_a_replica_is_silent_or_loading() {
+    for (is_loading, limit) in [(false, 3_000), (true, 10_000)] {
+        let mut it = with_data(FILE, 2);
+        (it.server(2).hung, it.server(2).loading) = (!is_loading, is_loading);
+        if is_loading {
+            (it.server(2).keys, it.server(2).extra_info) = (0, "loading:1\r\n".to_owned());
+        }
+        it.stop(1);
+        it.server(1).restart_empty();
+        it.run(limit - 500);
+        assert!(it.server(1).paused && it.server(1).watchers.is_empty(), "{}", it.story());
+        it.run(4_000);
+        assert!(!it.server(1).paused && it.server(1).watchers.len() == 3, "{}", it.story());
+    }
+}
+
+#[test]
+fn a_sentinel_that_cannot_fail_over_gives_the_primary_back_after_two_minutes() {
+    let mut it = with_data(FILE, 2);
+    (1..3).for_each(|node| it.crash(node));
+    it.stop(1);
+    it.server(1).restart_empty();
+    for (span, flags) in [(110_000, "s_down,master"), (15_000, "master")] {
+        it.run(span);
+        assert_eq!(it.field(0, "mymaster", "flags").as_deref(), Some(flags), "{}", it.story());
+        assert_eq!(it.server(1).paused, flags != "master");
     }
 }
 
@@ -171,14 +202,16 @@ fn a_primary_that_has_restarted_twice_is_recognised_by_a_member_of_its_roster() 
     }
 }
 
-/// The primary restarts before the first hellos. Without a seat, a sender might belong to a new deployment.
+/// The primary restarts before the first hellos. Under a roster, a sender without a seat might belong to a new deployment.
 #[test]
-fn witnesses_discover_each_other_while_the_primary_is_stale() {
-    for are_seated in [true, false] {
+fn sentinels_discover_each_other_while_the_primary_is_stale() {
+    for (is_durable, are_seated) in [(true, true), (true, false), (false, false)] {
         let mut it = Universe::new(3, &patient(), 6).with_servers(1);
         it.server(1).keys = 100;
-        it.server(2).extra_info =
-            "durability_state:following\r\ndurability_version:1\r\ndurability_member:1\r\n".into();
+        if is_durable {
+            it.server(2).extra_info =
+                "durability_state:following\r\ndurability_version:1\r\ndurability_member:1\r\n".into();
+        }
         it.start_all();
         for node in (0..3).filter(|_| are_seated) {
             let runid = it.sentinel(node, "myid").as_str().expect("a run ID").to_owned();
@@ -193,7 +226,7 @@ fn witnesses_discover_each_other_while_the_primary_is_stale() {
         it.server(1).restart_empty();
         it.run(10_000);
         assert!(logged(&it, "has restarted without the data of replica"), "{}", it.story());
-        assert_eq!(known(&mut it), all(if are_seated { "2" } else { "0" }), "{}", it.story());
+        assert_eq!(known(&mut it), all(if are_seated || !is_durable { "2" } else { "0" }), "{}", it.story());
     }
 }
 
@@ -230,6 +263,17 @@ fn a_new_sentinel_recognises_an_asynchronous_primary_that_has_restarted_twice() 
     it.run(10_000);
     assert!(it.server(1).watchers.values().any(|watcher| *watcher == node), "{}", it.story());
     assert!(!it.any_heard("+try-failover", begin), "{}", it.story());
+}
+
+#[test]
+fn a_replayed_hello_of_its_predecessor_adds_no_sentinel() {
+    let mut it = with_data(FILE, 6);
+    it.publish(1, format!("{},26379,{},0,mymaster,10.0.0.1,6379,0", sentinel_at(0).0, "f".repeat(40)).as_bytes());
+    it.run(5_000);
+    assert_eq!(
+        [0, 1].map(|node| it.field(node, "mymaster", "num-other-sentinels")),
+        ["2"; 2].map(|it| Some(it.to_owned()))
+    );
 }
 
 #[test]
@@ -314,17 +358,19 @@ fn a_member_with_a_forgotten_history_replaces_the_empty_primary() {
 }
 
 #[test]
-fn writes_to_a_primary_that_returned_empty_do_not_pass_for_its_aof() {
-    let mut it = with_data(FILE, 11);
-    it.server(2).hung = true;
-    it.stop(1);
-    it.server(1).restart_empty();
-    it.run(10_000);
-    (it.server(1).keys, it.server(1).extra_info) = (80, "aof_enabled:1\r\n".to_owned());
-    it.run(5_000);
-    it.wake(2);
-    it.await_switch("mymaster", 2, 5_000);
-    assert_eq!(it.server(2).keys, 100);
+fn writes_to_a_primary_that_returned_empty_win_after_15_seconds() {
+    for (uptime, is_replaced) in [(14, true), (15, false)] {
+        let mut it = with_data(FILE, 11);
+        it.server(2).hung = true;
+        it.stop(1);
+        it.server(1).restart_empty();
+        it.run(10_000);
+        (it.server(1).keys, it.server(1).extra_info) = (80, format!("uptime_in_seconds:{uptime}\r\n"));
+        it.run(11_000);
+        it.wake(2);
+        it.run(5_000);
+        assert_eq!(it.any_heard("+switch-master", 0), is_replaced, "{}", it.story());
+    }
 }
 
 #[test]
@@ -361,7 +407,11 @@ fn a_reset_sentinel_that_missed_the_failover_follows_its_former_primary() {
     it.run(5_000);
     it.heal();
     (1..3).for_each(|other| it.cut(sentinel_at(0), sentinel_at(other)));
-    it.run_until(30_000, |it| it.heard(0, "+foreign", 0).is_some());
+    it.run_until(30_000, |it| {
+        // Like Valkey, it lists no Sentinels. The one that was reset would recognise those that it has dropped.
+        it.server(2).watchers.clear();
+        it.heard(0, "+foreign", 0).is_some()
+    });
     it.heal();
     it.restart(1);
     it.await_switch("mymaster", 2, 60_000);
@@ -459,14 +509,17 @@ fn a_former_primary_is_converted_when_replies_arrive_in_the_same_millisecond() {
 }
 
 #[test]
-fn a_primary_that_restarted_twice_is_judged_by_its_offset() {
-    for (offset, is_replaced) in [(100, false), (99, true)] {
+fn a_primary_that_restarted_twice_is_replaced_only_if_its_chain_shows_a_loss() {
+    for (offset, has_chain, is_replaced) in [(100, true, false), (99, true, true), (99, false, false)] {
         let mut it = with_data(&patient(), 19);
         it.stop(1);
         it.server(1).restart();
         it.server(1).offset = offset;
         it.server(1).extra_info = format!("master_repl_origin:loaded\r\nsecond_repl_offset:{}\r\n", offset + 1);
+        let [second, first] = [0, 1].map(|at| it.server(1).history[at].clone());
         it.restart(1);
+        let chain = format!("master_repl_history:{},{second}:{offset},{first}:{offset}\r\n", it.server(1).history[0]);
+        it.server(1).extra_info += if has_chain { &chain } else { "" };
         it.run(5_000);
         assert_eq!(it.any_heard("+switch-master", 0), is_replaced, "{}", it.story());
     }

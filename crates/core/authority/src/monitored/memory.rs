@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use resp::inline;
+use roster::weaken::{Rule, is_weak};
 
 use crate::hello::Hello;
 
 /// When nobody has been heard for so long after the start, nobody watches any more.
 const SILENCE_MS: i64 = 10_000;
-/// So long it takes at most until an election that was held is heard of.
+/// How long the result of an election can take to arrive. A primary waits no longer than this after a stall.
 const ELECTION_MS: i64 = 5_000;
 /// So long is waited for REPLICAOF after the last word that another server leads, and for a majority.
 const DOUBT_MS: i64 = 30_000;
@@ -38,6 +39,8 @@ const HEAD: &[u8] =
 
 /// Begins the line that lists the Sentinels of a server in any role.
 const WATCHERS: &[u8] = b"watchers ";
+/// Begins the line that says where the data files ended at a clean shutdown. Earlier releases skip it as a comment.
+const LEFT_AT: &[u8] = b"# shutdown ";
 
 type Name = Vec<u8>;
 type Id = Vec<u8>;
@@ -105,11 +108,14 @@ struct Back {
     replaced: Option<i64>,
     /// The stall that began the wait.
     stall: Option<i64>,
+    /// The process has not restarted.
+    is_running: bool,
 }
 
 impl Back {
     fn new(since: i64) -> Back {
-        Back { since, listens_from: i64::MIN, named: BTreeMap::new(), agreed: None, replaced: None, stall: None }
+        let named = BTreeMap::new();
+        Back { since, listens_from: i64::MIN, named, agreed: None, replaced: None, stall: None, is_running: false }
     }
 }
 
@@ -133,6 +139,10 @@ pub(super) enum Outcome {
 #[derive(Default, Debug)]
 pub(super) struct Memory {
     pub watchers: BTreeMap<Id, Watcher>,
+    /// The server has a group or `durability replicated`.
+    pub has_roster: bool,
+    /// What follows [`LEFT_AT`] in the file.
+    pub left_at: Option<Vec<u8>>,
     groups: BTreeMap<Name, Group>,
     /// Groups whose primary may be this server, since when.
     maybe: BTreeMap<Name, (Group, i64)>,
@@ -157,6 +167,7 @@ impl Memory {
         let ids = all.filter(|id| id.len() == 40 && id.iter().all(u8::is_ascii_alphanumeric)).take(MOST_SENTINELS);
         self.watchers = ids.map(|id| (id.to_vec(), Watcher { heard: now, route: None })).collect();
         self.has_written_groups = !groups.is_empty();
+        self.left_at = text.split(|byte| *byte == b'\n').find_map(|line| line.strip_prefix(LEFT_AT)).map(Vec::from);
         self.written = Some((file, text));
         if is_primary && !groups.is_empty() {
             (self.groups, self.back) = (groups, Some(Back::new(now)));
@@ -185,20 +196,31 @@ impl Memory {
         self.back.is_some()
     }
 
+    /// Why they do.
+    pub fn cause(&self) -> Option<&'static str> {
+        self.back.as_ref().map(|back| match back.replaced {
+            Some(_) => log_text::wait::REPLACED,
+            None if back.is_running => log_text::wait::STALLED,
+            None => log_text::wait::RESTARTED,
+        })
+    }
+
     /// The process has stalled, so earlier confirmations count no longer. False if this `stall` is known already.
     pub fn wait_after_stall(&mut self, now: i64, stall: i64) -> bool {
-        if self.back.as_ref().is_some_and(|back| back.stall == Some(stall)) {
+        if self.back.as_ref().is_some_and(|back| back.stall == Some(stall)) || is_weak(Rule::Hold) {
             return false;
         }
+        let is_running = self.back.as_ref().is_none_or(|back| back.is_running);
         let replaced = self.back.as_ref().and_then(|back| back.replaced).map(|_| now);
-        self.back = Some(Back { listens_from: now + BACKLOG_MS, replaced, stall: Some(stall), ..Back::new(now) });
+        self.back =
+            Some(Back { listens_from: now + BACKLOG_MS, replaced, stall: Some(stall), is_running, ..Back::new(now) });
         true
     }
 
-    /// Ends the wait. If no Sentinel has spoken, the next restart does not wait either.
+    /// Ends the wait. If no Sentinel has spoken since a restart, the next restart does not wait either.
     pub fn stop_waiting(&mut self, now: i64, outcome: Option<Outcome>) {
         let Some(back) = self.back.take() else { return };
-        if outcome == Some(Outcome::Silence) && back.named.is_empty() {
+        if outcome == Some(Outcome::Silence) && back.named.is_empty() && !back.is_running {
             self.groups.clear();
         }
         for (name, group) in &mut self.groups {
@@ -210,7 +232,7 @@ impl Memory {
 
     /// This server is a replica.
     pub fn forget_groups(&mut self) {
-        (self.groups, self.maybe, self.back) = Default::default();
+        (self.groups, self.maybe, self.back, self.left_at) = Default::default();
     }
 
     /// Whether a hello shows that a known Sentinel has moved on to another primary. If so, writes wait from now on.
@@ -292,7 +314,11 @@ impl Memory {
         if agree && now - *back.agreed.get_or_insert(now) >= ELECTION_MS {
             return Some(Outcome::Confirmed);
         }
-        let limit = if back.named.is_empty() && back.replaced.is_none() { SILENCE_MS } else { DOUBT_MS };
+        let limit = match back.replaced {
+            None if back.is_running && !self.has_roster => ELECTION_MS,
+            None if back.named.is_empty() => SILENCE_MS,
+            _ => DOUBT_MS,
+        };
         (now - back.since >= limit).then_some(Outcome::Silence)
     }
 
@@ -314,6 +340,7 @@ impl Memory {
             text.extend(self.watchers.keys().cloned().collect::<Vec<_>>().join(&b' '));
             text.push(b'\n');
         }
+        text.extend(self.left_at.iter().flat_map(|position| [LEFT_AT, position, b"\n"].concat()));
         text
     }
 
@@ -462,6 +489,17 @@ mod tests {
         says(&mut it, 1100, 1, "10.0.0.1", 7, 3);
         assert_eq!(it.outcome(1000 + SILENCE_MS), None, "some watch, and the others may have decided without them");
         assert_eq!(it.outcome(1000 + DOUBT_MS), Some(Outcome::Silence));
+    }
+
+    #[test]
+    fn a_stall_alone_holds_writes_for_the_time_of_an_election() {
+        for (has_restarted, limit) in [(false, ELECTION_MS), (true, DOUBT_MS)] {
+            let mut it = back();
+            it.back.take_if(|_| !has_restarted);
+            assert!(it.wait_after_stall(2000, 1));
+            says(&mut it, 2500, 1, "10.0.0.1", 7, 3);
+            assert_eq!([limit - 1, limit].map(|span| it.outcome(2000 + span)), [None, Some(Outcome::Silence)]);
+        }
     }
 
     #[test]

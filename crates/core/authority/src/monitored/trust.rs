@@ -3,13 +3,15 @@
 //! ```text
 //!   INFO before PSYNC ─┬─ it has this replica's data, or there are none ─────────► sync
 //!                      ├─ REPLICAOF named it, and it was already running then ───► sync
-//!                      └─ it has less, or other data ─► refuse, and retry ─┬─ a Sentinel promotes a replica
-//!                                                                          ├─ REPLICAOF is repeated ─► sync
-//!                                                                          └─ hellos continue for two minutes ─► sync
+//!                      ├─ it is this deployment's, and does not yield ───────────► sync
+//!                      ├─ it yields to this replica ─► refuse and claim ─┬─ a Sentinel promotes a replica
+//!                      │                                                 └─ it settles, or REPLICAOF is repeated ─► sync
+//!                      └─ another server, or one that reports no state, lacks the data ─► refuse
+//!                                              └─ REPLICAOF is repeated, or hellos continue for two minutes ─► sync
 //! ```
 //!
-//! Rubellite's Sentinels read `master_sync_refused` and either fail over or repeat `REPLICAOF`, and send no hellos meanwhile. The
-//! time limit is for those of Redis and Valkey, which fail over only if the primary declares itself stale.
+//! Rubellite's Sentinels read `master_sync_refused`, and either fail over or repeat `REPLICAOF`. The time limit is for those of Redis
+//! and Valkey, which fail over only if the primary declares itself stale.
 //!
 //! A Sentinel's `REPLICAOF` may arrive long after it was sent, and is meant for the group's primary. So it never authorizes another
 //! deployment's server, and one that has recently started empty only when it is repeated after a refusal.
@@ -19,9 +21,10 @@
 use crate::compare::Loss;
 use journal::{History, ReplId, ReplOffset};
 use log_text::replica as text;
+use roster::weaken::{Rule, is_weak};
 
 use super::{FAILOVER_MS, Monitored};
-use crate::dataset::{Dataset, Origin};
+use crate::dataset::{DataState, Dataset, Origin};
 
 /// A replica without keys avoids another deployment's primary only while it has heard its own Sentinels this recently.
 const RECENT_MS: i64 = 30_000;
@@ -35,9 +38,13 @@ const HELLO_GAP_MS: i64 = 5_000;
 pub struct Refusal {
     /// The reason to log.
     pub why: &'static str,
+    /// The primary is this deployment's. It gets this replica's address, for its Sentinels.
+    pub is_restart: bool,
     /// The primary is to be told that it is stale.
     pub claims: bool,
 }
+
+const UNRELATED: Refusal = Refusal { why: text::PRIMARY_UNRELATED, is_restart: false, claims: false };
 
 /// The replica that judges a primary.
 #[derive(Clone, Copy)]
@@ -52,6 +59,10 @@ pub struct Own {
     pub keys: u64,
     /// How long ago its last link received data, if it has had one.
     pub age_ms: Option<i64>,
+    /// See [`Dataset::was_linked`].
+    pub was_linked: bool,
+    /// A Sentinel is connected to it.
+    pub has_sentinel_client: bool,
     /// Its `replica-priority` is not 0.
     pub is_electable: bool,
 }
@@ -140,8 +151,26 @@ impl Monitored {
         let predates = own.age_ms.is_some_and(|age| primary.is_older_than(age));
         let may_be_wiped = primary.origin == Origin::Empty && primary.watchers.is_empty() && !predates;
         let without_keepalives = self.dataset(Own { end: own.end.saturating_sub(own.ignored_bytes), ..own });
+        // Its Sentinels have been replaced by new ones that never met it, so none would end a refusal.
+        let is_orphan = self.has_sentinels() && !is_recent && !own.has_sentinel_client;
+        let has_restarted = primary.state.is_some() && !predates && (is_ours || is_related || may_be_wiped)
+            || is_orphan && primary.state == Some(DataState::Settled);
+        let mut may_claim = own.is_electable;
         let (why, is_restart) = match primary.lacks(&dataset) {
             _ if is_foreign => (text::PRIMARY_FOREIGN, false),
+            Some(loss) if has_restarted && !is_weak(Rule::EndRefusal) => {
+                let yields = primary.yields_to(&dataset).is_some();
+                // A replica that was linked a moment ago may have reached a former primary, which only the Sentinels can tell.
+                let is_in_doubt = yields || primary.is_unsettled() && own.was_linked;
+                if !is_in_doubt || primary.lacks(&without_keepalives).is_none() {
+                    return Ok(());
+                }
+                may_claim &= yields;
+                if yields {
+                    self.trust.waited_ms = 0;
+                }
+                (if loss == Loss::Behind { text::PRIMARY_BEHIND } else { text::PRIMARY_UNRELATED }, true)
+            }
             // Another deployment may have been restored from a backup of this one, and so share an old ID.
             None | Some(Loss::Behind) if !is_ours && !is_related && own.keys > 0 && primary.fork.is_some() => {
                 (text::PRIMARY_UNRELATED, false)
@@ -158,13 +187,13 @@ impl Monitored {
         };
         self.trust.refused.get_or_insert(now);
         self.trust.refused_runid.clone_from(&primary.runid);
-        Err(Refusal { why, claims: is_restart && own.is_electable })
+        Err(Refusal { why, is_restart, claims: is_restart && may_claim })
     }
 
     /// Whether a primary that forbids INFO may be asked for a sync now.
     pub fn may_ask(&self, now: i64) -> Result<(), Refusal> {
         let is_due = self.trust.refused.is_none_or(|last| now - last >= RETRY_MS);
-        if is_due { Ok(()) } else { Err(Refusal { why: text::PRIMARY_UNRELATED, claims: false }) }
+        if is_due { Ok(()) } else { Err(UNRELATED) }
     }
 
     /// Judges a primary that forbids INFO by the position of its snapshot.
@@ -174,7 +203,7 @@ impl Monitored {
             return Ok(());
         }
         self.trust.refused = Some(now);
-        Err(Refusal { why: text::PRIMARY_UNRELATED, claims: false })
+        Err(UNRELATED)
     }
 
     /// This server's data set, to compare with another.
@@ -187,6 +216,7 @@ impl Monitored {
             end: own.end,
             keys: own.keys,
             origin: self.origin,
+            was_linked: own.was_linked,
             ..Dataset::default()
         }
     }
@@ -220,6 +250,8 @@ mod tests {
                 ignored_bytes: 0,
                 keys: 1,
                 age_ms: None,
+                was_linked: false,
+                has_sentinel_client: true,
                 is_electable: true,
             },
         )
@@ -239,6 +271,29 @@ mod tests {
         assert!(replica.verifies_primary(|| false), "no hello has arrived meanwhile");
         (0..FAILOVER_MS).step_by(2_000).for_each(|at| hello(&mut replica, 10 * FAILOVER_MS + at));
         assert!(!replica.verifies_primary(|| true));
+    }
+
+    #[test]
+    fn a_refusal_ends_when_the_primary_settles_and_not_with_time() {
+        let (mut replica, own) = replica();
+        let primary = |state| Dataset { state: Some(state), ..empty_primary("x") };
+        for now in (0..2 * FAILOVER_MS).step_by(2_000) {
+            hello(&mut replica, now);
+            assert!(replica.verifies_primary(|| false));
+            assert!(replica.judge(now, own, &primary(DataState::Unsettled)).is_err_and(|refusal| refusal.claims));
+        }
+        assert!(replica.judge(2 * FAILOVER_MS, own, &primary(DataState::Settled)).is_ok());
+    }
+
+    #[test]
+    fn a_replica_whose_sentinels_are_gone_accepts_a_settled_primary_with_new_ones() {
+        let watchers = vec![Watcher { id: b"new".to_vec(), route: None }];
+        let primary = Dataset { watchers, state: Some(DataState::Settled), ..empty_primary("x") };
+        for (now, has_sentinel_client, syncs) in [(RECENT_MS, false, true), (RECENT_MS, true, false), (0, false, false)]
+        {
+            let (mut replica, own) = replica();
+            assert_eq!(replica.judge(now, Own { has_sentinel_client, ..own }, &primary).is_ok(), syncs);
+        }
     }
 
     #[test]

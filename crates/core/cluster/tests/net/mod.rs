@@ -503,7 +503,7 @@ impl Net {
         let (id, offset, compares) = (self.id(from), self.nodes[from].offset, self.nodes[at].compares_offsets);
         let accepts = self.ask(at, |cluster, now, out| {
             cluster.verify_primary(now, Some(id.as_bytes()), out).is_ok()
-                && (!compares || cluster.verify_full_sync(now, offset, None, out).is_ok())
+                && (!compares || cluster.verify_full_sync(now, offset, cluster::Precedence::Recent(None), out).is_ok())
         });
         accepts && !self.nodes[from].cluster.view().state().has_unverified_data
     }

@@ -2,48 +2,114 @@
 
 use std::sync::atomic::Ordering;
 
+use authority::dataset::DataState;
 use authority::monitored::{Admission, Verdict};
-use authority::{Evidence, Sentinels};
+use authority::{Evidence, Reason, Sentinels};
 use journal::{ReplId, ReplOffset};
 use keyspace::UnixMillis;
 use platform::disk;
+use replication::Announced;
+use session::ClientInfo;
 
+use crate::control::{Control, Pause, PauseReason};
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
-use crate::watched::file_name;
+use crate::watched::{file_name, is_sentinel, position};
 
 /// A process that has not run for this long may have been replaced.
 const STALL_MS: i64 = 1_000;
 /// How often at most the I/O threads record that the process runs.
 const HEARTBEAT_MS: i64 = 200;
 
-/// A replica reports that it has data which this primary lacks.
-pub fn claim(server: &Server) {
-    if server.watched.with(|monitored| monitored.claim(server.sentinel_time())) {
-        server.host.log(LogLevel::Warning, log_text::start::STALE);
+/// A replica refuses to sync. If it `claims` to replace this primary, writes may have to wait, and then do so at once.
+pub fn refused_by(executor: &mut Executor<'_>, client: &ClientInfo, announced: &Announced, claims: bool) {
+    let (server, control) = (executor.server, executor.control());
+    let peer = || client.addr.map(|addr| addr.ip().to_canonical().to_string());
+    let address = (announced.ip.clone().or_else(peer).unwrap_or_default(), announced.port);
+    if !server.with_settlement(&control, |it| it.refused_by(server.sentinel_time(), address, claims)) {
+        return;
+    }
+    match server.has_roster(&control) {
+        true => server.host.log(LogLevel::Warning, log_text::start::STALE),
+        false => executor.observe_soon(Evidence::Sentinels(Sentinels::Stale)),
     }
 }
 
-/// Whether a replica may sync. `position` is that of a replica that does not verify its primary itself.
-pub fn admits_sync(server: &Server, position: Option<(ReplId, ReplOffset)>) -> bool {
+/// Whether a replica may sync from this position. One that does not verify its primary itself may make a claim by that.
+pub fn admits_sync(
+    executor: &mut Executor<'_>,
+    client: &ClientInfo,
+    announced: &Announced,
+    position: Option<(ReplId, ReplOffset)>,
+) -> bool {
+    let (server, position) = (executor.server, position.filter(|_| !announced.verifies_primary));
     let (now, history) = (server.sentinel_time(), server.journal.history());
-    let admission = server.watched.with(|it| it.admits_sync(now, history, position, || server.has_sentinel_client()));
+    let admission = server.with_settlement(&executor.control(), |it| {
+        it.admits_sync(now, history, position, || server.has_sentinel_client())
+    });
     if admission == Admission::Claim {
-        claim(server);
+        refused_by(executor, client, announced, true);
     }
     admission == Admission::Yes
 }
 
+/// An operator or a Sentinel declares that this primary serves with the data that it has. The executor holds the global lock.
+pub fn confirm_role(executor: &mut Executor<'_>) {
+    let server = executor.server;
+    server.watched.with(|monitored| monitored.role_confirmed(server.sentinel_time()));
+    server.watched.stop_heartbeat();
+    executor.observe(Evidence::RoleConfirmed);
+}
+
+/// Records who has sent `CLIENT PAUSE`.
+pub fn note_pause(server: &Server, client: &ClientInfo) {
+    server.watched.is_paused_by_sentinel.store(is_sentinel(client), Ordering::Relaxed);
+}
+
+/// Why this primary holds its writes for its Sentinels or a replica, and the command that ends the wait.
+pub fn wait(server: &Server, control: &Control) -> Option<String> {
+    if control.is_replica() || server.has_roster(control) {
+        return None;
+    }
+    let is_paused = |reason: PauseReason| control.pauses[reason as usize].what != Pause::None;
+    let is_paused = is_paused(PauseReason::Client)
+        && !is_paused(PauseReason::Failover)
+        && server.watched.is_paused_by_sentinel.load(Ordering::Relaxed);
+    let (cause, state) = server.with_settlement(control, |it| (it.cause(), it.state()));
+    let other = match control.authority.applies(Reason::ClusterRecovering) {
+        true => Some(log_text::wait::COMPARING),
+        false => (is_paused && state != DataState::Settled).then_some(log_text::wait::PAUSED),
+    };
+    cause.as_deref().or(other).map(|cause| log_text::wait::with_command(cause, control.cluster.is_some()))
+}
+
+/// This server exits with complete data files. A monitored primary records where they end, to recognise a restore at its next start.
+pub fn shut_down(server: &Server, control: &Control) {
+    if !control.is_replica() && !server.has_roster(control) && server.journal.is_awake() {
+        let position = position(&server.journal.history(), server.journal.end());
+        server.with_settlement(control, |monitored| monitored.shut_down(position));
+        save_now(server, control);
+    }
+}
+
+/// Brings the file of a monitored server up to date, and waits for the disk.
+pub fn save_now(server: &Server, control: &Control) {
+    let (now, name) = (server.sentinel_time(), file_name(control));
+    if let Some((name, text)) = server.watched.with(|it| it.has_sentinels().then(|| it.unwritten(now, name))?) {
+        save(server, now, name, text);
+    }
+}
+
 /// Records who has sent `REPLICAOF`: a Sentinel's order authorizes less than an operator's.
-pub fn note_order(server: &Server, info: &session::ClientInfo) {
-    if crate::watched::is_sentinel(info) {
+pub fn note_order(server: &Server, info: &ClientInfo) {
+    if is_sentinel(info) {
         server.watched.with(|monitored| monitored.ordered_by_sentinel());
     }
 }
 
 /// Logs a change of role that this client has ordered. A Sentinel's order is a step of a failover.
-pub fn log_order(server: &Server, client: &session::ClientInfo, text: &str) {
-    match crate::watched::is_sentinel(client) {
+pub fn log_order(server: &Server, client: &ClientInfo, text: &str) {
+    match is_sentinel(client) {
         true => server.host.log_step(LogLevel::Notice, text),
         false => server.host.log(LogLevel::Notice, text),
     }
@@ -84,8 +150,15 @@ pub fn tick(executor: &mut Executor<'_>, wall_time: UnixMillis) {
     if control.loading {
         return;
     }
+    let wait = wait(server, &control);
+    if std::mem::replace(&mut *server.watched.logged_wait.lock(), wait.clone()) != wait
+        && let Some(line) = wait
+    {
+        let is_stale = control.authority.applies(Reason::StaleData);
+        server.host.log(if is_stale { LogLevel::Warning } else { LogLevel::Notice }, &line);
+    }
     let is_saved = server.watched.save_pass.load(Ordering::Relaxed) <= server.files.thread.done();
-    let decided = server.watched.with(|monitored| {
+    let decided = server.with_settlement(&control, |monitored| {
         let verdict = monitored.tick(now, control.is_replica(), control.authority.awaits_confirmation())?;
         match monitored.watches_for_stalls(now) {
             true => server.watched.beat(0, wall_time.0),

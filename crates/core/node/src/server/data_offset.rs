@@ -17,8 +17,8 @@ use stats::{Counters, Stats};
 pub struct DataOffset(Arc<Mutex<Option<Loaded>>>);
 
 struct Loaded {
-    /// A sync or a promotion changes it.
-    id: ReplId,
+    /// A sync or a promotion changes it. `None` if the files had no replication ID.
+    id: Option<ReplId>,
     offset: ReplOffset,
     counters: Arc<[Counters]>,
     /// The part of their changes that loading and expiry account for.
@@ -29,14 +29,23 @@ impl DataOffset {
     /// A primary has loaded data that end at `offset`.
     pub fn loaded(&self, history: &History, offset: ReplOffset, stats: &Stats) {
         let (counters, changes) = (stats.counters.clone(), stats.changes());
-        *self.0.lock() = history.second().map(|_| Loaded { id: history.id, offset, counters, changes });
+        *self.0.lock() = Some(Loaded { id: history.second().map(|_| history.id), offset, counters, changes });
     }
 
     /// The loaded offset, unless the data have changed since. `id` is the current replication ID.
     pub fn get(&self, id: ReplId) -> Option<ReplOffset> {
+        self.unchanged().filter(|(loaded, _)| *loaded == Some(id)).map(|(_, offset)| offset)
+    }
+
+    /// Whether the data have changed since a primary loaded them, other than by expiry.
+    pub fn has_changed(&self) -> bool {
+        self.unchanged().is_none()
+    }
+
+    fn unchanged(&self) -> Option<(Option<ReplId>, ReplOffset)> {
         let mut loaded = self.0.lock();
-        loaded.take_if(|it| it.id != id || it.changes != it.counters.iter().map(|one| one.changes.get()).sum::<u64>());
-        loaded.as_ref().map(|it| it.offset)
+        loaded.take_if(|it| it.changes != it.counters.iter().map(|one| one.changes.get()).sum::<u64>());
+        loaded.as_ref().map(|it| (it.id, it.offset))
     }
 
     /// Commits an expiry, whose changes go to `counters`.

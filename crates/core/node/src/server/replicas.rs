@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use authority::monitored::{Activity, Monitored, Start};
 use config::Config;
 use engine::operation::Sink;
 use journal::Journal;
@@ -138,13 +139,34 @@ impl Server {
     /// The data are loaded. Returns whether writes have to wait for the Sentinels.
     pub fn recall_sentinels(&self, control: &Control) -> bool {
         let is_untracked = self.journal.history().second().is_none() && control.config.aof.appendonly;
-        let is_empty = self.engine.counts().is_empty() || self.persistence.aof.is_unshared();
-        self.watched.with(|monitored| monitored.loaded(is_empty, is_untracked));
-        if control.cluster.is_some() || self.is_sentinel() {
+        let has_keys = !self.engine.counts().is_empty();
+        self.watched.with(|monitored| monitored.loaded(!has_keys || self.persistence.aof.is_unshared(), is_untracked));
+        if self.is_sentinel() {
             return false;
         }
-        let name = watched::file_name(control);
-        let file = self.disk.read(disk::path(&name)).ok().flatten().map(|text| (name, text));
-        self.watched.with(|monitored| monitored.start(self.sentinel_time(), !control.is_replica(), file))
+        let (name, is_in_cluster) = (watched::file_name(control), control.cluster.is_some());
+        let text = if is_in_cluster { None } else { self.disk.read(disk::path(&name)).ok().flatten() };
+        let history = self.journal.history();
+        let position = history.second().map(|(_, loaded)| watched::position(&history, loaded)).unwrap_or_default();
+        let (is_primary, file) = (!control.is_replica(), text.map(|text| (name, text)));
+        let start = Start { is_primary, is_in_cluster, has_keys, position, file };
+        self.watched.with(|monitored| monitored.start(self.sentinel_time(), start))
+    }
+
+    /// Whether a roster decides which copy is complete, in place of [`authority::dataset::DataState`].
+    pub fn has_roster(&self, control: &Control) -> bool {
+        self.durability.is_on() || control.config.group.list.is_some()
+    }
+
+    /// Like `watched.with`, after this primary has settled if that is due.
+    pub fn with_settlement<R>(&self, control: &Control, step: impl FnOnce(&mut Monitored) -> R) -> R {
+        let (is_held, has_roster) = (control.keeps_still(), self.has_roster(control));
+        // The data offset begins when the files are loaded.
+        let activity =
+            Activity { has_written: !control.loading && self.data_offset.has_changed(), is_held, has_roster };
+        self.watched.with(|monitored| {
+            monitored.observe(self.sentinel_time(), activity);
+            step(monitored)
+        })
     }
 }

@@ -31,8 +31,8 @@ pub enum LinkError {
     Untrusted {
         /// The line to log.
         why: String,
-        /// The server has restarted without data that this replica has, and is to be told so.
-        is_stale: bool,
+        /// The `REPLCONF capa` with which the server is told so, if it is.
+        notice: Option<&'static [u8]>,
     },
     /// The primary's snapshot or stream cannot be stored or applied here.
     Refused(String),

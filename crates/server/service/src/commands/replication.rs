@@ -14,7 +14,7 @@ use node::run::Executor;
 use node::run::admission::login;
 use node::server::{LogLevel, Server};
 use platform::replication_id;
-use replication::{LinkStage, NEWER_DATA, Replica, Resync, Version, Wants};
+use replication::{LinkStage, NEWER_DATA, Replica, Resync, SYNC_REFUSED, Version, Wants};
 use resp::error::{self, Error};
 use roster::Ack;
 use session::{Flag, Mailbox, Message, Wait};
@@ -96,7 +96,9 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                     announced.dual_channel = config.dual_channel_replication_enabled && config.repl_diskless_sync;
                 }
                 b"verifies-primary" => announced.verifies_primary = true,
-                NEWER_DATA => watched::claim(server),
+                word @ (NEWER_DATA | SYNC_REFUSED) => {
+                    watched::refused_by(call.executor, &call.client.info, &announced, word == NEWER_DATA);
+                }
                 // Who knows more than we do finds out by what it is answered.
                 other => announced.declare(other),
             },
@@ -369,7 +371,7 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     }
     let announced = server.replication.with(|state| state.announced(client.id()));
     if !call.executor.control().authority.leads()
-        && !watched::admits_sync(server, wish.filter(|_| !announced.verifies_primary))
+        && !watched::admits_sync(call.executor, &client.info, &announced, wish)
     {
         return Err(error::replication::SYNC_WHILE_STALE);
     }
@@ -499,9 +501,7 @@ pub(super) fn follow(call: &mut Call<'_, '_>, at: usize) -> Done {
             change_role(call.executor, Role::Primary);
             watched::log_order(server, &call.client.info, &log_text::replica::promoted(&who));
         } else if !control.is_replica() {
-            server.watched.with(|monitored| monitored.role_confirmed(server.sentinel_time()));
-            server.watched.stop_heartbeat();
-            call.executor.observe(authority::Evidence::RoleConfirmed);
+            watched::confirm_role(call.executor);
         }
         call.client.out.ok();
         return Ok(());

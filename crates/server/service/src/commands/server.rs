@@ -9,7 +9,7 @@ pub(super) const TABLE: &[ControlBinding] =
     &[free("info", information), free("time", time), keys("dbsize", dbsize), free("lolwut", lolwut)];
 
 fn information(call: &mut Call<'_, '_>) -> Done {
-    let text = info::page(call.executor, call.args.from(1));
+    let text = info::page(call.executor, &call.client.info, call.args.from(1));
     if call.executor.server.is_sentinel() {
         // The peers' Sentinels answer like this in either protocol.
         call.client.out.bulk(text.as_bytes());

@@ -55,6 +55,8 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         node.aside.load(&executor.control(), &server.engine, &*server.disk, &*server.host);
     }
     let has_sentinels = server.recall_sentinels(&executor.control());
+    // The record of the last shutdown must be gone before the data change, or a crash would look like a restore.
+    node::replication::watched::save_now(server, &executor.control());
     let (control, is_hollow) = (executor.control(), server.replication.with(|state| state.is_hollow()));
     server.durability.start(&control.config, !control.is_replica(), has_whole_aof && !is_hollow, cut);
     server.durability.with(|state, at| server.enter_shard(state, at));

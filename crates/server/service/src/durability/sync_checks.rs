@@ -2,53 +2,82 @@
 //!
 //! The rules are in the `cluster` crate (`upstream.rs`, `recovery.rs`); this file feeds them from the handshake.
 
-use ::cluster::{Event, View, ViewNode};
-use authority::dataset::Dataset;
+use ::cluster::{Event, Precedence, View, ViewNode};
+use authority::dataset::{DataState, Dataset, Origin};
 use authority::{Reason, compare};
 use node::cluster_actions::standing;
 use node::control::Control;
 use node::server::Server;
-use replication::Announced;
+use replication::follower::LinkError;
+use replication::{Announced, NEWER_DATA};
 use resp::error::{self, Error};
 use session::ClientInfo;
 
 /// What a replica asks its primary before PSYNC. An ACL may forbid either.
-pub const PROBES: [&[&str]; 2] = [&["CLUSTER", "MYID"], &["INFO", "server", "persistence", "replication", "keyspace"]];
+pub const PROBES: [&[&str]; 2] =
+    [&["CLUSTER", "MYID"], &["INFO", "server", "memory", "persistence", "replication", "keyspace"]];
 
-/// Checks the replies to [`PROBES`]. The error is for the log. Of a primary that `leads` under a roster only the ID is checked.
+/// What the replies to [`PROBES`] leave to do before a full sync.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Verified {
+    /// The primary forbids `INFO` or has a roster, so the offset of `+FULLRESYNC` has to be checked too.
+    SoFar,
+    Fully,
+    /// The sync would replace this shard's data with unrelated or edited ones.
+    Overwrites,
+}
+
+/// Checks the replies to [`PROBES`]. Of a primary that `leads` under a roster only the ID is checked.
 ///
 /// `+FULLRESYNC` has the offset too, but may come seconds later, and meanwhile an empty primary accepts writes.
-pub fn verify_primary(server: &Server, replies: &[Option<Vec<u8>>], leads: bool) -> Result<(), String> {
-    let (Some(node), [id, info]) = (&server.cluster, replies) else { return Ok(()) };
+pub fn verify_primary(server: &Server, replies: &[Option<Vec<u8>>], leads: bool) -> Result<Verified, LinkError> {
+    let (Some(node), [id, info]) = (&server.cluster, replies) else { return Ok(Verified::SoFar) };
     let verdict = node.with(|machine, out| machine.verify_primary(node.now(), id.as_deref(), out));
     server.host.wake_control();
-    verdict?;
+    verdict.map_err(|why| LinkError::Untrusted { why, notice: None })?;
     let info = info.as_deref().unwrap_or_default();
     let primary = Dataset::parse(info);
     let has_line = |start: &[u8]| info.split(|byte| *byte == b'\n').any(|line| line.starts_with(start));
     if leads || !has_line(b"role:master") || !has_line(b"master_repl_offset:") {
-        return Ok(());
+        return Ok(Verified::SoFar);
     }
-    // Expiries may have taken the offset of a restarted primary past writes that it lacks.
-    let is_behind = primary.fork.is_some()
-        && primary.lacks(&crate::durability::sync_guard::dataset(server)) == Some(compare::Loss::Behind);
+    // A cluster is restored by commands, so a replica replaces edited files whether or not it has restarted.
+    let own = Dataset { was_linked: true, ..crate::durability::sync_guard::dataset(server) };
+    let yields = primary.yields_to(&own).is_some();
+    // Expiries, or the first writes to an empty primary, may have taken its offset past writes that it lacks.
+    let is_behind = primary.fork.is_some() && primary.lacks(&own) == Some(compare::Loss::Behind);
     let end = primary.data_end.filter(|_| is_behind).unwrap_or(primary.end);
-    // With the uptime, an outdated replica may replace a primary that has just started.
-    check_offset(server, compare::position(end, primary.keys > 0), primary.comparable_uptime_ms())
+    let offset =
+        if yields && !is_behind && primary.state.is_some() { 0 } else { compare::position(end, primary.keys > 0) };
+    // A low offset shows nothing if keys were loaded without one.
+    let uptime_ms = primary.uptime_ms.filter(|_| primary.origin == Origin::Empty || primary.fork.is_some());
+    let precedence = match primary.state {
+        _ if primary.has_roster => Precedence::Recent(uptime_ms),
+        Some(DataState::Settled) => Precedence::Settled,
+        _ if !yields => Precedence::Primary,
+        Some(_) if !primary.holds_writes && !has_line(b"serving_reason:cluster-recovering") => Precedence::Claim,
+        _ => Precedence::Replica,
+    };
+    let claims = yields && primary.state.is_some() && !server.control.load().config.cluster.replica_no_failover;
+    match check_offset(server, offset, precedence) {
+        Err(why) => Err(LinkError::Untrusted { why, notice: claims.then_some(NEWER_DATA) }),
+        Ok(true) if primary.overwrites(&own) => Ok(Verified::Overwrites),
+        Ok(_) => Ok(if primary.has_roster { Verified::SoFar } else { Verified::Fully }),
+    }
 }
 
 /// Checks the offset that `+FULLRESYNC` announces, where 0 does not mean that there are no keys. The error is for the log.
 pub fn verify_full_sync(server: &Server, offset: u64) -> Result<(), String> {
-    check_offset(server, compare::position(offset, true), None)
+    check_offset(server, compare::position(offset, true), Precedence::Recent(None)).map(drop)
 }
 
-/// Checks whether a primary at this offset may replace the data.
-fn check_offset(server: &Server, offset: u64, uptime_ms: Option<i64>) -> Result<(), String> {
-    let Some(node) = &server.cluster else { return Ok(()) };
+/// Checks whether a primary at this offset may replace the data. True if they came from that primary.
+fn check_offset(server: &Server, offset: u64, precedence: Precedence) -> Result<bool, String> {
+    let Some(node) = &server.cluster else { return Ok(false) };
     let (now, standing) = (node.now(), standing(server));
     let verdict = node.with(|machine, out| {
         machine.handle(now, Event::Replication(standing), out);
-        machine.verify_full_sync(now, offset, uptime_ms, out)
+        machine.verify_full_sync(now, offset, precedence, out)
     });
     server.host.wake_control();
     verdict

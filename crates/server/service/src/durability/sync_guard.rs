@@ -10,15 +10,18 @@ use resp::error::{self, Error};
 
 /// What this server knows of its data as a replica.
 pub fn own(server: &Server) -> Own {
-    let fresh_until = server.replication.with(|state| state.link().fresh_until);
+    let replication::LinkStatus { fresh_until, down_since, .. } = server.replication.with(|state| state.link());
     let has_only_leftover = server.watched.with(|monitored| monitored.has_only_leftover());
+    let has_sentinel_client = server.has_sentinel_client();
     Own {
         history: server.journal.history(),
         end: server.journal.end().0,
         // Sentinels compare whole offsets, and must not promote a replica that has begun a full sync.
-        ignored_bytes: if server.has_sentinel_client() { 0 } else { server.replication.keepalive_bytes() },
+        ignored_bytes: if has_sentinel_client { 0 } else { server.replication.keepalive_bytes() },
         keys: if has_only_leftover { 0 } else { server.engine.counts().values().map(|tally| tally.keys as u64).sum() },
         age_ms: (fresh_until != 0).then(|| server.engine.now().0 - fresh_until),
+        was_linked: down_since != 0,
+        has_sentinel_client,
         is_electable: server.control.load().config.replication.replica_priority != 0,
     }
 }

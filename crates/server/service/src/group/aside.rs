@@ -28,9 +28,13 @@ pub(super) fn data_files(disk: &dyn Disk, config: &Config) -> Result<Vec<PathBuf
     Ok(single.into_iter().chain(aof).collect())
 }
 
-/// The files that exist, each with whether there is room for it. The smallest have precedence.
-fn fitting<'p>(disk: &dyn Disk, paths: &'p [PathBuf]) -> Vec<(&'p PathBuf, bool)> {
-    let limit = disk.space(Path::new(".")).map_or(MAX_BYTES, |space| MAX_BYTES.min(space.free / FREE_SPACE_DIVISOR));
+/// How many bytes a member keeps.
+fn room(disk: &dyn Disk) -> u64 {
+    disk.space(Path::new(".")).map_or(MAX_BYTES, |space| MAX_BYTES.min(space.free / FREE_SPACE_DIVISOR))
+}
+
+/// The files that exist, each with whether it fits into `limit` bytes. The smallest have precedence.
+fn fitting<'p>(disk: &dyn Disk, paths: &'p [PathBuf], limit: u64) -> Vec<(&'p PathBuf, bool)> {
     let files = Vec::from_iter(paths.iter().filter_map(|path| Some((disk.len(path)?, path))));
     let fits = |file| files.iter().filter(|other| **other <= file).map(|(len, _)| len).sum::<u64>() <= limit;
     files.iter().map(|file| (file.1, fits(*file))).collect()
@@ -39,6 +43,20 @@ fn fitting<'p>(disk: &dyn Disk, paths: &'p [PathBuf]) -> Vec<(&'p PathBuf, bool)
 /// Links the data files into a directory, so that they outlast a full sync and still serve a start if that fails.
 /// Returns where they are, as a sentence for the log.
 pub(crate) fn keep(disk: &dyn Disk, config: &Config, directory: &str) -> Result<String, DiskError> {
+    keep_within(disk, config, directory, room)
+}
+
+/// The same for a replica that has checked the free space itself.
+pub(crate) fn keep_all(disk: &dyn Disk, config: &Config) -> Result<String, DiskError> {
+    keep_within(disk, config, DIVERGED, |_| u64::MAX)
+}
+
+fn keep_within(
+    disk: &dyn Disk,
+    config: &Config,
+    directory: &str,
+    room: fn(&dyn Disk) -> u64,
+) -> Result<String, DiskError> {
     let (directory, mut paths) = (Path::new(directory), data_files(disk, config)?);
     // That file is overwritten in place.
     let position = aof::Names::new(&config.aof.appendfilename).position();
@@ -46,7 +64,7 @@ pub(crate) fn keep(disk: &dyn Disk, config: &Config, directory: &str) -> Result<
     disk.list(directory)?.iter().for_each(|path| disk.remove(path));
     disk.make_folder(directory)?;
     let mut text = format!("The data files are kept in {}", disk::path(&config.general.dir).join(directory).display());
-    for (path, fits) in fitting(disk, &paths) {
+    for (path, fits) in fitting(disk, &paths, room(disk)) {
         match fits {
             true => disk.keep(path, &directory.join(path.file_name().unwrap_or_default()))?,
             false => text += &format!(". {} does not fit there", path.display()),
@@ -65,7 +83,7 @@ pub(super) fn set_aside(disk: &dyn Disk, paths: &[PathBuf]) -> Result<Vec<PathBu
         let _ = disk.make_folder(directory).and_then(|_| disk.replace(&marker, b""));
     }
     let mut deleted = Vec::new();
-    for (path, fits) in fitting(disk, paths) {
+    for (path, fits) in fitting(disk, paths, room(disk)) {
         let target = directory.join(path.file_name().unwrap_or_default());
         match fits.then(|| disk.make_folder(directory).and_then(|_| disk.rename(path, &target))) {
             Some(Ok(())) => {}

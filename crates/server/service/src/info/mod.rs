@@ -100,6 +100,8 @@ pub struct Page<'a> {
     pub server: &'a Server,
     /// The control value of this moment.
     pub control: Arc<Control>,
+    /// A Sentinel asks.
+    is_for_sentinel: bool,
     text: String,
 }
 
@@ -126,7 +128,7 @@ impl Page<'_> {
 }
 
 /// The page for the sections that `names` (the arguments behind INFO) ask for.
-pub fn page(executor: &mut Executor<'_>, names: Args<'_>) -> String {
+pub fn page(executor: &mut Executor<'_>, client: &session::ClientInfo, names: Args<'_>) -> String {
     executor.lease.publish_counts();
     let asked = |section: &Section| {
         names.is_empty() && section.shown == Shown::Default
@@ -137,7 +139,8 @@ pub fn page(executor: &mut Executor<'_>, names: Args<'_>) -> String {
             })
     };
     // Small at first: what the page takes is part of the memory that it tells.
-    let mut page = Page { server: executor.server, control: executor.control(), text: String::new() };
+    let is_for_sentinel = node::watched::is_sentinel(client);
+    let mut page = Page { server: executor.server, control: executor.control(), is_for_sentinel, text: String::new() };
     for section in SECTIONS.iter().filter(|section| asked(section) && is_there(page.server, section)) {
         if !page.text.is_empty() {
             page.text.push_str("\r\n");
@@ -165,7 +168,7 @@ fn is_there(server: &Server, section: &Section) -> bool {
 /// The whole page, for a crash report.
 pub fn everything(server: &Server) -> String {
     let control = Arc::new(Control::clone(&server.control.load()));
-    let mut page = Page { server, control, text: String::new() };
+    let mut page = Page { server, control, is_for_sentinel: false, text: String::new() };
     for section in SECTIONS.iter().filter(|section| is_there(server, section)) {
         let _ = write!(page.text, "# {}\r\n", section.title);
         (section.write)(&mut page);

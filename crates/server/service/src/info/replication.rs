@@ -1,7 +1,7 @@
 //! `# Replication`: role, ids, offsets. Sentinel and clients read it, under the historical names.
 
 use node::run::admission::write_check::write_error;
-use node::server::Readiness;
+use node::server::{Readiness, Server};
 
 use super::Page;
 
@@ -12,6 +12,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     let is_outside =
         server.durability.with(|it, _| it.member.roster().is_some() && !it.member.is_member()) == Some(true);
     let (verdict, lease_ms) = (server.verdict(&control), server.lease_left_ms(&control));
+    let is_for_sentinel = page.is_for_sentinel;
     let is_stopping = server.life.shutdown.is_under_way();
     let put = &mut |name: &str, value: String| match name {
         "slave_priority" if is_outside || is_stopping => page.field(name, 0u64),
@@ -19,7 +20,17 @@ pub(super) fn write(page: &mut Page<'_>) {
     };
     let distrusts = server.watched.with(|monitored| monitored.distrusts_primary());
     server.replication.with(|state| state.info(&control.role, &control.config, now, end, distrusts, put));
-    server.watched.with(|monitored| monitored.info(put));
+    let is_primary = !control.is_replica() && !control.loading;
+    let state = server.with_settlement(&control, |monitored| {
+        monitored.info(put);
+        monitored.state()
+    });
+    if is_primary && is_for_sentinel {
+        list_refusers(server, put);
+    }
+    if is_primary && !server.has_roster(&control) {
+        put("master_data_state", state.name().to_owned());
+    }
     replication::backlog_info(&server.journal, server.persistence.spill.status(), &control.config, end, put);
     let data_offset = server.data_offset.get(server.journal.history().id);
     let last_write = end.saturating_sub(server.replication.keepalive_bytes());
@@ -31,6 +42,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     }
     put("serving_state", verdict.name().to_owned());
     put("serving_reason", verdict.reason().map_or("none", |reason| reason.name()).to_owned());
+    if let Some(wait) = node::replication::watched::wait(server, &control) {
+        put("serving_wait", wait);
+    }
     let error = write_error(server, &control);
     let code = error.as_ref().and_then(|error| error.text().split(|byte| *byte == b' ').next());
     put("serving_write_error", String::from_utf8_lossy(code.unwrap_or(b"none")).into_owned());
@@ -42,4 +56,18 @@ pub(super) fn write(page: &mut Page<'_>) {
     };
     page.field("ready", ready);
     page.field("ready_reason", reason);
+}
+
+/// Continues the `slave<n>` lines with the replicas that refuse to sync. Only Sentinels get these: clients route reads by such lines,
+/// and rollouts count them.
+fn list_refusers(server: &Server, put: &mut dyn FnMut(&str, String)) {
+    let replicas = server.replication.replicas();
+    let is_connected = |ip: &str, port| replicas.iter().any(|it| it.announced().port == port && it.ip() == ip);
+    let first = server.replication.with(|state| state.replicas().iter().filter(|it| !it.is_closing()).count());
+    server.watched.with(|monitored| {
+        for (index, (ip, port, claims)) in monitored.refusers().filter(|it| !is_connected(it.0, it.1)).enumerate() {
+            let state = if claims { "claims" } else { "refuses" };
+            put(&format!("slave{}", first + index), format!("ip={ip},port={port},state={state},offset=0,lag=0"));
+        }
+    });
 }

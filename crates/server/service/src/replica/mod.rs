@@ -12,6 +12,7 @@
 pub(crate) mod cut;
 mod history;
 mod intake;
+mod keep;
 mod load;
 mod parallel;
 mod shared;
@@ -41,6 +42,7 @@ use session::{Client, ClientInfo, Flag};
 use stats::add;
 
 pub use self::intake::Intake;
+use self::keep::Keeper;
 use self::load::Incoming;
 use self::shared::Fetch;
 use self::stored::StoredBase;
@@ -81,6 +83,7 @@ pub struct Applier<'s> {
     has_diverged: bool,
     generation: u64,
     check: Check,
+    keeper: Keeper,
     /// The link began with the handshake of `durability replicated`.
     has_greeted: bool,
     /// What the primary of this link has sent with its answer to `PSYNC`.
@@ -120,6 +123,7 @@ impl<'s> Applier<'s> {
             client,
             generation: 0,
             check,
+            keeper: Keeper::default(),
             has_greeted: false,
             primary_history: None,
             uncut: None,
@@ -330,7 +334,7 @@ impl<'s> Local for Applier<'s> {
             self.check.greeted(self.server, replies).and_then(|()| self.give_up_damaged_files())?;
             self.cut_if_ahead(replies)
         } else {
-            self.check.probed(self.server, replies)
+            self.check.probed(self.server, replies, Some(&mut self.keeper))
         }
     }
 

@@ -12,9 +12,11 @@ use journal::{History, ReplId, ReplOffset};
 use node::control::Role;
 use node::server::Server;
 use replication::follower::LinkError;
+use replication::{NEWER_DATA, SYNC_REFUSED};
 use roster::{Greeting, Report, Upstream};
 
-use crate::durability::sync_checks;
+use super::keep::Keeper;
+use crate::durability::sync_checks::{self, Verified};
 use crate::durability::sync_guard::{self, own};
 
 /// The rules that apply to one connection to a primary.
@@ -76,17 +78,23 @@ impl Check {
         match verdict.ok_or(LinkError::Lost)? {
             Err(why) => Err(untrusted(format!("Durability: refusing to sync from the primary, because {why}"))),
             Ok(Upstream::Unverified) if server.control.load().is_damaged => Err(awaits_leader()),
-            Ok(Upstream::Unverified) => self.probed(server, others),
+            Ok(Upstream::Unverified) => self.probed(server, others, None),
             Ok(Upstream::Leader) => match std::mem::replace(self, Check::None) {
-                Check::Cluster => sync_checks::verify_primary(server, others, true).map_err(untrusted),
+                Check::Cluster => sync_checks::verify_primary(server, others, true).map(drop),
                 Check::None | Check::Data { .. } => Ok(()),
             },
         }
     }
 
     /// Judges the replies to the probes. A reply is `None` if the primary refused the command.
-    pub fn probed(&mut self, server: &Server, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError> {
+    pub fn probed(
+        &mut self,
+        server: &Server,
+        replies: &[Option<Vec<u8>>],
+        keeper: Option<&mut Keeper>,
+    ) -> Result<(), LinkError> {
         let now = server.sentinel_time();
+        let keep_files = |info: &[u8]| keeper.map_or(Ok(()), |it| it.keep_files(server, info).map_err(untrusted));
         match (&*self, replies.first()) {
             (&Check::Data { is_monitored, is_guarded }, Some(Some(info))) => {
                 let (own, primary) = (own(server), Dataset::parse(info));
@@ -99,13 +107,25 @@ impl Check {
                     server.watched.with(|monitored| monitored.judge(now, own, &primary)).map_err(refused)?;
                 }
                 guarded.map_err(untrusted)?;
+                if is_monitored && primary.overwrites(&sync_guard::dataset(server)) {
+                    keep_files(info)?;
+                }
                 *self = Check::None;
                 Ok(())
             }
             (Check::Data { is_monitored: true, .. }, _) => {
                 server.watched.with(|monitored| monitored.may_ask(now)).map_err(refused)
             }
-            (Check::Cluster, _) => sync_checks::verify_primary(server, replies, false).map_err(untrusted),
+            (Check::Cluster, _) => {
+                let verified = sync_checks::verify_primary(server, replies, false)?;
+                if let (Verified::Overwrites, Some(Some(info))) = (verified, replies.last()) {
+                    keep_files(info)?;
+                }
+                if verified != Verified::SoFar {
+                    *self = Check::None;
+                }
+                Ok(())
+            }
             (Check::None | Check::Data { .. }, _) => Ok(()),
         }
     }
@@ -150,9 +170,10 @@ fn awaits_leader() -> LinkError {
 }
 
 fn refused(refusal: Refusal) -> LinkError {
-    LinkError::Untrusted { why: log_text::replica::sync_refused(refusal.why), is_stale: refusal.claims }
+    let notice = refusal.is_restart.then_some(if refusal.claims { NEWER_DATA } else { SYNC_REFUSED });
+    LinkError::Untrusted { why: log_text::replica::sync_refused(refusal.why), notice }
 }
 
 fn untrusted(why: String) -> LinkError {
-    LinkError::Untrusted { why, is_stale: false }
+    LinkError::Untrusted { why, notice: None }
 }

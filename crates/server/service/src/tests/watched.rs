@@ -18,7 +18,7 @@ fn hellos(node: &mut Node, sentinel: Peer, port: u16, epoch: u64) {
 /// A primary that has just started without files, a Sentinel's connection and a client's.
 fn started() -> (Node<'static>, Peer, Peer) {
     let mut node = Node::start("");
-    assert!(!node.server.recall_sentinels(&node.server.control.load()));
+    crate::drive::assemble::recover(node.server, 1).expect("there are no files");
     let (sentinel, client) = (node.connect(), node.connect());
     node.say(sentinel, "CLIENT SETNAME sentinel-00000000-cmd");
     (node, sentinel, client)
@@ -100,10 +100,49 @@ fn a_primary_that_has_started_empty_is_ready_when_no_group_claims_it() {
 #[test]
 fn an_established_primary_ignores_a_claim() {
     let (mut node, _, client) = started();
-    node.pass(15_000);
+    node.pass(60_000);
+    node.say(client, "SET k v");
+    for (span, state) in [(0, "unsettled"), (14_900, "unsettled"), (100, "settled")] {
+        node.pass(span);
+        assert!(node.say(client, "INFO replication").contains(&format!("master_data_state:{state}\r\n")), "{span}");
+    }
     node.say(client, "REPLCONF capa newer-data");
     node.pass(100);
     assert_eq!(node.say(client, "SET k v"), "+OK\r\n");
+}
+
+#[test]
+fn only_sentinels_are_told_of_replicas_that_refuse_to_sync() {
+    let (mut node, sentinel, client) = started();
+    for (port, notice) in [(7001, "sync-refused"), (7002, "newer-data")] {
+        let replica = node.connect();
+        node.say(replica, &format!("REPLCONF listening-port {port} ip-address 10.0.0.2\r\nREPLCONF capa {notice}"));
+    }
+    let info = node.say(sentinel, "INFO replication");
+    assert!(info.contains("slave0:ip=10.0.0.2,port=7001,state=refuses,"), "{info}");
+    assert!(info.contains("slave1:ip=10.0.0.2,port=7002,state=claims,"), "{info}");
+    let info = node.say(client, "INFO replication");
+    assert!(!info.contains("slave0") && info.contains("connected_slaves:0"), "{info}");
+    assert!(info.contains("serving_wait:The replica at 10.0.0.2 port 7002 has data"), "{info}");
+    assert_eq!(node.say(client, "SET k v"), "", "the claim holds writes before the next tick");
+}
+
+#[test]
+fn a_sentinels_pause_keeps_an_empty_primary_unsettled_and_is_explained() {
+    let (mut node, sentinel, client) = started();
+    node.say(client, "SET k v");
+    node.pass(100);
+    node.say(sentinel, "CLIENT PAUSE 60000 WRITE");
+    node.pass(30_000);
+    let info = node.say(client, "INFO replication");
+    assert!(
+        info.contains("master_data_state:unsettled") && info.contains("serving_wait:A Sentinel has paused"),
+        "{info}"
+    );
+    assert!(info.contains("run REPLICAOF NO ONE here"), "{info}");
+    node.say(client, "REPLICAOF NO ONE");
+    let info = node.say(client, "INFO replication");
+    assert!(info.contains("master_data_state:settled") && !info.contains("serving_wait"), "{info}");
 }
 
 #[test]

@@ -23,6 +23,7 @@ pub(super) fn pause(call: &mut Call<'_, '_>) -> Done {
     let now = call.executor.server.engine.now().0;
     let until = now.checked_add(millis).ok_or(error::common::TIMEOUT_OUT_OF_RANGE)?;
     if millis > 0 {
+        node::replication::watched::note_pause(call.executor.server, &call.client.info);
         call.executor.publish_control(|control| control.begin_pause(PauseReason::Client, what, UnixMillis(until)));
     }
     call.client.out.ok();

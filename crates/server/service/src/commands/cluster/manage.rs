@@ -147,6 +147,10 @@ pub(super) fn reset(call: &mut Call<'_, '_>) -> Done {
 
 pub(super) fn bumpepoch(call: &mut Call<'_, '_>) -> Done {
     let (epoch, new) = change(call, |machine, now, _, out| Ok(machine.bump_epoch(now, out)))?;
+    let server = call.executor.server;
+    if !call.executor.control().is_replica() {
+        server.watched.with(|monitored| monitored.role_confirmed(server.sentinel_time()));
+    }
     call.client.out.status(&format!("{} {epoch}", if new { "BUMPED" } else { "STILL" }));
     Ok(())
 }
