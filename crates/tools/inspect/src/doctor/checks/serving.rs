@@ -42,6 +42,20 @@ pub fn write_error(server: &Server) -> Option<&str> {
 }
 
 fn not_serving(server: &Server) -> Option<Case> {
+    if let Some((cause, _)) = server.info.text("serving_wait").split_once(". ") {
+        let (wait, command) = match server.is_in_cluster() {
+            true => (
+                "Start its replicas. If one has more data and is not promoted, run CLUSTER FAILOVER FORCE there.",
+                "CLUSTER BUMPEPOCH",
+            ),
+            false => ("Check that its replicas and Sentinels run, and reach it.", "REPLICAOF NO ONE"),
+        };
+        let case = Case::new(format!("{}.", shown(cause))).say(wait);
+        return Some(
+            case.say("To accept writes now, and discard what other servers have beyond its data:")
+                .tell(server, command),
+        );
+    }
     let reason = server.info.get("serving_reason").filter(|reason| *reason != "none")?;
     // `cluster-down`, `cluster-damaged`, `writes-stalled` and `site-not-ready` name these reasons.
     let is_cluster_fault = reason == "cluster-down" || !server.info.text("cluster_damaged_files").is_empty();
@@ -68,6 +82,7 @@ fn not_serving(server: &Server) -> Option<Case> {
 #[cfg(test)]
 pub const EXAMPLES: &[(&str, &str)] = &[
     ("not-serving", "serving_state:hold; serving_reason:awaiting-sentinels"),
+    ("not-serving", "serving_state:open; serving_reason:none; serving_wait:A Sentinel has paused it. To accept writes"),
     ("not-serving", "serving_state:refuse; serving_reason:lease-expired"),
     ("writes-refused", "serving_write_error:NOREPLICAS; min_slaves_good_slaves:1"),
     ("writes-refused", "min_slaves_good_slaves:0; min-replicas-to-write=1"),
