@@ -12,7 +12,9 @@ pub(crate) struct Report {
     pub role: Role,
     /// `slaveN` lines: host and port.
     pub replicas: Vec<(Vec<u8>, i64)>,
-    /// Those of them whose claim holds the primary's writes.
+    /// Those of them that refuse to sync.
+    pub refusers: Vec<(Vec<u8>, i64)>,
+    /// Those whose claim holds the primary's writes.
     pub claimants: Vec<(Vec<u8>, i64)>,
     pub primary_link_down_ms: i64,
     pub primary_host: Option<Vec<u8>>,
@@ -39,6 +41,7 @@ impl Report {
         let mut report = Report {
             role: Role::Unknown,
             replicas: Vec::new(),
+            refusers: Vec::new(),
             claimants: Vec::new(),
             primary_link_down_ms: 0,
             primary_host: None,
@@ -84,8 +87,9 @@ impl Report {
             }
             _ if name.strip_prefix(b"slave").is_some_and(|n| n.first().is_some_and(u8::is_ascii_digit)) => {
                 let replica = replica_line(value).filter(|_| self.replicas.len() < MOST_REPLICAS);
-                let claims = value.split(|byte| *byte == b',').any(|item| item == b"state=claims");
-                self.claimants.extend(replica.clone().filter(|_| claims));
+                let has = |state: &[u8]| value.split(|byte| *byte == b',').any(|item| item == state);
+                self.claimants.extend(replica.clone().filter(|_| has(b"state=claims")));
+                self.refusers.extend(replica.clone().filter(|_| has(b"state=claims") || has(b"state=refuses")));
                 self.replicas.extend(replica);
             }
             _ => {}

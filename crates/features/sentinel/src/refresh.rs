@@ -58,6 +58,10 @@ impl Sentinel {
             }
         } else if verdict.serves() {
             self.note_followed_history(id, &report);
+            // A failover may have replaced this server before its INFO showed all that refused it.
+            if self.is_our_channel(id) {
+                self.note_replicas(self.group(group).primary, &report.refusers, out);
+            }
         }
         let foreign = self.check_foreign(id, out);
         self.judge_primary(group, out);

@@ -26,7 +26,9 @@ pub fn refused_by(executor: &mut Executor<'_>, client: &ClientInfo, announced: &
     let (server, control) = (executor.server, executor.control());
     let peer = || client.addr.map(|addr| addr.ip().to_canonical().to_string());
     let address = (announced.ip.clone().or_else(peer).unwrap_or_default(), announced.port);
-    if !server.with_settlement(&control, |it| it.refused_by(server.sentinel_time(), address, claims)) {
+    if control.is_replica()
+        || !server.with_settlement(&control, |it| it.refused_by(server.sentinel_time(), address, claims))
+    {
         return;
     }
     match server.has_roster(&control) {

@@ -20,15 +20,14 @@ pub(super) fn write(page: &mut Page<'_>) {
     };
     let distrusts = server.watched.with(|monitored| monitored.distrusts_primary());
     server.replication.with(|state| state.info(&control.role, &control.config, now, end, distrusts, put));
-    let is_primary = !control.is_replica() && !control.loading;
     let state = server.with_settlement(&control, |monitored| {
         monitored.info(put);
         monitored.state()
     });
-    if is_primary && is_for_sentinel {
+    if is_for_sentinel {
         list_refusers(server, put);
     }
-    if is_primary && !server.has_roster(&control) {
+    if !control.is_replica() && !control.loading && !server.has_roster(&control) {
         put("master_data_state", state.name().to_owned());
     }
     replication::backlog_info(&server.journal, server.persistence.spill.status(), &control.config, end, put);
