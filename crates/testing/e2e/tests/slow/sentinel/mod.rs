@@ -1,4 +1,5 @@
 //! Sentinel groups and real failovers.
 
 mod groups;
+mod less_data;
 mod processes;
