@@ -78,6 +78,8 @@ pub enum Name {
     RestartEmpty,
     /// All servers under Sentinel are killed, in some runs with the Sentinels. Some are recreated from their first files.
     RestartAll,
+    /// An episode of `run/classic.rs`. A scenario with these has no other faults.
+    Classic(Episode),
     /// A site restarts without `site-peers`, half of the time also without data, and gets its peers at the end.
     RestartAlone,
     /// Connections to either of two processes reach the other one.
@@ -151,6 +153,23 @@ pub enum Name {
     Sickness,
 }
 
+/// What happens to a classic Sentinel deployment.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Episode {
+    /// The primary returns empty or with older files. Its replicas and Sentinels may be late, reset or gone.
+    LoseData,
+    /// The primary's server and Sentinel are recreated from their templates.
+    RebuildHost,
+    /// The primary starts from a backup after a clean shutdown.
+    Restore,
+    /// The data start afresh while a replica is off, which returns when the whole site restarts.
+    FreshStart,
+    /// The primary hangs.
+    Stall,
+    /// The replicas restart empty while the primary is down.
+    EmptyReplicas,
+}
+
 /// The faults that `run/sickness.rs` injects into one server.
 const SICKNESSES: [Name; 7] = [
     Name::Kill,
@@ -197,6 +216,12 @@ const NAMES: &[(Name, &str)] = &[
     (Name::ForceFailover, "force-failover"),
     (Name::RestartEmpty, "restart-empty"),
     (Name::RestartAll, "restart-all"),
+    (Name::Classic(Episode::LoseData), "lose-data"),
+    (Name::Classic(Episode::RebuildHost), "rebuild-host"),
+    (Name::Classic(Episode::Restore), "restore"),
+    (Name::Classic(Episode::FreshStart), "fresh-start"),
+    (Name::Classic(Episode::Stall), "stall"),
+    (Name::Classic(Episode::EmptyReplicas), "empty-replicas"),
     (Name::RestartAlone, "restart-alone"),
     (Name::SwapAddresses, "swap-addresses"),
     (Name::ReuseAddress, "reuse-address"),

@@ -81,6 +81,8 @@ scenarios! {
     replication_aof: "replication-aof.txt",
     sentinel: "sentinel.txt",
     sentinel_addresses: "sentinel-addresses.txt" => "long",
+    sentinel_classic: "sentinel-classic.txt" => "long",
+    sentinel_classic_aof: "sentinel-classic-aof.txt" => "long",
     sentinel_durable: "sentinel-durable.txt",
     sentinel_early: "sentinel-early.txt",
     sentinel_groups: "sentinel-groups.txt" => "long",
@@ -170,6 +172,26 @@ fn a_weakened_durability_rule_is_caught() {
     for (rule, file) in failures.into_iter().chain(disks).chain(lags).chain([(Rule::Digest, "group-bit-rot.txt")]) {
         let scenario = Scenario { weakened: Some(rule), ..scenario(file) };
         assert_caught(&scenario, 500, "");
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_weakened_rule_of_a_classic_deployment_is_caught() {
+    for (rule, episode, text) in [
+        (Rule::Hold, "stall", "a write is lost that a primary had acknowledged"),
+        (Rule::Settle, "fresh-start", "a write is lost that the new primary had acknowledged"),
+        (Rule::AwaitReplica, "lose-data", "a write is lost that the replicas had"),
+        (Rule::EndRefusal, "lose-data", "not healed"),
+        (Rule::Restore, "restore", "the restore is undone"),
+        (Rule::Discover, "lose-data", "lose-data"),
+        (Rule::Rebuilt, "rebuild-host", "not healed"),
+        (Rule::PromoteEmpty, "empty-replicas", "a write is lost that the primary had saved"),
+    ] {
+        let lines = include_str!("../scenarios/sentinel-classic.txt").lines().filter(|line| !line.starts_with("fault"));
+        let lines = format!("{}\nfault {episode} 1", Vec::from_iter(lines).join("\n"));
+        let scenario = Scenario::parse(episode, &lines).expect("it is valid");
+        assert_caught(&Scenario { weakened: Some(rule), ..scenario }, 60, text);
     }
 }
 

@@ -77,6 +77,7 @@ impl World<'_> {
             }
             Name::RestartEmpty => self.revive(who),
             Name::RestartAll => self.restart_all(fault.side, begins),
+            Name::Classic(_) => unreachable!("an episode is not scheduled"),
             Name::RestartAlone if begins => self.restart_alone(who, fault.side & 1 == 1),
             Name::RestartAlone => self.restore_peers(who),
             Name::SwapAddresses => {

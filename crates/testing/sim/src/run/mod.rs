@@ -7,6 +7,7 @@
 mod archive;
 mod availability;
 mod blackout;
+mod classic;
 mod cluster;
 mod cluster_restart;
 mod durable;
@@ -371,6 +372,9 @@ impl<'s> World<'s> {
         }
         if self.is_group() {
             return self.live_as_group();
+        }
+        if self.is_classic() {
+            return self.live_as_classic();
         }
         if self.scenario.layouts > 0 {
             return self.live_with_layouts();

@@ -297,7 +297,8 @@ impl World<'_> {
 
     /// Whose end of a connection this is, after an event.
     pub(super) fn observe(&mut self, pid: Pid) -> Result<(), String> {
-        if self.sentinels == 0 {
+        // The episodes recreate Sentinels, which can then vote twice, and have their own checks of lost writes.
+        if self.sentinels == 0 || self.is_classic() {
             return Ok(());
         }
         // A Sentinel with a new ID can vote twice in an epoch.
