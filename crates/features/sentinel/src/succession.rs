@@ -261,7 +261,8 @@ impl Sentinel {
             return (Verdict::Verified, Vec::new());
         };
         let why = "has restarted, and its writes wait for a replica that may have more data: ";
-        (Verdict::Awaiting, text!(why, replica.name, ". To end the wait, run REPLICAOF NO ONE on the primary"))
+        let remedy = primary.data.state.map_or("", |_| ". To end the wait, run REPLICAOF NO ONE on the primary");
+        (Verdict::Awaiting, text!(why, replica.name, remedy))
     }
 
     /// Whether a replica that is silent or loading may yet replace the primary, and still has time to.

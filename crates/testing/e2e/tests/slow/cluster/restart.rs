@@ -40,6 +40,28 @@ fn a_primary_that_returns_empty_gets_its_data_from_its_replica() {
 }
 
 #[test]
+fn a_late_replica_replaces_its_primary_only_before_the_first_write() {
+    for is_written in [false, true] {
+        let (mut primary, mut replica) = shard(&Program::ours(), &Program::ours());
+        primary.run("SAVE");
+        write(&primary, &replica, &"long".repeat(1000));
+        replica.shut_down("SAVE");
+        primary.kill_and_restart();
+        wait_until_up(&primary);
+        primary.wait_for_info("serving_state", "open");
+        if is_written {
+            primary.connect().expect("SET new 1", "OK");
+        }
+        replica.boot();
+        let (winner, loser) = if is_written { (&primary, &replica) } else { (&replica, &primary) };
+        loser.wait_for_info("role", "slave");
+        loser.wait_for_sync();
+        assert_eq!([winner, loser].map(|it| it.run("DBSIZE").integer()), [2, 2]);
+        assert_eq!(winner.run("KEYS new").to_string().contains("new"), is_written);
+    }
+}
+
+#[test]
 fn a_backup_is_restored_with_bumpepoch() {
     let (mut primary, replica) = shard(&Program::ours(), &Program::ours());
     primary.run("SAVE");
