@@ -270,9 +270,10 @@ impl Sentinel {
         let (group, primary) = (self.group(id), self.primary_of(id));
         let (it, last) = (&group.succession, replica.before_load.as_ref().unwrap_or(&replica.data));
         let limit = match replica.info_refresh >= Some(it.since) {
-            true if replica.data.loading && !replica.s_down && !primary.data.has_roster => group.failover_timeout,
-            true => return false,
-            false => group.down_after,
+            true if primary.data.has_roster || !replica.s_down && !replica.data.loading => return false,
+            true if !replica.s_down => group.failover_timeout,
+            // SDOWN ends a moment after its first INFO.
+            _ => group.down_after,
         };
         let is_in_time = self.now - it.since < limit && (it.saw_restart || !primary.data.is_older_than(limit));
         // It has asked this primary for a sync, or it kept its data only in a process that has ended.
