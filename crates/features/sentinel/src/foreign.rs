@@ -71,7 +71,7 @@ impl Sentinel {
             return !is_ours;
         }
         if !group.is_outside(&instance.data.history) {
-            return group.chain.is_empty() && self.lists_only_others(instance) && !self.is_listed_refuser(instance);
+            return group.chain.is_empty() && self.lists_only_others(instance) && !self.is_member(instance);
         }
         instance.claimed_at.is_some_and(|at| self.now - at < CLAIM)
             || self.claimed_by_another(group.id, &instance.addr, &instance.data.history).is_some()
@@ -81,7 +81,7 @@ impl Sentinel {
     /// Whether a server shows that it is not a member that has restarted.
     pub(crate) fn is_stranger(&self, id: InstanceId) -> bool {
         let server = self.instance(id);
-        if self.is_member(server) || self.lists_us(server) || self.is_listed_refuser(server) {
+        if self.is_member(server) || self.lists_us(server) {
             return false;
         }
         let is_known = |(host, port): &(Vec<u8>, i64)| self.is_in_group(server.group, host, *port);
@@ -140,7 +140,8 @@ impl Sentinel {
         list.iter().any(|(host, port)| i64::from(server.addr.port) == *port && self.names.is_at(&server.addr, host))
     }
 
-    /// Whether a replica takes the primary for its own, restarted, and refuses to sync. It may list only former Sentinels.
+    /// Whether a replica takes the primary for its own, restarted, and refuses to sync. That makes it a member, although
+    /// it may list only former Sentinels.
     fn is_listed_refuser(&self, server: &Instance) -> bool {
         let primary = self.primary_of(server.group);
         server.refuses_since.is_some() && primary.data.state.is_some() && self.is_among(server, &primary.listed)
@@ -197,8 +198,7 @@ impl Sentinel {
             }
             false if group.place_in_chain(&server.data.history).is_some() => true,
             false => {
-                let is_known = self.is_member(server) || self.lists_us(server) || self.is_listed_refuser(server);
-                !server.foreign && !self.follows_outsider(server) && is_known
+                !server.foreign && !self.follows_outsider(server) && (self.is_member(server) || self.lists_us(server))
             }
         };
         self.is_identified(id) && is_ours
@@ -207,7 +207,7 @@ impl Sentinel {
     /// Records which process is at a server's address.
     pub(crate) fn note_identity(&mut self, id: InstanceId) {
         let (now, server) = (self.now, self.instance(id));
-        let (group, is_member) = (server.group, self.is_member(server));
+        let (group, is_member) = (server.group, self.is_member(server) || self.is_listed_refuser(server));
         if server.identity.judged != server.runid {
             let predates = server.identity.member.as_ref().map(|(_, seen)| server.data.is_older_than(now - seen));
             let (runid, is_empty) = (server.runid.clone(), server.data.origin == Origin::Empty);
