@@ -323,7 +323,11 @@ impl Sentinel {
         let (chain, primary) = (&self.group(id).succession.chain, self.primary_of(id));
         let place = place_in(chain, &data.history);
         let is_current = chain.is_empty() || place.is_some() && place >= place_in(chain, &primary.data.history);
-        if is_current && self.is_superseded(id) {
+        // Its files predate the history that it last served, and this replica has that history.
+        let is_lost = |id: &Vec<u8>| !primary.data.history.contains(id) && !primary.data.descends_from(id);
+        let has_lost_newest = primary.data.state == Some(DataState::Unsettled)
+            && chain.last().is_some_and(|newest| data.history.contains(newest) && is_lost(newest));
+        if has_lost_newest || is_current && self.is_superseded(id) {
             return primary.data.lacks(data);
         }
         // Any member is better than an empty primary. The chain may have gaps: this Sentinel may have restarted, and a server shows

@@ -159,6 +159,20 @@ fn a_sentinel_that_cannot_fail_over_gives_the_primary_back_after_two_minutes() {
     }
 }
 
+/// As from a snapshot that is older than its first replica, or than a diskless sync.
+#[test]
+fn a_primary_that_loads_files_without_the_history_that_it_served_is_replaced_until_it_settles() {
+    for (state, is_replaced) in [("unsettled", true), ("settled", false)] {
+        let mut it = with_data(&patient(), 3);
+        it.stop(1);
+        it.server(1).restart_empty();
+        it.server(1).keys = 7;
+        it.server(1).extra_info = format!("master_repl_origin:loaded\r\nmaster_data_state:{state}\r\n");
+        it.run(5_000);
+        assert_eq!(it.any_heard("+switch-master", 0), is_replaced, "{}", it.story());
+    }
+}
+
 #[test]
 fn a_redis_primary_that_returns_with_its_aof_stays() {
     let mut it = with_data(FILE, 3);
