@@ -556,3 +556,14 @@ fn a_group_loses_nothing_when_one_member_is_rolled_back() {
         weaken::set(None);
     }
 }
+
+#[test]
+fn a_member_that_is_out_of_sync_follows_no_replica() -> Verdict {
+    let mut model = Model::group(1, 3)?;
+    model.crash(2);
+    model.run(3 * TIMEOUT)?;
+    model.restart(2)?;
+    let replica = model.servers[1].member.greeting();
+    assert_eq!(model.call(2, |member, at| member.judge(at, Some(&replica), false))?, Err(Refusal::NotLeader));
+    Ok(())
+}

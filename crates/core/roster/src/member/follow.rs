@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | leads under the newest roster known | follows | follows |
 //! | is a primary of the group that does not | refuses | refuses |
-//! | is a replica in the group | refuses | refuses while its former copy ID is a member, then follows as a newcomer |
+//! | is a replica in the group | refuses | follows as a newcomer, unless it is listed in a group or named cluster, or its former copy ID is a member |
 //! | is not in the mode | refuses | follows, as a newcomer |
 //! | leads another group | follows if it was sent there, as a newcomer | follows, as a newcomer |
 
@@ -133,6 +133,8 @@ impl Member {
             (Some(_), Some(_)) if hands_over && role == Some(Role::Replica) => return Ok(Upstream::Leader),
             (Some(_), Some(_)) if role != Some(Role::Replica) => return Err(Refusal::NotLeader),
             _ if self.is_member() => return Err(Refusal::NotLeader),
+            // It finds the leader by itself, and only the leader can show which of its writes are obsolete.
+            (Some(_), Some(_)) if self.is_listed() => return Err(Refusal::NotLeader),
             (Some(own), Some(_)) if self.stored.marks.former.is_some_and(|former| own.members.contains(&former)) => {
                 return Err(Refusal::NotLeader);
             }
@@ -150,6 +152,11 @@ impl Member {
         self.link.is_ordered = false;
         self.link.has_no_reigns = theirs.is_none();
         Ok(upstream)
+    }
+
+    /// Whether this server is a member of a group, and not a standby, or a node of a named cluster.
+    fn is_listed(&self) -> bool {
+        !self.servers.listed.is_empty() || self.settings.is_group && self.settings.is_shard
     }
 
     /// The stream has brought a roster. Only the leader of its reign appends one, so what follows is that reign's stream.

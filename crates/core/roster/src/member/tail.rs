@@ -89,14 +89,18 @@ impl Member {
     /// Whether writes after that fork may have been acknowledged. The leader then owes its reign to `DURABILITY FORCE`,
     /// a recovery or a rolled-back disk.
     pub fn may_be_committed(&self, fork: u64) -> bool {
-        // Founding and reseating add one to the generation, and a forced one is a time.
-        let epoch = self.stored.history.epoch().zip(self.roster());
-        let is_forced = epoch.is_some_and(|(epoch, roster)| roster.generation.saturating_sub(epoch.rank.0.max(1)) > 1);
         // A majority has resumed without a whole reign, which may have ended before a heartbeat reported its commits.
         let missed = self.stored.history.first_after(fork).zip(self.roster());
         let is_forgotten =
             missed.is_some_and(|(epoch, roster)| roster.version >= epoch.rank.1.saturating_add(VERSION_STEP));
-        is_forced || is_forgotten || fork < self.known_committed
+        self.predates_force() || is_forgotten || fork < self.known_committed
+    }
+
+    /// Whether this copy's data end before a `DURABILITY FORCE`, so that the leader may lack any of its writes.
+    pub fn predates_force(&self) -> bool {
+        // Founding and reseating add one to the generation, and a forced one is a time.
+        let epoch = self.stored.history.epoch().zip(self.roster());
+        epoch.is_some_and(|(epoch, roster)| roster.generation.saturating_sub(epoch.rank.0.max(1)) > 1)
     }
 
     /// From [`Member::fork`] until the data match the log again, this copy is no candidate and no donor.

@@ -5,11 +5,13 @@
 //!                      ├─ uncommitted writes ──► keep them, cut, load the AOF ──┘
 //!                      └─ in doubt ────────────► keep the files ─► full sync
 //! ```
+//!
+//! A full sync that follows no such decision keeps the files too, if it may discard acknowledged writes.
 
 use std::path::Path;
 
 use config::Config;
-use journal::{Boundary, History, ReplOffset};
+use journal::{Boundary, History, Relation, ReplOffset};
 use node::import::{self, Files, Loading, Staged};
 use node::run::execution::busy::NoOtherClients;
 use node::server::{LogLevel, Server};
@@ -79,6 +81,32 @@ impl Applier<'_> {
         self.executor.lease.release();
         server.recheck();
         Err(if result? { LinkError::LogCut } else { LinkError::Lost })
+    }
+
+    /// A full sync to `offset` is about to begin. The handshake has found no fork if the primary is a replica, or if the
+    /// two histories are unrelated.
+    pub(super) fn keep_unmatched_writes(&mut self, offset: ReplOffset) -> Result<(), LinkError> {
+        let (server, config) = (self.server, self.config());
+        if !self.has_greeted || self.uncut.is_some() || self.is_empty() {
+            return Ok(());
+        }
+        let (own, end) = (server.journal.history(), server.journal.end());
+        let fork = match self.primary_history.map(|theirs| own.compare(end, &theirs, offset)) {
+            Some(Relation::Same | Relation::Behind) => return Ok(()),
+            Some(Relation::Ahead) => Some(offset.0),
+            Some(Relation::Diverged(fork)) => Some(fork.0),
+            Some(Relation::Unknown) | None => None,
+        };
+        let cut = fork.map(|fork| prepare(server, &config, fork)).transpose()?.flatten();
+        let is_doubtful = match fork {
+            Some(fork) => refusal(server, fork, cut.as_ref()) == Some(FullSyncReason::BelowCommit),
+            None => server.durability.with(|state, _| state.member.predates_force()) == Some(true),
+        };
+        if is_doubtful {
+            self.uncut = Some(FullSyncReason::BelowCommit);
+            keep_files(server, &config, FullSyncReason::BelowCommit, fork.unwrap_or(0), cut.as_ref());
+        }
+        Ok(())
     }
 
     /// Takes the log and the data back to the fork. Returns false if nothing has changed. The executor holds the global
@@ -197,11 +225,13 @@ fn refusal(server: &Server, fork: u64, cut: Option<&Cut>) -> Option<FullSyncReas
 /// A full sync is about to discard the log after the fork. It goes ahead even if nothing can be kept, because the
 /// leader may need this copy to commit.
 fn keep_files(server: &Server, config: &Config, reason: FullSyncReason, fork: u64, cut: Option<&Cut>) {
-    let has_aof = server.persistence.aof.is_on();
+    // Uncommitted writes must not displace acknowledged ones that an earlier full sync has kept.
+    let record = Path::new(node::server::files::Files::LOST_WRITES);
+    let has_room = server.persistence.aof.is_on() && server.disk.len(record).is_none();
     let (writes, keeps_all) = match reason {
         FullSyncReason::BelowCommit => ("writes that may have been acknowledged", true),
         _ if cut.is_some_and(|cut| !cut.surplus.has_writes) => return,
-        _ => ("any uncommitted writes", has_aof && reason == FullSyncReason::BelowBase),
+        _ => ("any uncommitted writes", has_room && reason == FullSyncReason::BelowBase),
     };
     let mut text =
         format!("Durability: the primary lacks this copy's log after offset {fork}, so a full sync discards {writes}");
@@ -213,8 +243,7 @@ fn keep_files(server: &Server, config: &Config, reason: FullSyncReason, fork: u6
         text += &kept.unwrap_or_else(|error| format!("Cannot write {}: {error}", error.path.display()));
     }
     if reason == FullSyncReason::BelowCommit
-        && let Err(error) =
-            server.disk.replace(Path::new(node::server::files::Files::LOST_WRITES), format!("{text}\n").as_bytes())
+        && let Err(error) = server.disk.replace(record, format!("{text}\n").as_bytes())
     {
         text += &format!(". Cannot write {}: {error}", error.path.display());
     }

@@ -344,7 +344,8 @@ impl<'s> Local for Applier<'s> {
 
     fn verify_full_sync(&mut self, id: ReplId, offset: ReplOffset) -> Result<(), LinkError> {
         self.sync_began = self.server.engine.clock().nanos();
-        self.check.full_sync(self.server, id, offset).inspect(|()| self.note_full_sync(offset))
+        self.check.full_sync(self.server, id, offset)?;
+        self.keep_unmatched_writes(offset).inspect(|()| self.note_full_sync(offset))
     }
 
     fn end_failover(&mut self, is_accepted: bool) {

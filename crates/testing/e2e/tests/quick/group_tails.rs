@@ -85,7 +85,6 @@ fn a_copy_keeps_its_files_when_force_has_given_up_its_writes() {
     [primary, other].iter().for_each(|n| group.servers[*n].kill());
     group.servers[forced].boot();
     group.servers[forced].connect().expect("DURABILITY FORCE", "OK");
-    // In the other order, the replica may first ask its former primary for a full sync.
     for member in [other, primary] {
         group.servers[member].boot();
         group.servers[member].wait_for_log("discards writes that may have been acknowledged");
@@ -98,6 +97,23 @@ fn a_copy_keeps_its_files_when_force_has_given_up_its_writes() {
         member.wait_for_info("durability_diverged_files", "1");
         fs::remove_dir_all(member.file("diverged-files")).unwrap();
         member.wait_for_info("durability_diverged_files", "0");
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_copy_keeps_its_files_when_the_forced_server_shares_no_history_with_it() {
+    e2e::rubellite_only!("groups");
+    let (mut group, [primary, other, forced]) = group();
+    group.servers[primary].connect().expect("CONFIG SET durability-min-copies 2", "OK");
+    group.servers.iter_mut().for_each(Server::kill);
+    fs::remove_dir_all(group.servers[forced].file("appendonlydir")).unwrap();
+    group.servers[forced].boot();
+    group.servers[forced].connect().expect("DURABILITY FORCE", "OK");
+    for member in [other, primary] {
+        group.servers[member].boot();
+        group.servers[member].wait_for_info("durability_diverged_files", "1");
+        assert!(aof(&group.servers[member], "diverged-files").contains("committed\r\n"));
     }
 }
 
