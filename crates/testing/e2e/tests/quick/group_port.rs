@@ -63,6 +63,23 @@ fn every_member_answers_as_the_primary_until_the_leader_changes() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
+fn a_member_relays_during_its_full_sync() {
+    let mut group = Builder::ours().members(3);
+    let primary = group.settle();
+    let mut client = group.servers[primary].connect();
+    client.expect("MSET a 1 b 2", "OK");
+    client.expect("CONFIG SET rdb-key-save-delay 600000000", "OK");
+    let member = &mut group.servers[(primary + 1) % 3];
+    member.kill();
+    std::fs::remove_dir_all(member.file("appendonlydir")).unwrap();
+    member.boot();
+    member.wait_for_info("master_sync_in_progress", "1");
+    connect(member).expect("INCR a", "(integer) 2");
+    assert_eq!(member.info("master_sync_in_progress"), "1");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_client_that_reconnects_to_another_member_is_not_disconnected_again() {
     let group = Builder::ours().config("durability-timeout 5000").members(3);
     group.servers.iter().for_each(|member| connect(member).expect("PING", "PONG"));

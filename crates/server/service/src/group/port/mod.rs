@@ -23,6 +23,7 @@ use node::run::Executor;
 use node::server::{Leadership, Server};
 use parking_lot::Mutex;
 use platform::sockets::PeerReply;
+use replication::LinkStage;
 use resp::error::replication::unknown_replconf;
 
 use self::header::Header;
@@ -196,7 +197,9 @@ fn position(server: &Server, control: &Control) -> Position {
         // The clients of a former leader would be disconnected a second time.
         Role::Replica { .. } if server.life.shutdown.is_under_way() => Position::Outside,
         Role::Replica { host, port, online } => {
-            Position::Replica { primary: (host.clone(), *port), is_linked: *online }
+            // Relaying needs none of this server's data.
+            let is_syncing = || server.replication.with(|state| state.link().stage) == LinkStage::Sync;
+            Position::Replica { primary: (host.clone(), *port), is_linked: *online || is_syncing() }
         }
     }
 }

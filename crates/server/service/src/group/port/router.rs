@@ -78,6 +78,7 @@ pub(super) enum Position {
     Primary(Leadership),
     Replica {
         primary: Address,
+        /// It receives the stream or a full sync.
         is_linked: bool,
     },
 }
