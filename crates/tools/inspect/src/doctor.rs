@@ -7,12 +7,14 @@
 //! To add a check, add a row to the table of its subject in `checks/`, and below it an example in which it finds something.
 
 mod checks;
+mod outlook;
 mod repeat;
 mod report;
 mod survival;
 mod verdict;
 
 pub use checks::{Finding, Gravity, Remedy};
+pub use outlook::outlook;
 pub use repeat::{Glance, repeat};
 pub use verdict::Verdict;
 

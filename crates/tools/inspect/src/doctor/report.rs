@@ -120,7 +120,8 @@ fn by_fact(cases: &[Case]) -> Vec<(String, &str)> {
 }
 
 fn end(verdict: &Verdict) -> String {
-    let mut text = format!("\n{}\n", verdict.summary());
+    let outlook = verdict.outlook().map(|it| it + "\n").unwrap_or_default();
+    let mut text = format!("\n{outlook}{}\n", verdict.summary());
     let sets = |remedy: &Remedy| matches!(remedy, Remedy::Run(command) if command.contains(" CONFIG SET "));
     if verdict.findings.iter().flat_map(|finding| &finding.cases).flat_map(|case| &case.remedies).any(sets) {
         text.push_str(match verdict.servers().any(|server| server.shares_config()) {

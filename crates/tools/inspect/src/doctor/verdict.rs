@@ -63,6 +63,11 @@ impl Verdict {
         self.sites.iter().map(|site| site.picture.left_out).sum()
     }
 
+    /// Whether a group would survive the loss of a zone or host.
+    pub fn outlook(&self) -> Option<String> {
+        super::outlook(&self.sites.first()?.picture)
+    }
+
     /// The verdict as one sentence.
     pub fn summary(&self) -> String {
         let kinds = [(Gravity::Danger, "critical problem"), (Gravity::Warning, "warning"), (Gravity::Advice, "notice")];

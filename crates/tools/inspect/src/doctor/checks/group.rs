@@ -159,12 +159,36 @@ pub fn is_down(picture: &Picture, server: &Server) -> bool {
         && !answers_elsewhere()
 }
 
+/// The in-sync members that most witnesses answer. One of them has to lead.
+fn candidates(picture: &Picture) -> impl Iterator<Item = &Server> {
+    members(picture).filter(|it| {
+        let has_majority = it.info.number("durability_witnesses_up") * 2 > it.info.number("durability_witnesses");
+        it.info.is("durability_member", "1") && has_majority
+    })
+}
+
+/// Adds what to expect of a group without a primary that commits. It advises waiting only if the running members can resume.
+fn with_prospect(picture: &Picture, case: Case) -> Case {
+    let can_store = |it: &&Server| it.info.get("dir_status").is_none_or(|status| status == "ok");
+    let running = members(picture).filter(can_store).count();
+    let can_commit = |it: &&Server| running as u64 >= it.info.number("durability_min_copies");
+    let mut candidates = Vec::from_iter(candidates(picture).filter(can_store).filter(can_commit));
+    let is_excluded = |it: &Server| it.is_replica() && it.has_priority_zero();
+    candidates.sort_by_key(|it| is_excluded(it));
+    match candidates.first().filter(|_| running * 2 > picture.listed().len()) {
+        Some(member) if is_excluded(member) => case
+            .say(format!("{} is in sync, but replica-priority 0 keeps it from taking over:", member.address))
+            .tell(member, "CONFIG SET replica-priority 100"),
+        Some(_) => case.say("The running members are a majority, so run doctor again in a few seconds."),
+        None => case.say("No running member has both all the data and enough votes and copies to take over."),
+    }
+}
+
 fn down(picture: &Picture) -> Vec<Case> {
     let down: Vec<&Server> = picture.servers.iter().filter(|server| is_down(picture, server)).collect();
     let has_roster = members(picture).any(|member| member.info.number("durability_version") > 0);
-    let can_vote = members(picture).all(|member| member.info.get("dir_status").is_none_or(|status| status == "ok"));
     let has_majority = down.len() * 2 < picture.listed().len();
-    let is_passing = !members(picture).any(leads) && has_roster && can_vote && has_majority;
+    let lacks_leader = !members(picture).any(leads) && has_roster && has_majority;
     let if_gone = match has_majority {
         true => "start a server on another one, and run rubellite group replace",
         false => "a minority cannot replace it: see Recovery in docs/guide/failures.md",
@@ -174,7 +198,7 @@ fn down(picture: &Picture) -> Vec<Case> {
             "Start it. If its disk is lost, start it with an empty directory, never with a backup. If its host is \
              gone, {if_gone}."
         ));
-        if is_passing { case.say("The others are a majority, so run doctor again in a few seconds.") } else { case }
+        if lacks_leader { with_prospect(picture, case) } else { case }
     };
     down.iter().map(case).collect()
 }
@@ -205,8 +229,11 @@ fn waiting(picture: &Picture) -> Vec<Case> {
             (_, Some(_)) => fact += &format!(" ({})", names(group::awaited(info))),
             _ => {}
         }
-        let case = at(server, fact).say(remedy);
-        Some(match durability::stall(info).filter(|_| reason == "no-primary") {
+        if reason != "no-primary" {
+            return Some(at(server, fact).say(remedy));
+        }
+        let case = with_prospect(picture, at(server, fact));
+        Some(match durability::stall(info) {
             Some(stall) => case.say(format!("{}: {}. {}", server.address, stall.cause, stall.remedy)),
             None => case,
         })
@@ -248,7 +275,6 @@ fn remedy(reason: &str) -> &'static str {
              reset-identity on it."
         }
         "impaired" => "The finding server-impaired has the cause and the remedy.",
-        "no-primary" => "A failover takes a few seconds, so run doctor again.",
         "no-group-port" => "Open the group port of every member to the other members.",
         "no-sentinel" => {
             "Its Sentinel port, which is its own port plus 20000, must be free and open to the other members. See its \

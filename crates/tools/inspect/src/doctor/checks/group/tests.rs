@@ -154,6 +154,28 @@ fn a_group_whose_primary_refuses_writes_is_down() {
 }
 
 #[test]
+fn waiting_is_advised_only_if_the_running_members_can_resume() {
+    for (changes, expected) in [
+        (["", ""], "run doctor again in a few seconds"),
+        (["durability_witnesses_up:1", "durability_witnesses_up:1 durability_member:0"], "No running member has"),
+        (["durability_member:0"; 2], "No running member has"),
+        (["durability_min_copies:3"; 2], "No running member has"),
+        (["slave_priority:0", "durability_member:0"], "CONFIG SET replica-priority 100"),
+    ] {
+        let orphan =
+            |host, changes| member(host, &format!("master_link_status:down group_reason:no-primary {changes}"));
+        let empty = format!("{WAITS} durability_version:3 durability_member:0 group_reason:no-primary {}", changes[0]);
+        let may_wait = changes == ["", ""];
+        for former in [away("a", Failure::NotListening), member("a", &empty)] {
+            if former.away.is_some() || !changes[0].contains("min_copies") {
+                let (_, text) = report(&picture([former, orphan("b", changes[0]), orphan("c", changes[1])]));
+                assert!(text.contains(expected) && text.contains("few seconds") == may_wait, "{changes:?}: {text}");
+            }
+        }
+    }
+}
+
+#[test]
 fn only_a_majority_is_advised_to_replace_a_member() {
     let gone = |host| away(host, Failure::NotListening);
     assert!(report(&picture([member("a", MISSES_C), member("b", MISSES_C), gone("c")])).1.contains("group replace"));
