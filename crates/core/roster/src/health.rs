@@ -43,6 +43,8 @@ pub enum Impairment {
     Late,
     /// So many of a leader's replicas are often late that the rest cannot commit.
     ReplicasLate,
+    /// Its process or its disk keeps stopping for seconds.
+    Stalling,
     DiskSlow,
     /// Writes or fsyncs of the AOF fail, as on a full disk.
     DiskFailing,
@@ -54,8 +56,15 @@ pub enum Impairment {
 
 impl Impairment {
     /// Those that a replica may report.
-    const ALL: [Impairment; 6] =
-        [Self::DiskFailing, Self::DiskStalled, Self::DiskSlow, Self::WrongClock, Self::Late, Self::Silent];
+    const ALL: [Impairment; 7] = [
+        Self::DiskFailing,
+        Self::DiskStalled,
+        Self::DiskSlow,
+        Self::Stalling,
+        Self::WrongClock,
+        Self::Late,
+        Self::Silent,
+    ];
 
     /// The name in `INFO`, in the log and on the wire.
     pub fn name(self) -> &'static str {
@@ -66,6 +75,7 @@ impl Impairment {
             Impairment::WrongClock => "wrong-clock",
             Impairment::Silent => "silent",
             Impairment::Late => "late",
+            Impairment::Stalling => "stalling",
             Impairment::ReplicasLate => "replicas-late",
         }
     }
@@ -154,6 +164,12 @@ impl HealthTable {
 
     pub fn fsync_ms(&self, copy: CopyId) -> Option<u32> {
         self.0.get(&copy)?.health.fsync_ms
+    }
+
+    /// The longest flush of the leader that the other copies' disks make seem normal.
+    pub fn usual_flush_ms(&self, leader: CopyId) -> u64 {
+        let others = self.0.iter().filter(|(copy, _)| **copy != leader).filter_map(|(_, it)| it.health.fsync_ms);
+        SLOW_FACTOR * u64::from(others.max().unwrap_or(0))
     }
 
     /// Whether a copy's disk is persistently slow at this moment, or it suspects its own link.

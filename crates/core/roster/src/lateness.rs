@@ -37,6 +37,8 @@ struct Entry {
     /// Its acknowledged offset at the last tick, and its longest delay since it has reached that.
     acknowledged: u64,
     delay: Delay,
+    /// A large operation explains that delay.
+    is_in_bulk: bool,
     /// The times of its last delays, the oldest first.
     late_at: [Option<u64>; OFTEN],
     dropped_at: Option<u64>,
@@ -48,7 +50,8 @@ struct Entry {
 impl Entry {
     /// Counts what the current delay has grown by.
     fn set_delay(&mut self, now: u64, delay: Delay) {
-        for _ in std::mem::replace(&mut self.delay, delay) as usize..delay as usize {
+        let before = std::mem::replace(&mut self.delay, delay);
+        for _ in (before as usize..delay as usize).filter(|_| !self.is_in_bulk) {
             self.late_at[0] = Some(now);
             self.late_at.rotate_left(1);
         }
@@ -75,9 +78,10 @@ impl Lateness {
         });
     }
 
-    /// To be called at each tick. The pauses within one large operation count as one delay.
-    pub fn observe(&mut self, now: u64, copy: CopyId, acknowledged: u64, delay: Delay) {
+    /// To be called at each tick. The pauses before one acknowledgement count as one delay, and as none if a large operation explains them.
+    pub fn observe(&mut self, now: u64, copy: CopyId, acknowledged: u64, delay: Delay, is_in_bulk: bool) {
         self.change(copy, |it| {
+            it.is_in_bulk = is_in_bulk;
             let has_advanced = std::mem::replace(&mut it.acknowledged, acknowledged) != acknowledged;
             it.set_delay(now, if has_advanced { delay } else { delay.max(it.delay) });
         });

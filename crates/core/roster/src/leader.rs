@@ -26,9 +26,15 @@ const MOST_MARKS: usize = 64;
 /// How long a group keeps a member that shuts down. If all are being stopped, the leader's signal arrives within this time.
 const LEAVE_GRACE_MS: u64 = 300;
 /// An acknowledgement can wait for a running fsync, for its own, and for the two of a state file.
-const FSYNCS_PER_ACK: u64 = 4;
+pub(crate) const FSYNCS_PER_ACK: u64 = 4;
 /// So much more of an incomplete operation restarts a replica's timeout.
 pub const PROGRESS_BYTES: u64 = 1 << 20;
+/// The time that it takes to store so many bytes at once says nothing about this leader's link or disk.
+pub(crate) const BULK_BYTES: u64 = 4 * PROGRESS_BYTES;
+/// A leader without clients lets its read lease run down to this, or to a quarter of the timeout, before it renews it.
+const LEASE_MARGIN_MS: u64 = 250;
+/// It does that only if commits have been quick for so long.
+const QUICK_FOR_MS: u64 = 3_000;
 
 /// A replica's statement that its copy holds the stream of a reign up to an offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -128,6 +134,8 @@ pub(crate) struct Leader {
     pub lateness: Lateness,
     /// This leader is shutting down.
     pub is_stopping: bool,
+    /// No client has read or written data lately.
+    pub is_idle: bool,
     /// The copies without whose answer this reign has begun (rule 22), until they acknowledge.
     pub uncompared: BTreeSet<CopyId>,
     /// `None` once they have all ended. Until then nothing is committed.
@@ -143,6 +151,10 @@ pub(crate) struct Leader {
     last_tick: Moment,
     /// When the end of the stream last moved.
     grew_at: u64,
+    /// The end of the stream after it last grew by [`BULK_BYTES`].
+    bulk_end: Option<u64>,
+    /// When a commit last took longer than a tick.
+    slow_at: u64,
 }
 
 /// What a leader decides by.
@@ -178,6 +190,7 @@ impl Leader {
             health: HealthTable::default(),
             lateness: Lateness::default(),
             is_stopping: false,
+            is_idle: false,
             uncompared: BTreeSet::new(),
             leases,
             predecessor: failed.or(leases.and_then(|it| it.last).map(|(primary, _)| primary)),
@@ -188,6 +201,8 @@ impl Leader {
             lease_from: None,
             last_tick: at,
             grew_at: at.now,
+            bulk_end: None,
+            slow_at: at.now,
         }
     }
 
@@ -368,6 +383,12 @@ impl Leader {
         if at.end != last.end {
             self.grew_at = at.now;
         }
+        if at.end >= last.end + BULK_BYTES {
+            self.bulk_end = Some(at.end);
+        }
+        if self.committed < last.end {
+            self.slow_at = at.now;
+        }
         self.marks.pop_back_if(|mark| mark.end == at.end);
         if self.marks.len() < MOST_MARKS {
             self.marks.push_back(at);
@@ -403,20 +424,30 @@ impl Leader {
                 Some(best) if progress.is_overdue(at.now, best + timeout / 2) => Delay::Long,
                 Some(_) => Delay::None,
             };
-            self.lateness.observe(at.now, *copy, progress.offset, delay);
+            // The byte after a large operation waits until that is applied.
+            let is_in_bulk = self.bulk_end >= Some(progress.offset);
+            self.lateness.observe(at.now, *copy, progress.offset, delay, is_in_bulk);
         }
         self.lateness.prune(at.now, |copy| self.copies.contains_key(copy));
         self.copies.retain(|copy, progress| {
             awaited.contains(copy) || progress.heard.is_some_and(|heard| at.now.saturating_sub(heard) < 10 * timeout)
         });
-        let is_idle = at.now.saturating_sub(self.grew_at) >= timeout / 8;
-        self.wants_heartbeat |= !awaited.is_empty() && (is_idle || self.owes_commit_report(at.now, timeout));
+        let is_due = at.now.saturating_sub(self.grew_at) >= timeout / 8 || self.owes_commit_report(at.now, timeout);
+        self.wants_heartbeat |= !awaited.is_empty() && is_due && !self.may_rest(at.now, terms);
         if let Some(newcomer) =
             self.newcomer.filter(|it| terms.proposal.is_none() && self.is_late(at.now, it.copy, timeout))
         {
             self.newcomer = None;
             self.bar(at.now, newcomer.copy);
         }
+    }
+
+    /// Whether the next heartbeat can wait. Each costs every copy an fsync, and without clients only the read lease needs one.
+    fn may_rest(&self, now: u64, terms: Terms<'_>) -> bool {
+        let margin = LEASE_MARGIN_MS.max(terms.timeout() / 4);
+        // A leader that can drop no member would ask its witnesses to renew the lease instead.
+        let has_spare = terms.roster.members.len() > terms.min_copies;
+        self.is_idle && has_spare && now >= self.slow_at + QUICK_FOR_MS && self.lease_until(terms) > now + margin
     }
 
     pub fn owes_commit_report(&self, now: u64, timeout: u64) -> bool {

@@ -20,7 +20,7 @@
 //! | Rule 11: lost witnesses | `member/reseat.rs` |
 //! | Rules 19 and 20: ranking copies, and recovering without a complete one | `rank.rs`, `history.rs`, `member/recover.rs` |
 //! | Rules 22 to 24, in a group: comparing with a majority, rolled-back directories, founding | `member/compare.rs`, `servers.rs`, `stamps.rs`, `member/recover.rs` |
-//! | Rule 27: replacing a server that cannot do its part | `health.rs`, `lateness.rs`, `startup.rs`, `member/replace.rs` |
+//! | Rule 27: replacing a server that cannot do its part | `health.rs`, `lateness.rs`, `stalls.rs`, `startup.rs`, `member/replace.rs` |
 //! | Rules 28 and 29: cutting and levelling | `member/tail.rs` |
 //!
 //! Times are milliseconds of a monotonic clock, and offsets are positions in the replication stream.
@@ -42,6 +42,7 @@ mod proposer;
 mod rank;
 mod roster;
 mod servers;
+mod stalls;
 mod stamps;
 mod startup;
 mod stored;
@@ -55,7 +56,7 @@ pub use history::History;
 pub use id::{CopyId, GroupId, ProcessId, Reign, WitnessId};
 pub use leader::{Ack, Duplicate, PROGRESS_BYTES};
 pub use member::follow::{Refusal, Upstream};
-pub use member::status::{MinimalReign, Reason, Standing, Status};
+pub use member::status::{MinimalReign, Reason, STALL_TIMEOUTS, Standing, Status};
 pub use member::tail::{TailRequest, continued_history};
 pub use member::{Member, Moment, Promotion, Settings};
 pub use origin::Origin;

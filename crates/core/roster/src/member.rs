@@ -45,6 +45,7 @@ use crate::placement::Place;
 use crate::proposer::Proposer;
 use crate::roster::{Announcement, Roster};
 use crate::servers::{Listed, Servers, sentinel_of};
+use crate::stalls::Stalls;
 use crate::stored::{Found, Marks, Proof, Stored};
 use crate::weaken::{Rule, is_weak};
 use crate::witness::Request;
@@ -179,6 +180,9 @@ pub struct Member {
     drops: u64,
     /// The impairment that this server has detected itself.
     fault: Option<Impairment>,
+    /// The duration of its last fsync, if acknowledgements wait for that.
+    fsync_ms: u32,
+    stalls: Stalls,
     /// The time of the first tick.
     loaded_at: Option<u64>,
     /// When this server last took over from a primary that handed over to it.
@@ -236,6 +240,8 @@ impl Member {
             wants_off: false,
             drops: 0,
             fault: None,
+            fsync_ms: 0,
+            stalls: Stalls::default(),
             loaded_at: None,
             handed_over_at: None,
             suspected_at: None,
@@ -446,6 +452,7 @@ impl Member {
     pub fn tick(&mut self, at: Moment) {
         debug_assert!(at.now >= self.state_since, "precondition: the time is read inside the lock");
         self.loaded_at.get_or_insert(at.now);
+        self.stalls.tick(at.now);
         if self.can_receive_data() {
             self.data_end = at.end;
         }
@@ -493,6 +500,10 @@ impl Member {
 
     /// Applies changed directives. Returns true if the server has left the mode without a last version.
     pub fn configure(&mut self, at: Moment, settings: Settings) -> bool {
+        // A primary that enters the mode keeps the writes since its last tick.
+        if self.can_receive_data() {
+            self.data_end = at.end;
+        }
         let before = std::mem::replace(&mut self.settings, settings);
         let turns_off = before.is_replicated && !settings.is_replicated;
         self.wants_off = !settings.is_replicated && (self.wants_off || turns_off);

@@ -3,13 +3,16 @@
 //! ```text
 //!   Prepare ── a majority has promised ──► Accept ── a majority has accepted ──► decided
 //!      ▲                                     │
-//!      └───── a random pause ◄── outbid ─────┘
+//!      └──── a growing pause ◄── outbid ─────┘
 //! ```
+//!
+//! The pause grows fourfold with each lost round, so it soon outlasts a rival's round, however slowly the witnesses save their votes. A
+//! value is also decided once a majority shows it accepted in one ballot, whichever proposer's that was.
 //!
 //! The voters are the witnesses of the base. The first roster, and the first after the mode was off, has no such witnesses: it
 //! needs a majority of all Sentinels or cluster nodes, and at least three.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use structures::random::Random;
 
@@ -19,8 +22,11 @@ use crate::witness::{Ballot, Record, Request, Step};
 
 /// How soon an unanswered request is repeated.
 const REPEAT_MS: u64 = 200;
-/// The longest pause after being outbid.
-const PAUSE_MS: u64 = 300;
+/// The shortest and the longest pause after the first lost round and the following ones. The first is usually lost to a proposer
+/// that has ended. Within those limits, a pause takes twice as long as the lost round.
+const PAUSES_MS: [(u64, u64); 4] = [(0, 0), (900, 4_500), (4_500, 18_900), (18_900, 18_900)];
+/// The random part that is added to each.
+const JITTER_MS: u64 = 300;
 
 #[derive(Debug)]
 enum Phase {
@@ -45,13 +51,19 @@ pub(crate) struct Proposer {
     phase: Phase,
     /// The names of those who have answered in this phase.
     votes: BTreeSet<String>,
+    /// By voter, the last proposal that it has shown as accepted.
+    accepted: BTreeMap<String, (Ballot, Roster)>,
+    /// How many ballots it has sent a request in, and when it sent the first in the current one.
+    rounds: usize,
+    asked_at: Option<u64>,
     due: u64,
 }
 
 impl Proposer {
     pub fn new(base: Option<Roster>, own: Option<Roster>, random: &mut Random) -> Self {
         let ballot = Ballot { round: 1, proposer: random.draw() };
-        Proposer { base, own, ballot, phase: Phase::Prepare(None), votes: BTreeSet::new(), due: 0 }
+        let (votes, accepted) = Default::default();
+        Proposer { base, own, ballot, phase: Phase::Prepare(None), votes, accepted, rounds: 0, asked_at: None, due: 0 }
     }
 
     pub fn own(&self) -> Option<&Roster> {
@@ -70,6 +82,7 @@ impl Proposer {
     /// The vote of this peer no longer counts, and it is asked again.
     pub fn withdraw(&mut self, name: &str) {
         self.votes.remove(name);
+        self.accepted.remove(name);
     }
 
     /// The request to send now, if one is due.
@@ -78,6 +91,8 @@ impl Proposer {
             return None;
         }
         self.due = now + REPEAT_MS;
+        self.rounds += usize::from(self.asked_at.is_none());
+        self.asked_at.get_or_insert(now);
         let step = match &self.phase {
             Phase::Prepare(_) => Step::Prepare(self.ballot),
             Phase::Accept(roster) => Step::Accept(self.ballot, roster.clone()),
@@ -102,9 +117,19 @@ impl Proposer {
         if record.newest != self.base {
             return None;
         }
+        // Without seats, proposers may disagree on the quorum.
+        if let Some(accepted) = record.accepted.as_ref().filter(|_| self.voters().is_some()) {
+            self.accepted.insert(name.to_owned(), accepted.clone());
+            if self.accepted.values().filter(|other| *other == accepted).count() >= quorum {
+                return Some(Outcome::Decided(accepted.1.clone()));
+            }
+        }
         if record.promised > self.ballot {
+            let (shortest, longest) = PAUSES_MS[self.rounds.clamp(1, PAUSES_MS.len()) - 1];
+            let lasted = self.asked_at.take().map_or(0, |at| now.saturating_sub(at));
+            let pause = (2 * lasted).clamp(shortest, longest) + random.draw() % JITTER_MS;
             self.ballot.round = record.promised.round + 1;
-            self.begin(Phase::Prepare(None), now + random.draw() % PAUSE_MS);
+            self.begin(Phase::Prepare(None), now + pause);
             return None;
         }
         match &mut self.phase {

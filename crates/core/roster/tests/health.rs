@@ -55,6 +55,66 @@ fn a_slow_replica_returns_when_the_healthy_one_fails() -> Verdict {
 }
 
 #[test]
+fn a_replica_whose_witness_saves_slowly_returns_when_commits_need_it() -> Verdict {
+    for save_ms in [1_200, 2_400, 6_000] {
+        let mut model = Model::group(1, 3)?;
+        run(&mut model, 6_000, disks([2, 2, 300]))?;
+        model.save_ms.insert(2, save_ms);
+        model.crash(1);
+        model.write(0)?;
+        // A stamp may be on its way to the disk. Then come the promise and the vote.
+        run(&mut model, 2 * TIMEOUT + 3 * (save_ms + 200), disks([2, 2, 300]))?;
+        assert_eq!(model.acknowledged.len(), 1, "with saves of {save_ms} ms");
+    }
+    Ok(())
+}
+
+#[test]
+fn two_candidates_do_not_outbid_each_other_for_long() -> Verdict {
+    for seed in 0..10 {
+        let mut model = Model::new(seed, 3, 3, 1);
+        model.run(3 * TIMEOUT)?;
+        model.crash(0);
+        // Each needs the slow witness, and sees the other's ballots at the fast one.
+        model.sides[3] = 1;
+        model.save_ms.insert(2, 1_200);
+        [1, 2].into_iter().try_for_each(|n| model.promote(n, false).map(drop))?;
+        model.run(9_500)?;
+        assert!([1, 2].iter().any(|n| model.servers[*n].member.leads()), "seed {seed}");
+    }
+    Ok(())
+}
+
+/// A server runs for two seconds after each of so many stalls of three.
+fn stutter(model: &mut Model, servers: &[usize], stalls: usize) -> Verdict {
+    for _ in 0..stalls {
+        servers.iter().for_each(|n| model.servers[*n].is_up = false);
+        model.pass(3_000)?;
+        servers.iter().for_each(|n| model.servers[*n].is_up = true);
+        for _ in 0..20 {
+            for n in 0..3 {
+                model.call(n, |member, at| member.set_health(at.now, Health::default(), false))?;
+                let member = &model.servers[n].member;
+                let (copy, health) = (member.stored().copy, member.health(model.now, Health::default()).to_string());
+                model.call(0, |member, at| member.health_reported(at.now, copy, health.parse().unwrap()))?;
+            }
+            model.run(100)?;
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn a_leader_that_keeps_stalling_hands_over_unless_the_others_stall_too() -> Verdict {
+    for (servers, stalls, expected) in [(&[0][..], 2, false), (&[0], 4, true), (&[0, 1, 2], 8, false)] {
+        let mut model = Model::group(1, 3)?;
+        stutter(&mut model, servers, stalls)?;
+        assert_eq!(model.servers[0].member.should_hand_over(model.now), expected, "{servers:?} {stalls}");
+    }
+    Ok(())
+}
+
+#[test]
 fn equally_slow_disks_change_nothing_even_beyond_the_timeout() -> Verdict {
     let mut model = Model::group(1, 3)?;
     model.acks_in_flight = 20;
@@ -245,6 +305,43 @@ fn pauses_within_one_large_operation_are_no_reason_to_hand_over() -> Verdict {
             leader.arrived(at, copy, step / 8 * 2 * PROGRESS_BYTES);
         }
         assert_eq!(leader.impairment(at.now), None, "after {step} ticks");
+    }
+    Ok(())
+}
+
+#[test]
+fn replicas_that_take_long_to_store_large_operations_are_no_reason_to_hand_over() -> Verdict {
+    let mut model = Model::group(1, 3)?;
+    run(&mut model, 3_000, disks([2; 3]))?;
+    let (now, reign) = (model.now, model.servers[0].member.roster().expect("it leads").reign);
+    let replicas = [1, 2].map(|n| model.servers[n].member.stored().copy);
+    let leader = &mut model.servers[0].member;
+    for step in 0..200 {
+        // Each of them is acknowledged after two seconds.
+        let at = Moment { now: now + 100 * (step + 1), end: (step / 40 + 1) * 200 * PROGRESS_BYTES };
+        leader.set_health(at.now, disks([2; 3])[0], false);
+        leader.tick(at);
+        for copy in replicas {
+            leader.health_reported(at.now, copy, disks([2; 3])[0]);
+            if step % 40 >= 20 {
+                leader.acknowledged(at, format!("{copy}/{reign}/{}", at.end).parse().unwrap(), true);
+            }
+        }
+        assert_eq!(leader.impairment(at.now), None, "after {step} ticks");
+    }
+    Ok(())
+}
+
+#[test]
+fn only_long_flushes_of_few_bytes_are_stalls() -> Verdict {
+    for (bytes, expected) in [(1_000, Some(Impairment::Stalling)), (200 * PROGRESS_BYTES, None)] {
+        let mut model = Model::group(1, 3)?;
+        for step in 0..150 {
+            let (flushed, leader) = (step / 40 * bytes, &mut model.servers[0].member);
+            leader.set_backlog(Moment { now: model.now, end: flushed + bytes }, Some(flushed));
+            run(&mut model, 100, disks([2; 3]))?;
+        }
+        assert_eq!(model.servers[0].member.impairment(model.now), expected);
     }
     Ok(())
 }

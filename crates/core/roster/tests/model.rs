@@ -88,6 +88,10 @@ pub struct Model {
     histories: BTreeMap<u64, History>,
     ids: u64,
     packets: Vec<Packet>,
+    /// By witness, how long it takes to save a change of its record. Until then it neither answers nor takes requests.
+    pub save_ms: BTreeMap<usize, u64>,
+    /// By witness, when its save ends and the answer that waits for that.
+    saving: BTreeMap<usize, (u64, Packet)>,
     /// Servers, then witnesses. Two can talk if they are on the same side.
     pub sides: Vec<u64>,
     /// Writes whose reply has left, in the order of the stream.
@@ -136,6 +140,8 @@ impl Model {
             histories: BTreeMap::new(),
             ids: 0,
             packets: Vec::new(),
+            save_ms: BTreeMap::new(),
+            saving: BTreeMap::new(),
             sides: vec![0; servers + witnesses],
             acknowledged: Vec::new(),
             numbers: 0,
@@ -457,10 +463,15 @@ impl Model {
         }
         let (at, first_witness) = (self.below(self.packets.len()), self.servers.len());
         match self.packets.swap_remove(at) {
+            Packet::Request { to, .. } if self.saving.contains_key(&to) => {}
             Packet::Request { from, to, text } if self.reaches(from, first_witness + to) => {
-                let request = text.parse().expect("a request can be parsed");
+                let (request, before) = (text.parse().expect("a request can be parsed"), self.witnesses[to].unsaved());
                 let text = self.witnesses[to].answer(GROUP, Some(&request)).to_string();
-                self.packets.push(Packet::Answer { from: to, to: from, text });
+                let answer = Packet::Answer { from: to, to: from, text };
+                match self.save_ms.get(&to).filter(|_| self.witnesses[to].unsaved() != before) {
+                    Some(ms) => _ = self.saving.insert(to, (self.now + ms, answer)),
+                    None => self.packets.push(answer),
+                }
                 if self.witnesses[to].take_rollback() {
                     self.rollbacks_found += 1;
                     self.call(to, |member, at| member.rolled_back(at.now))?;
@@ -687,6 +698,7 @@ impl Model {
     pub fn pass(&mut self, ms: u64) -> Verdict {
         for _ in 0..ms / 100 {
             self.now += 100;
+            self.packets.extend(self.saving.extract_if(.., |_, (at, _)| *at <= self.now).map(|(_, (_, it))| it));
             if self.exchanges_reports {
                 self.exchange_reports();
             }

@@ -149,3 +149,11 @@ fn a_replica_that_learns_during_its_takeover_that_the_mode_is_off_is_promoted() 
     assert!(commits(&mut model, 1, 2 * TIMEOUT)?);
     Ok(())
 }
+
+#[test]
+fn a_primary_that_enters_the_mode_is_ranked_with_its_writes_since_the_last_tick() {
+    let (off, at) = (Settings { is_replicated: false, ..Settings::default() }, Moment { now: 50, end: 30 });
+    let mut primary = Member::new(None, &Found::default(), off, true, 7, 0);
+    primary.configure(at, Settings::default());
+    assert_eq!(primary.copy_info(at).offset, 30);
+}

@@ -111,7 +111,10 @@ impl Sentinel {
             }
             if deposed {
                 let why = self.startup_failure(self.instance(id).group);
-                let why = why.unwrap_or("cannot be confirmed as the primary of its shard");
+                let why = why.unwrap_or(match self.is_cut_off(self.instance(id)) {
+                    true => "commits nothing, and reaches no majority of the witnesses",
+                    false => "cannot be confirmed as the primary of its shard",
+                });
                 self.log(LogLevel::Warning, text!(self.described(id), " counts as down: it ", why), out);
                 self.draw_first_candidate(self.instance(id).group);
             }

@@ -17,7 +17,7 @@
 
 use newtypes::{HostPort, LogLevel};
 use resp::Value;
-use roster::{Phase, Record, Report, Request, Witnesses};
+use roster::{Phase, Record, Report, Request, STALL_TIMEOUTS, Witnesses};
 
 use crate::event::{Action, ConnId, Outbox};
 use crate::info::fields;
@@ -30,6 +30,8 @@ use crate::text::text;
 
 /// How often a server is called that has not asked for it.
 const CALL_MS: Ms = 1_000;
+/// After so long without a call, a server may soon count this witness as missing.
+const LAPSE_MS: Ms = 2_500;
 /// How long a primary may be unable to lead before it counts as down. The news of its successor is usually on its way.
 const DEPOSED_MS: Ms = 500;
 
@@ -44,6 +46,8 @@ pub(crate) struct Part {
     pub is_member: bool,
     /// Its release exchanges reports.
     has_reports: bool,
+    /// It is a primary that commits nothing, and reaches too few witnesses to change that.
+    is_cut_off: bool,
 }
 
 impl Part {
@@ -59,6 +63,7 @@ impl Part {
                 _ => {}
             }
         }
+        part.is_cut_off = part.state == b"stalled" && shortage(info).is_some();
         part
     }
 
@@ -82,14 +87,21 @@ fn reported<T: TryFrom<i64>>(server: &Instance, wanted: &[u8]) -> Option<T> {
     T::try_from(resp::integer::parse(field(server, wanted)?)?).ok()
 }
 
-/// Whether a server's last INFO reports a fault of its disk or clock.
+/// Whether a server's last INFO reports a fault of its disk or clock, or too few witnesses for a takeover.
 pub(crate) fn is_impaired(server: &Instance) -> bool {
-    field(server, b"durability_impairment").is_some_and(|name| name != b"none")
+    field(server, b"durability_impairment").is_some_and(|name| name != b"none") || reported_shortage(server).is_some()
 }
 
 /// How many witnesses answer a server, if its last INFO says that they are no majority.
 fn reported_shortage(server: &Instance) -> Option<usize> {
-    let number = |name: &[u8]| reported::<usize>(server, name);
+    shortage(server.info.as_deref()?)
+}
+
+fn shortage(info: &[u8]) -> Option<usize> {
+    let number = |wanted: &[u8]| {
+        let (_, value) = fields(info).find(|(name, _)| *name == wanted)?;
+        usize::try_from(resp::integer::parse(value)?).ok()
+    };
     let seats = number(b"durability_witnesses").filter(|seats| *seats > 0)?;
     number(b"durability_witnesses_up").filter(|up| *up <= seats / 2)
 }
@@ -102,6 +114,8 @@ pub(crate) struct Calls {
     since: Ms,
     /// The connection and time of the last call.
     last: Option<(ConnId, Ms)>,
+    /// The first and the last answer since the calls last lapsed.
+    answered: Option<(Ms, Ms)>,
     is_pending: bool,
     is_wanted: bool,
     /// A refusal has been logged.
@@ -236,6 +250,22 @@ impl Sentinel {
         primary.role_reported == Role::Primary && (part.is_outside() || is_ignorant) && has_lasted
             || self.is_stranded(primary)
             || self.startup_failure(primary.group).is_some()
+            || self.is_cut_off(primary)
+    }
+
+    /// Whether a primary has committed nothing for `down-after` and lacks a majority of the witnesses, while another member runs.
+    /// It may still answer this Sentinel, without whose opinion the others are too few to replace it.
+    pub(crate) fn is_cut_off(&self, primary: &Instance) -> bool {
+        let (Calls { part, since, answered, .. }, group) = (&primary.calls, self.group(primary.group));
+        // A Sentinel that waits for its own disk is one of the missing witnesses, and another primary would miss it too.
+        let Some((answered_since, _)) = answered.filter(|(_, last)| self.now - last <= LAPSE_MS) else { return false };
+        let has_lasted = || {
+            // It reports the stall only after this long.
+            let roster = self.record_of(&group.name).and_then(Record::roster);
+            let unreported = roster.map_or(0, |it| Ms::from(it.timeout_ms) * STALL_TIMEOUTS as Ms);
+            self.now - answered_since.max(*since) > (group.down_after - unreported).max(DEPOSED_MS)
+        };
+        part.is_cut_off && has_lasted() && self.alive(primary.group).next().is_some()
     }
 
     /// Whether the primary is a member that follows nobody's stream, as when it restarts before its promotion is in its file. It may be
@@ -371,6 +401,8 @@ impl Sentinel {
             return;
         };
         calls.is_refused = false;
+        let unbroken = calls.answered.filter(|(_, last)| now - last <= LAPSE_MS);
+        calls.answered = Some((unbroken.map_or(now, |(first, _)| first), now));
         let report = rest.first().and_then(Value::as_str).and_then(|text| text.parse::<Report>().ok());
         calls.report = report.map(|report| (report.to_string().into_bytes(), now));
         let has_changed = state.as_bytes() != Some(&calls.part.state) || (*member == 1) != calls.part.is_member;
@@ -394,7 +426,7 @@ impl Sentinel {
         self.call_server(id, out);
         let server = self.instance(id);
         let is_old = server.is_primary() && server.info_refresh.is_some_and(|at| self.now - at >= CALL_MS);
-        if has_changed || is_old && reported_shortage(server).is_some() {
+        if has_changed || is_old && (server.calls.part.state == b"stalled" || reported_shortage(server).is_some()) {
             self.send_info(id, out);
         }
     }

@@ -145,3 +145,19 @@ fn assert_failover_ends_after(event: fn(&mut Universe)) {
     assert!(!universe.any_heard("+switch-master", 0));
     universe.run_until(5_000, |it| it.any_heard("+switch-master", 0));
 }
+
+#[test]
+fn a_stalled_primary_without_its_witnesses_is_down_unless_this_one_is_missing_too() {
+    for (up, can_save, flags) in [(1, true, "s_down,master"), (2, true, "master"), (1, false, "master")] {
+        let mut universe = started();
+        universe.nodes[0].disk_is_full = !can_save;
+        for (number, state) in [(1, "stalled"), (2, "following")] {
+            universe.server(number).extra_info = format!(
+                "durability_state:{state}\r\ndurability_version:3\r\ndurability_member:1\r\n\
+                 durability_witnesses:3\r\ndurability_witnesses_up:{up}\r\n"
+            );
+        }
+        universe.run(30_000);
+        assert_eq!(universe.field(0, "shop", "flags").as_deref(), Some(flags), "{up} {can_save}");
+    }
+}

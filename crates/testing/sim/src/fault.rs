@@ -131,6 +131,10 @@ pub enum Name {
     BitRot,
     /// A member is added, replaced or removed.
     ChangeMembers,
+    /// A primary keeps too few links to commit, while a connected majority remains. See `run/unfit.rs`.
+    StrandPrimary,
+    /// For a minute, a primary's process or disk stops for seconds at a time.
+    StallPrimary,
     /// A server is killed, and its supervisor restarts it at once.
     Kill,
     /// The same again and again, during its load or soon after it.
@@ -254,6 +258,8 @@ const NAMES: &[(Name, &str)] = &[
     (Name::FailingDisk, "failing-disk"),
     (Name::DegradedDisk, "degraded-disk"),
     (Name::SilentLink, "silent-link"),
+    (Name::StrandPrimary, "strand-primary"),
+    (Name::StallPrimary, "stall-primary"),
     (Name::WrongClock, "wrong-clock"),
     (Name::StopAll, "stop-all"),
     (Name::Sickness, "sickness"),
@@ -283,6 +289,7 @@ impl Name {
     /// Whether its host is unhealthy for as long as it lasts, even while the process runs.
     pub fn impairs(self) -> bool {
         matches!(self, Name::CrashLoop | Name::Slow | Name::SlowDisk | Name::DegradedDisk | Name::HangDisk)
+            || self == Name::StallPrimary
     }
 
     /// Whether it can make a primary unreachable for as long as it lasts.
@@ -439,7 +446,8 @@ pub fn plan(settings: &Settings, targets: u64, random: &mut Random) -> Vec<Fault
                 _ if matches!(name, Name::Kill | Name::SilentLink) => 1,
                 _ if *name == Name::FullDisks => random.between(200_000, 6_000_000),
                 // These outlast the bound on an outage.
-                _ if *name == Name::StopAll => random.between(25_000_000, 30_000_000),
+                _ if matches!(name, Name::StopAll | Name::StrandPrimary) => random.between(25_000_000, 30_000_000),
+                _ if *name == Name::StallPrimary => 60_000_000,
                 _ if name.is_sickness() => random.between(12_000_000, 20_000_000),
                 0 => random.between(1_000, 200_000),
                 1 => random.between(200_000, 1_500_000),
@@ -455,6 +463,7 @@ pub fn plan(settings: &Settings, targets: u64, random: &mut Random) -> Vec<Fault
                     random.between(0, 2 * far) as i64 - far as i64
                 }
                 Name::DegradedDisk => *random.pick(&[100_000, 300_000, 800_000, 1_500_000, 3_000_000]),
+                Name::StallPrimary => random.between(800_000, 4_000_000) as i64,
                 Name::WrongClock => random.between(60_000, 10_800_000) as i64 * random.pick(&[1, -1]),
                 Name::Firewall | Name::SilentLink => spared_peers(targets, random),
                 _ => 0,
@@ -464,6 +473,10 @@ pub fn plan(settings: &Settings, targets: u64, random: &mut Random) -> Vec<Fault
             match name {
                 Name::Host => all.extend(of_domain(&fault, 2 * scenario.zones, targets)),
                 Name::Zone => all.extend(of_domain(&fault, scenario.zones, targets)),
+                Name::StrandPrimary | Name::StallPrimary => {
+                    let at = scenario.calm_ms * 1000 + at % 5_000_000;
+                    all.push(Fault { at, until: (at + length).min(run), ..fault });
+                }
                 Name::HangPrimaries => {
                     let at = scenario.calm_ms * 1000 + at % 1_000_000;
                     all.push(Fault { at, until: at + HANG, ..fault });

@@ -47,6 +47,8 @@ pub enum Event {
     Start { pid: Pid },
     /// The crash loop with this number in the plan kills its process again.
     Crash { number: usize },
+    /// The `stall-primary` with this number stops its server, or lets it go on.
+    Stall { number: usize, pid: Pid, begins: bool },
     /// The plan's fault of this number begins or ends.
     Fault { number: usize, begins: bool },
 }

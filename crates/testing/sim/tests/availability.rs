@@ -59,3 +59,35 @@ fn a_manual_failover_does_not_prolong_the_wait_for_an_absent_member() {
 fn a_rewrite_on_an_isolated_primary_costs_no_full_sync() {
     passes_group_log(986_577_970);
 }
+
+/// Runs a scenario with only these faults, and with some of its lines replaced.
+fn passes_with(text: &str, schedule: &str, seeds: u64) {
+    let is_kept = |line: &&str| !line.starts_with("fault");
+    let lines = Vec::from_iter(text.lines().filter(is_kept).chain([schedule]));
+    let scenario = Scenario::parse("unfit", &lines.join("\n")).expect("it is valid");
+    let template = Template::new(&scenario.server);
+    for seed in 1..=seeds {
+        let outcome = run(&scenario, &template, &Orders { seed, ..Orders::default() });
+        assert_eq!(outcome.violation, None, "seed {seed} of {}\n{schedule}", lines[0]);
+    }
+}
+
+const NAMED_CLUSTER: &str = include_str!("../scenarios/cluster-named.txt");
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_primary_that_cannot_commit_is_replaced() {
+    let schedule = "calm-ms 12000\nrun-ms 45000\nload-ms 1\noutage-ms 10000\nfault strand-primary 1";
+    for members in 4..=7 {
+        passes_with(SCENARIOS[0], &format!("members {members}\n{schedule}"), 2);
+    }
+    passes_with(NAMED_CLUSTER, schedule, 2);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_primary_that_keeps_stalling_is_replaced() {
+    let schedule = "calm-ms 12000\nrun-ms 70000\nload-ms 1\nheal-ms 120000\nfault stall-primary 1";
+    passes_with(SCENARIOS[0], schedule, 4);
+    passes_with(NAMED_CLUSTER, schedule, 2);
+}

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::compare::Comparison;
-use super::{Candidacy, Member, Moment, State, terms};
+use super::{CANDIDACY_TIMEOUTS, Candidacy, Member, Moment, State, terms};
 use crate::id::GroupId;
-use crate::leader::Leader;
+use crate::leader::{FSYNCS_PER_ACK, Leader};
 use crate::proposer::Proposer;
 use crate::roster::{MOST_WITNESSES, Roster, Seat};
 use crate::stored::Marks;
@@ -146,10 +146,18 @@ impl Member {
         };
         if self.is_primary && stands {
             self.stand(now, false);
-        } else if self.proposer.is_none() && self.unfinished_since.is_some_and(|since| has_waited(since, 1)) {
-            // The primary may have died after it had added this copy, and before it told anybody.
+        } else if self.proposer.is_none() && self.is_addition_abandoned(now) {
             self.proposer = Some(Proposer::new(self.stored.roster.clone(), None, &mut self.random));
         }
+    }
+
+    /// Whether to complete a proposal that adds this copy. The leader may have died before it announced the decision. While its
+    /// stream arrives, a second proposer would only outbid it, unless it has lost its witnesses.
+    fn is_addition_abandoned(&self, now: u64) -> bool {
+        let Some(since) = self.unfinished_since else { return false };
+        let heard = self.leases.last.map_or(since, |(_, at)| at.max(since));
+        let own_delay = FSYNCS_PER_ACK * u64::from(self.fsync_ms);
+        now >= (heard + self.timeout()).min(since + CANDIDACY_TIMEOUTS * self.timeout()) + own_delay
     }
 
     /// The version that makes this candidate the primary; `None` while there are too few witnesses for a first one.

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use super::{Member, State};
+use super::status::Standing;
+use super::{Member, Moment, State};
 use crate::health::{Health, Impairment};
 use crate::id::CopyId;
+use crate::leader::BULK_BYTES;
 use crate::weaken::{Rule, is_weak};
 
 /// How long a copy that has restarted too waits for its primary to load. Taking over without it needs the wait of rule 22.
 const RESTARTED_MS: u64 = 5_000;
-/// How long a primary that was handed its role does not blame itself for late replicas. An overloaded group would keep rotating.
+/// How long a primary that was handed its role does not blame itself for late replicas or flushes. An overloaded group would keep rotating.
 const HANDED_OVER_MS: u64 = 600_000;
 /// How long a primary that has handed over because of late replicas stays out. As a replica it would delay commits again.
 const SUSPECT_MS: u64 = 60_000;
@@ -17,12 +19,26 @@ const SUSPECT_MS: u64 = 60_000;
 impl Member {
     /// This server's own measurements, before each tick.
     pub fn set_health(&mut self, now: u64, health: Health, is_stopping: bool) {
-        self.fault = health.fault;
+        (self.fault, self.fsync_ms) = (health.fault, health.fsync_ms.unwrap_or(0));
         self.health_reported(now, self.stored.copy, health);
         if let State::Leading(leader) = &mut self.state {
             leader.is_stopping = is_stopping;
             self.suspected_at = self.are_replicas_late(now).then_some(now);
         }
+    }
+
+    /// Before each tick, the offset from which replies wait for this server's AOF. Only a leader can compare its disk with the others.
+    pub fn set_backlog(&mut self, Moment { now, end }: Moment, backlog: Option<u64>) {
+        let backlog = backlog.filter(|offset| end.saturating_sub(*offset) < BULK_BYTES);
+        let usual_ms = match &self.state {
+            State::Leading(leader) if self.may_blame_itself(now) => leader.health.usual_flush_ms(self.stored.copy),
+            _ => u64::MAX,
+        };
+        self.stalls.observe_flush(now, backlog, usual_ms);
+    }
+
+    fn may_blame_itself(&self, now: u64) -> bool {
+        self.handed_over_at.is_none_or(|at| now >= at + HANDED_OVER_MS) || is_weak(Rule::Rotate)
     }
 
     /// What this server reports as a replica, given its measurements.
@@ -31,7 +47,8 @@ impl Member {
     }
 
     fn suspicion(&self, now: u64) -> Option<Impairment> {
-        self.suspected_at.filter(|at| !self.is_primary && now < at + SUSPECT_MS).map(|_| Impairment::Late)
+        let late = self.suspected_at.filter(|at| !self.is_primary && now < at + SUSPECT_MS).map(|_| Impairment::Late);
+        late.max(self.stalls.are_frequent(now).then_some(Impairment::Stalling))
     }
 
     /// A replica has sent its measurements.
@@ -69,9 +86,7 @@ impl Member {
         };
         let replicas = || leader.health.copies().filter(is_fit);
         let punctual = replicas().filter(|copy| !leader.lateness.is_often_late(now, **copy)).count();
-        1 + punctual < self.min_copies()
-            && replicas().count() >= self.min_copies()
-            && (self.handed_over_at.is_none_or(|at| now >= at + HANDED_OVER_MS) || is_weak(Rule::Rotate))
+        1 + punctual < self.min_copies() && replicas().count() >= self.min_copies() && self.may_blame_itself(now)
     }
 
     /// On the leader, the duration of a copy's last fsync.
@@ -95,6 +110,12 @@ impl Member {
         // This leader may be unable to add a healthy replica. Its successor can.
         let healthy = BTreeSet::from_iter(roster.members.iter().chain(leader.health.copies()).filter(is_healthy));
         !roster.witnesses.is_empty() && healthy.len() >= needed && healthy.iter().any(|it| roster.members.contains(it))
+    }
+
+    /// Whether this leader of a group or named cluster has committed nothing for so long, although it had something to commit.
+    pub fn is_stuck(&self, now: u64, ms: u64) -> bool {
+        let is_stalled = matches!(self.standing(now), Standing::Stalled(_)) && self.settings.is_group;
+        is_stalled && matches!(&self.state, State::Leading(leader) if now >= leader.progress_at.saturating_add(ms))
     }
 
     /// Whether this member could lead and commit without the roster's primary.

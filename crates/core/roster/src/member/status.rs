@@ -6,7 +6,7 @@ use crate::roster::{Roster, Seat};
 use crate::weaken::{Rule, is_weak};
 
 /// After so many timeouts without a commit, new commands are refused.
-const STALL_TIMEOUTS: u64 = 3;
+pub const STALL_TIMEOUTS: u64 = 3;
 /// After so many, the connections that wait for a reply are closed.
 const CLOSE_TIMEOUTS: u64 = 10;
 

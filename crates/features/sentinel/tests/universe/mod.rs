@@ -478,6 +478,7 @@ impl Universe {
                 Action::Log { text, .. } => {
                     self.nodes[node].logs.push(String::from_utf8_lossy(&text).into_owned());
                 }
+                Action::SaveWitness { .. } if self.nodes[node].disk_is_full => {}
                 Action::SaveWitness { .. } => self.post_event(node, Event::WitnessSaved { result: Ok(()) }),
                 Action::Exit { .. } => {
                     self.crash(node);

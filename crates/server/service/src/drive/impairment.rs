@@ -1,7 +1,8 @@
 //! Logs impaired servers, and asks for the planned failover of an impaired primary.
 //!
 //! The primary goes on serving until a successor is level with it, so no copy ends up ahead and needs a full sync. That is
-//! impossible on a disk that hangs, which `disk_stall.rs` handles.
+//! impossible on a disk that hangs, which `disk_stall.rs` handles, and on a primary that cannot commit. Sentinels find that down by its
+//! `INFO`. In a named cluster it announces its own failure.
 
 use std::cmp::Reverse;
 
@@ -19,6 +20,10 @@ const CONFIRM_MS: u64 = 300;
 const REQUEST_MS: u64 = 10_000;
 /// An attempt that fails pauses writes for nothing, so the time between requests doubles up to this.
 const LONGEST_BACKOFF_MS: u64 = 600_000;
+/// After so many node timeouts without a commit, the cluster has marked the replicas that have failed.
+const STUCK_TIMEOUTS: u64 = 2;
+/// How often a primary that cannot commit announces its failure.
+const ANNOUNCE_MS: u64 = 1_000;
 
 /// What the control thread remembers from tick to tick.
 #[derive(Default)]
@@ -29,6 +34,8 @@ pub(super) struct ImpairmentCron {
     due_since: Option<u64>,
     /// The last request, and the time from it to the next.
     request: Option<(u64, u64)>,
+    /// When this cluster primary last announced its failure, while it cannot commit.
+    resigned_at: Option<u64>,
 }
 
 impl ImpairmentCron {
@@ -41,6 +48,7 @@ impl ImpairmentCron {
         let state = server.durability.with(|it, _| (it.member.impairment(now), it.member.should_hand_over(now)));
         let (own, should_hand_over) = state.unwrap_or_default();
         self.log_changes(server, own);
+        self.resign_if_stuck(server, now, executor.control().config.cluster.node_timeout);
         if executor.control().is_replica() && !server.replication.with(|it| it.is_failing_over()) {
             self.request = None;
         }
@@ -58,6 +66,29 @@ impl ImpairmentCron {
         server.durability.with(|it, _| it.wants_failover = asks);
         if asks && server.cluster.is_none() {
             hooks::publish(server, executor.counters, authority::hello::HELLO_CHANNEL, authority::hello::STOPPING, 0);
+        }
+    }
+
+    /// The nodes that still reach this primary would never report it, and the others may be too few.
+    fn resign_if_stuck(&mut self, server: &Server, now: u64, node_timeout: u64) {
+        let Some(node) = &server.cluster else { return };
+        let stuck = server.durability.with(|state, _| {
+            let (it, limit) = (&state.member, node_timeout.saturating_mul(STUCK_TIMEOUTS));
+            it.is_stuck(now, limit).then(|| (it.min_copies(), !it.has_witness_majority(now)))
+        });
+        let Some((copies, lacks_witnesses)) = stuck.flatten() else {
+            self.resigned_at = None;
+            return;
+        };
+        if self.resigned_at.is_none_or(|at| now >= at + ANNOUNCE_MS)
+            && node.ask(|machine| machine.has_better_connected_replica(copies, lacks_witnesses))
+        {
+            node.with(|machine, out| machine.resign(node.now(), out));
+            if self.resigned_at.replace(now).is_none() {
+                let text =
+                    "Durability: this primary cannot commit, and a replica may be able to. Marking it as failing";
+                server.host.log(LogLevel::Warning, text);
+            }
         }
     }
 

@@ -61,6 +61,8 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
         server.durability.with(|state, at| {
             state.member.set_wall_clock(unix_ms);
             state.member.set_health(at.now, health, is_stopping);
+            // A snapshot competes for the disk, and would do so on the next primary too.
+            state.member.set_backlog(at, aof.backlog_start(&control.config).filter(|_| !health.is_saving));
         });
     }
     server.durability.tick(may_found, is_sound, || aof.is_on() && !aof.is_incomplete());

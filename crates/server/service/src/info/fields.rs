@@ -316,7 +316,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("durability_replica<n>", "Primary: address, copy ID, whether it is in sync, acknowledged offset and last fsync time of a replica that takes part."),
         ("durability_fsync_ms", "Duration of the last fsync under `appendfsync always`; otherwise 0."),
         ("durability_expiry_held", "1 while this server expires no keys, because its clock differs from that of a witness."),
-        ("durability_impairment", "Why this server cannot do its part: `none`, `disk-failing`, `disk-stalled`, `disk-slow`, `late`, `replicas-late` or `wrong-clock`."),
+        ("durability_impairment", "Why this server cannot do its part: `none`, `disk-failing`, `disk-stalled`, `disk-slow`, `stalling`, `late`, `replicas-late` or `wrong-clock`."),
         ("durability_wants_failover", "1 while this primary asks to be replaced for that reason."),
         ("durability_can_take_over", "1 if this server could become the primary and commit without the current primary."),
         ("durability_impaired<n>", "Primary: address of an impaired replica, and the reason, which can also be `silent`."),

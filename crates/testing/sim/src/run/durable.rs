@@ -160,7 +160,8 @@ impl World<'_> {
         let Some(watch) = &mut self.durable else { return };
         let copies = || watch.copies.values().map(|(_, copy, _)| *copy);
         let mut leaders = self.processes[..self.servers].iter().filter_map(|it| it.server()).filter(|it| it.leads());
-        let bars = |member: &Member, now| copies().any(|it| member.impairment_of(now, it) == Some(Impairment::Late));
+        let is_bar = |it| matches!(it, Some(Impairment::Late | Impairment::Stalling));
+        let bars = |member: &Member, now| copies().any(|it| is_bar(member.impairment_of(now, it)));
         if leaders.any(|it| it.server.durability.with(|state, at| bars(&state.member, at.now)) == Some(true)) {
             watch.barred_at = self.u.now;
         }

@@ -25,6 +25,8 @@ impl World<'_> {
                 | Name::IsolatePrimary
                 | Name::RestartEmpty
                 | Name::HangDisk
+                | Name::StrandPrimary
+                | Name::StallPrimary
                 | Name::Firewall
                 | Name::UnlinkReplicas
                 | Name::CutReplicas
@@ -142,6 +144,9 @@ impl World<'_> {
             Name::Fuse if begins => self.processes[who.index()].disk.light(1 + fault.side % 40),
             Name::Full => self.processes[who.index()].disk.fill(begins),
             Name::HangDisk => self.hang_disk(&fault, who, begins)?,
+            Name::StrandPrimary => self.strand(number, who, begins),
+            Name::StallPrimary if begins => self.stall(number, who, true),
+            Name::StallPrimary => self.check_replaced(&fault, who)?,
             Name::Lie => self.processes[who.index()].disk.lie(begins),
             Name::SlowDisk => self.processes[who.index()].disk.set_delay(if begins { fault.amount as u64 } else { 0 }),
             Name::RollBack | Name::RollBackAlone | Name::RollBackLast | Name::Clone if begins => {

@@ -30,6 +30,7 @@ mod site_watch;
 mod sites;
 mod spread;
 mod startup;
+mod unfit;
 mod watch;
 
 use std::cell::{OnceCell, RefCell};
@@ -465,6 +466,7 @@ impl<'s> World<'s> {
             }
             Event::Fault { number, begins } => self.fault(number, begins)?,
             Event::Crash { number } => self.crash_again(number),
+            Event::Stall { number, pid, begins } => self.stall(number, pid, begins),
             Event::Start { pid } => self.revive(pid),
         }
         Ok(())

@@ -21,7 +21,7 @@ const REPLACEMENT: Micros = 7_000_000;
 #[derive(Default)]
 pub(super) struct Outages {
     /// By the number of the fault: the peers of the primary that it has hit.
-    peers: BTreeMap<usize, Vec<Pid>>,
+    pub peers: BTreeMap<usize, Vec<Pid>>,
     /// Whether a replica was in sync when the disk began to hang. A first full sync cannot finish afterwards.
     has_successor: bool,
     /// Every acknowledged write: its key, the server and the time.
@@ -61,7 +61,7 @@ impl World<'_> {
         }
     }
 
-    fn peers_hit_by(&self, fault: &Fault, primary: Pid) -> Vec<Pid> {
+    pub(super) fn peers_hit_by(&self, fault: &Fault, primary: Pid) -> Vec<Pid> {
         let is_replica = |pid: Pid| {
             self.processes[pid.index()].server().and_then(|it| it.follows()).is_some_and(|(whom, _)| whom == primary)
         };

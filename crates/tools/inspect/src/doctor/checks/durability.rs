@@ -95,6 +95,7 @@ fn impaired(server: &Server) -> Option<Case> {
             "Compare durability_fsync_ms of the servers, and look for other users of its disk or an exhausted I/O \
              quota. It rejoins automatically."
         }
+        "stalling" => "Check its host for swapping, a CPU quota or a stalling disk. It rejoins automatically.",
         "late" => {
             "Check its host for swapping or a stalling disk, and its network for lost packets. It rejoins automatically."
         }
