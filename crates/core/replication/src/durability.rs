@@ -34,6 +34,8 @@ pub use self::witness_file::WitnessFile;
 
 /// How often the roster is repeated for a replica that does not acknowledge its reign.
 const ANNOUNCE_MS: u64 = 1_000;
+/// A primary is idle when no reply has revealed data for so long.
+const IDLE_MS: u64 = 3_000;
 
 /// A server's part in `durability replicated`.
 pub struct Durability {
@@ -53,6 +55,8 @@ pub struct Durability {
     has_proof: AtomicBool,
     /// The later of the two read leases: that of the commits, and that of the witnesses.
     read_lease: Lease,
+    /// About when a reply last revealed data.
+    used_at: AtomicU64,
     /// The journal epoch that began when this server last gave up its held replies.
     fence: AtomicU64,
     closed_clients: AtomicU64,
@@ -173,6 +177,7 @@ impl Durability {
             is_on: AtomicBool::new(false),
             has_proof: AtomicBool::new(false),
             read_lease: Lease::new(0),
+            used_at: AtomicU64::new(0),
             fence: AtomicU64::new(0),
             closed_clients: AtomicU64::new(0),
             last_notice: Mutex::new(None),
@@ -364,8 +369,12 @@ impl Durability {
     #[inline]
     pub fn needed_for(&self, offset: u64) -> u64 {
         // In this order, because the heartbeat that follows a new lease has to come after `end`.
-        let end = self.journal.end().0;
-        if self.read_lease.has_expired(self.now()) { end + 1 } else { offset.min(end) }
+        let (end, now) = (self.journal.end().0, self.now());
+        // Rarely written, because all threads read it.
+        if now > self.used_at.load(Ordering::Relaxed) + IDLE_MS / 8 {
+            self.used_at.store(now, Ordering::Relaxed);
+        }
+        if self.read_lease.has_expired(now) { end + 1 } else { offset.min(end) }
     }
 
     /// Until when a primary answers reads without waiting for a commit.
@@ -441,6 +450,7 @@ impl Durability {
             if std::mem::replace(&mut state.settings.may_found, may_found) != may_found {
                 state.member.configure(at, state.settings);
             }
+            state.member.set_idle(at.now >= self.used_at.load(Ordering::Relaxed) + IDLE_MS);
             state.member.tick(at);
             if self.file.try_lock().is_some_and(|file| file.as_ref().is_some_and(|file| file.wants_retry(at.now))) {
                 state.file.is_dirty = true;

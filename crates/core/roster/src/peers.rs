@@ -28,8 +28,9 @@ const SLOW_PROBE_MS: u64 = 30_000;
 const REPEAT_MS: u64 = 500;
 /// A peer that has answered within this time is up. Outside a group, a witness that is not loses its seat.
 pub(crate) const UP_MS: u64 = 3_000;
-/// How often the leader of a group asks each witness for a new stamp.
+/// How often the leader of a group asks each witness for a new stamp, with clients and without.
 const STAMP_MS: u64 = 1_000;
+const IDLE_STAMP_MS: u64 = 4_000;
 /// A Sentinel is forgotten after this much silence.
 const FORGET_MS: u64 = 120_000;
 
@@ -130,8 +131,9 @@ impl Peers {
     }
 
     /// Whether a peer is due for a new stamp, and has nothing else to answer.
-    pub fn needs_stamp(&self, now: u64, name: &str) -> bool {
-        let is_due = |peer: &Peer| peer.stamped.is_none_or(|at| now.saturating_sub(at) >= STAMP_MS);
+    pub fn needs_stamp(&self, now: u64, name: &str, is_idle: bool) -> bool {
+        let period = if is_idle { IDLE_STAMP_MS } else { STAMP_MS };
+        let is_due = |peer: &Peer| peer.stamped.is_none_or(|at| now.saturating_sub(at) >= period);
         self.peers.get(name).is_some_and(|peer| peer.request.is_none() && is_due(peer))
     }
 

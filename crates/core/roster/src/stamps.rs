@@ -5,6 +5,8 @@
 //!   any server ◄── every record, and so every vote, carries them ─────────┘
 //! ```
 //!
+//! Each round costs every member a file, so an idle leader asks only every four seconds.
+//!
 //! A witness shows only what it has saved, and its stamp only grows. So a stamp that any record attributes to a witness
 //! ID is a lower bound for that witness's file. A server counts no record below the bound. Such a record may merely
 //! have been delayed, so the server sends the bound, and the witness compares it with its current stamp.

@@ -420,3 +420,20 @@ fn a_new_copy_id_replaces_the_former_one_outside_groups_too() -> Verdict {
     assert!(model.servers[1].member.is_member());
     Ok(())
 }
+
+#[test]
+fn an_idle_leader_keeps_its_read_lease_with_fewer_heartbeats() -> Verdict {
+    let mut model = Model::group(1, 3)?;
+    model.run(5_000)?;
+    model.servers[0].member.set_idle(true);
+    let before = model.servers[0].stream.len();
+    for _ in 0..700 {
+        model.run(100)?;
+        assert!(model.servers[0].member.lease_until() > model.now + 200);
+    }
+    assert_eq!(model.servers[0].stream.len() - before, 100);
+    model.crash(2);
+    model.run(2 * TIMEOUT)?;
+    assert_eq!(copies(&model, 0), 2, "it still notices a failure");
+    Ok(())
+}

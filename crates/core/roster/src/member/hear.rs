@@ -1,6 +1,6 @@
 //! What a server does with the calls and answers of the witnesses (rules 1, 18 and 23).
 
-use super::{Member, Moment};
+use super::{Member, Moment, State};
 use crate::proposer::Outcome;
 use crate::weaken::{Rule, is_weak};
 use crate::witness::Record;
@@ -20,6 +20,13 @@ impl Member {
     /// 23).
     pub fn trusts(&self, record: &Record) -> bool {
         !self.peers.is_outdated(record) || is_weak(Rule::Stamps)
+    }
+
+    /// Before each tick, whether no client has read or written data lately. A leader then sends fewer heartbeats, and asks for fewer stamps.
+    pub fn set_idle(&mut self, is_idle: bool) {
+        if let State::Leading(leader) = &mut self.state {
+            leader.is_idle = is_idle;
+        }
     }
 
     /// A witness has answered.
@@ -54,7 +61,8 @@ impl Member {
         }
         self.advance(at);
         self.review(at);
-        if self.has_member_list() && self.leads() && self.proposer.is_none() && self.peers.needs_stamp(at.now, name) {
+        let State::Leading(leader) = &self.state else { return };
+        if self.has_member_list() && self.proposer.is_none() && self.peers.needs_stamp(at.now, name, leader.is_idle) {
             self.peers.ask_for_stamp(at.now, name, self.stored.roster.as_ref());
         }
     }

@@ -88,8 +88,11 @@ fn publish(call: &mut Call<'_, '_>) -> Done {
 fn send(call: &mut Call<'_, '_>, verb: &[u8], publication: Publication<'_>) {
     let executor = &mut *call.executor;
     // A message would raise an offset that is yet to be compared. Sentinels publish their hellos on the replicas too.
-    let is_withheld = !executor.control().authority.allows_own_writes()
-        && (publication.channel == sentinel::HELLO_CHANNEL || executor.server.has_unused_id());
+    let (control, is_hello) = (executor.control(), publication.channel == sentinel::HELLO_CHANNEL);
+    let is_withheld = !control.authority.allows_own_writes() && (is_hello || executor.server.has_unused_id());
+    // In a group, each hello in the stream would cost every member an fsync.
+    let is_withheld =
+        is_withheld || is_hello && control.authority.awaits_commits() && control.config.membership.is_some();
     if executor.server.cluster.is_none() && !is_withheld {
         executor.log(call.client.db, &[verb, publication.channel, publication.message], true);
     }
