@@ -112,6 +112,7 @@ fn a_copy_keeps_its_files_when_the_forced_server_shares_no_history_with_it() {
     group.servers[forced].connect().expect("DURABILITY FORCE", "OK");
     for member in [other, primary] {
         group.servers[member].boot();
+        group.servers[member].wait_for_log("lacks this copy's log after offset 0,");
         group.servers[member].wait_for_info("durability_diverged_files", "1");
         assert!(aof(&group.servers[member], "diverged-files").contains("committed\r\n"));
     }
