@@ -42,6 +42,7 @@ use crate::tick::PERIOD_MS;
 use crate::turn::{Now, ORIGIN_MS, Todo, Turn, WallClock};
 use crate::upstream::Upstream;
 use crate::view::View;
+use crate::voters::Voters;
 use newtypes::{Slot, SlotSet};
 use resp::error::{Error, cluster as error};
 use std::sync::Arc;
@@ -62,6 +63,7 @@ pub struct Cluster {
     pub(crate) migrant_since: Option<i64>,
     pub(crate) migrations: Migrations,
     pub(crate) health: Health,
+    pub(crate) voters: Voters,
     pub(crate) blacklist: Blacklist,
     pub(crate) complaints: Complaints,
     pub(crate) stats: Stats,
@@ -136,6 +138,7 @@ impl Cluster {
             migrant_since: None,
             migrations: Migrations::default(),
             health: Health::new(),
+            voters: Voters::default(),
             blacklist: Blacklist::default(),
             complaints: Complaints::default(),
             stats: Stats::default(),
@@ -216,7 +219,8 @@ impl Cluster {
 
     /// Does what was put off, in the order that the protocol needs, and hands everything out.
     fn finish(&mut self, t: &mut Turn<'_>, out: &mut Outbox) {
-        if self.todo.state {
+        // Where replicas vote, any change to the nodes or their shards may change the voters.
+        if self.todo.state || self.todo.save && self.config.all_vote {
             self.judge(t);
         }
         if std::mem::take(&mut self.todo.manual) {
@@ -318,7 +322,7 @@ impl Cluster {
     /// Announces a clean shutdown, so that the other nodes do not take it for a crash.
     pub fn announce_shutdown(&mut self, now: Now, out: &mut Outbox) {
         self.is_stopping = true;
-        self.turn(now, out, |cluster, _| cluster.todo.broadcast |= cluster.nodes.myself().votes());
+        self.turn(now, out, |cluster, _| cluster.todo.broadcast |= cluster.nodes.myself().owns_slots());
     }
 
     /// Takes over changed directives.

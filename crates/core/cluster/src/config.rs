@@ -49,8 +49,11 @@ pub struct Config {
     pub migration_barrier: u64,
     /// `cluster-allow-replica-migration`.
     pub allow_replica_migration: bool,
-    /// Without a hostname in `announced`, the node starts with the one in `nodes.conf`.
-    pub keeps_hostname: bool,
+    /// The directive `cluster` is set, so every shard has a roster. Without a hostname in `announced`, the node starts with the one in
+    /// `nodes.conf`.
+    pub is_named: bool,
+    /// This node lets every node of a shard vote: the cluster has a name, and `durability-min-copies` is at least 2.
+    pub all_vote: bool,
     /// `cluster-spread-primaries`.
     pub spread_primaries: bool,
     /// `cluster-require-full-coverage`.
@@ -95,7 +98,8 @@ impl Default for Config {
             replica_no_failover: false,
             migration_barrier: 1,
             allow_replica_migration: true,
-            keeps_hostname: false,
+            is_named: false,
+            all_vote: false,
             spread_primaries: false,
             require_full_coverage: true,
             link_sendbuf_limit: 0,

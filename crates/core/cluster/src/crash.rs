@@ -144,7 +144,7 @@ impl Cluster {
         self.link_down(t, id);
         let Some(key) = key else { return };
         self.nodes[key].process.refused = Some((first, t.now));
-        if self.nodes.myself().votes() {
+        if self.may_be_counted() {
             self.report_crash(t, key);
         }
         self.check_crashed_primary(t);
@@ -154,7 +154,7 @@ impl Cluster {
     pub(crate) fn is_watched_for_crash(&self, key: Key) -> bool {
         let node = &self.nodes[key];
         self.config.dead_grace_ms > 0
-            && node.votes()
+            && node.owns_slots()
             && !node.replicas.is_empty()
             && !node.is(Flags::PFAIL | Flags::FAIL)
             && !node.process.is_stopping
@@ -170,23 +170,21 @@ impl Cluster {
         (last - since >= i64::from(self.config.dead_grace_ms)).then_some(first)
     }
 
-    /// The report is in the gossip of the pong.
     fn report_crash(&mut self, t: &mut Turn<'_>, key: Key) {
         if self.crashed_at(key).is_none() || t.now - self.nodes[key].process.reported_at < REPORT_AGAIN_MS {
             return;
         }
         self.nodes[key].process.reported_at = t.now;
-        for link in Vec::from_iter(self.nodes[key].replicas.iter().filter_map(|replica| self.nodes[*replica].link)) {
-            self.send_gossip(t, link, Kind::Pong, true);
-        }
+        self.report_to_replicas(t, key);
     }
 
     /// Whether this replica's primary has crashed, and a majority of the voters agrees.
     fn is_crash_confirmed(&self, primary: Key) -> bool {
         // Earlier reports are about another outage.
         let reports = |since: i64| self.nodes[primary].reports.values().filter(|at| **at >= since).count();
+        let own = usize::from(self.is_voter(self.nodes.me));
         self.replication.link == PrimaryLink::Down
-            && self.crashed_at(primary).is_some_and(|since| reports(since) >= self.quorum())
+            && self.crashed_at(primary).is_some_and(|since| reports(since) + own >= self.quorum())
     }
 
     /// Whether this replica has all the writes of a primary that has crashed, and so may stand although that is not marked FAIL.

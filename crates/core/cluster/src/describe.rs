@@ -239,8 +239,8 @@ impl Cluster {
             voting_fail: usize,
         }
         let mut n = Count::default();
-        for (_, node) in self.nodes.iter() {
-            let (pfail, fail, voting) = (node.is(Flags::PFAIL), node.has_failed(), usize::from(node.votes()));
+        for (key, node) in self.nodes.iter() {
+            let (pfail, fail, voting) = (node.is(Flags::PFAIL), node.has_failed(), usize::from(self.is_voter(key)));
             n.assigned += node.slot_count;
             *if fail {
                 &mut n.fail
@@ -269,10 +269,11 @@ impl Cluster {
             format!("cluster_voting_nodes_pfail:{}", n.voting_pfail),
             format!("cluster_voting_nodes_fail:{}", n.voting_fail),
             format!("cluster_known_nodes:{}", self.nodes.len()),
-            format!("cluster_size:{}", self.health.size),
+            format!("cluster_size:{}", self.voters.owners),
             format!("cluster_current_epoch:{}", self.epochs.current),
             format!("cluster_my_epoch:{}", self.nodes.epoch_of(self.nodes.me)),
         ];
+        lines.extend(self.voting_fields().iter().map(|(name, value)| format!("{name}:{value}")));
         lines.extend(self.source_info());
         for (counts, way) in [(&self.stats.sent, "sent"), (&self.stats.received, "received")] {
             for (kind, count) in Kind::ALL.iter().zip(counts).filter(|(_, count)| **count > 0) {

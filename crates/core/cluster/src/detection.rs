@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   no answer for the node timeout ──► fail?            one node's opinion, told in its gossip
-//!   fail? here, and reported by a majority of the voting primaries within two node timeouts ──► fail, told to all
+//!   fail? here, and reported by a majority of the voters within two node timeouts ──► fail, told to all
 //!   an answer ──► fail? ends at once; fail ends for replicas and empty primaries at once, for a primary with slots
 //!                 only after two node timeouts in which nobody has replaced it
 //! ```
@@ -43,10 +43,10 @@ impl Cluster {
         }
     }
 
-    /// Whether a majority of the voting primaries has been heard within the node timeout.
+    /// Whether a majority of the voters has been heard within the node timeout.
     fn hears_majority(&self, now: i64) -> bool {
         let heard = |node: &Node| node.is(Flags::MYSELF) || now - node.data_received <= self.config.timeout_ms();
-        self.nodes.iter().filter(|(_, node)| node.votes() && heard(node)).count() >= self.quorum()
+        self.voters().filter(|(_, node)| heard(node)).count() >= self.quorum()
     }
 
     /// Another node says that it can or cannot reach this one.
@@ -57,9 +57,7 @@ impl Cluster {
             }
             return;
         }
-        if self.nodes[by].votes()
-            && !self.nodes[about].has_failed()
-            && self.nodes[about].reports.insert(by, t.now).is_none()
+        if self.is_voter(by) && !self.nodes[about].has_failed() && self.nodes[about].reports.insert(by, t.now).is_none()
         {
             t.verbose(|| log_text::cluster::reported(&self.called(by), &self.called(about), true));
         }
@@ -73,18 +71,13 @@ impl Cluster {
         self.nodes[key].reports.values().filter(|at| **at > since).count()
     }
 
-    /// A majority of the voting primaries.
-    pub(crate) fn quorum(&self) -> usize {
-        self.health.size / 2 + 1
-    }
-
     /// Makes a suspicion a failure, if enough others share it.
     pub(crate) fn agree_on_failure(&mut self, t: &mut Turn<'_>, key: Key) {
         let node = &self.nodes[key];
         if !node.is(Flags::PFAIL) || node.has_failed() {
             return;
         }
-        let voices = self.count_reports(key, t.now) + usize::from(self.nodes.myself().votes());
+        let voices = self.count_reports(key, t.now) + usize::from(self.is_voter(self.nodes.me));
         if voices < self.quorum() {
             return;
         }
@@ -126,14 +119,14 @@ impl Cluster {
         } else if node.has_failed() {
             self.undo_failure(t, key);
         }
-        if self.nodes[key].votes() {
+        if self.is_voter(key) {
             self.renew_lease();
         }
     }
 
     fn undo_failure(&mut self, t: &mut Turn<'_>, key: Key) {
         let node = &self.nodes[key];
-        let why = if !node.votes() {
+        let why = if !node.owns_slots() {
             if node.is_replica() { "replica is reachable again" } else { "primary without slots is reachable again" }
         } else if t.now - node.failed_at > self.config.timeout_ms() * UNDO_TIMEOUTS {
             "is reachable again and nobody is serving its slots after some time"
@@ -173,11 +166,22 @@ impl Cluster {
         }
         node.flags.set(Flags::PFAIL);
         self.todo.view = true;
-        if self.nodes.myself().votes() {
+        if self.is_voter(self.nodes.me) {
             self.agree_on_failure(t, key);
         } else {
             t.notice(|| format!("NODE {} possibly failing.", self.called(key)));
         }
+        // Replicas ping each other too seldom for gossip to bring them a majority of the reports soon.
+        if self.config.all_vote && self.nodes[key].is(Flags::PFAIL) {
+            self.report_to_replicas(t, key);
+        }
         true
+    }
+
+    /// Sends the replicas of a primary a pong, whose gossip has this node's report about it.
+    pub(crate) fn report_to_replicas(&mut self, t: &mut Turn<'_>, key: Key) {
+        for link in Vec::from_iter(self.nodes[key].replicas.iter().filter_map(|replica| self.nodes[*replica].link)) {
+            self.send_gossip(t, link, Kind::Pong, true);
+        }
     }
 }

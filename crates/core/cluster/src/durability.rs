@@ -1,6 +1,7 @@
 //! The bus's part in `durability replicated`. The protocol itself is in the crate `roster`, and is driven beside this machine.
 //!
-//! - Its messages travel in a packet of their own, which is sent only to nodes that are known to understand it.
+//! - Its messages travel in a packet of their own, which is sent only to nodes that are known to understand it. In a named
+//!   cluster it has the light header, of 16 bytes instead of 2256.
 //! - An election chooses who tries. The winner changes its role only when the witnesses have agreed.
 //! - Only members stand, and voters of ours refuse all others. A primary that cannot lead is replaced as if it had failed.
 //!
@@ -8,7 +9,9 @@
 
 use std::collections::VecDeque;
 
-use crate::turn::Now;
+use roster::weaken::{Rule, is_weak};
+
+use crate::turn::{Now, ORIGIN_MS};
 
 use crate::action::Outbox;
 use crate::cluster::Cluster;
@@ -87,6 +90,8 @@ pub(crate) struct Durability {
     elected_in: Option<Epoch>,
     /// The restarted primary that this replica does not wait for.
     overdue_primary: Option<NodeId>,
+    /// The end of the roster's read lease.
+    read_lease: i64,
 }
 
 impl Durability {
@@ -107,10 +112,23 @@ impl Cluster {
         let before = std::mem::replace(&mut self.durability.own, part);
         if before != part {
             self.turn(now, out, |cluster, _| {
-                cluster.todo.broadcast |= Participation { is_member: part.is_member, ..before } != part;
+                // Otherwise the full headers of durability packets report a change of membership.
+                cluster.todo.broadcast |=
+                    cluster.config.is_named || Participation { is_member: part.is_member, ..before } != part;
                 cluster.todo.state = true;
             });
         }
+    }
+
+    /// Reports until when no other node can lead this shard, on the monotonic clock.
+    pub fn set_read_lease(&mut self, until: u64) {
+        self.durability.read_lease = ORIGIN_MS.saturating_add_unsigned(until);
+    }
+
+    /// Whether this is a node of a named cluster that its roster may have replaced. A new config epoch would win back its former slots,
+    /// also those that have moved to other shards since.
+    pub(crate) fn lacks_read_lease(&self, now: i64) -> bool {
+        self.config.is_named && now >= self.durability.read_lease && !is_weak(Rule::EpochLease)
     }
 
     /// This replica's primary, and how that last said it takes part.
@@ -135,7 +153,9 @@ impl Cluster {
             self.nodes.find(to).filter(|key| self.nodes[*key].participation.is_some() && self.is_linked(*key))
         {
             self.turn(now, out, |cluster, t| {
-                cluster.send_to(t, key, Kind::Durability, packet::durability(&cluster.header(), message));
+                let link = cluster.nodes[key].link.and_then(|link| cluster.links.get(link));
+                let header = (!link.is_some_and(|link| link.accepts_light)).then(|| cluster.header());
+                cluster.send_to(t, key, Kind::Durability, packet::durability(header.as_ref(), message));
             });
         }
     }

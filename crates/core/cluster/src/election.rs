@@ -1,7 +1,7 @@
 //! Replacing a failed primary.
 //!
 //! ```text
-//!   primary failed ──► delay, by rank ──► request of votes ──► majority of the voting primaries ──► primary
+//!   primary failed ──► delay, by rank ──► request of votes ──► majority of the voters ──► primary
 //!                                          ▲  │ another shard has used this epoch or a later one, or votes are missing:
 //!                                          └──┤ again, in a new epoch
 //!                                             └──► another replica of the shard may have won: again after four node timeouts
@@ -258,7 +258,7 @@ impl Cluster {
         let before = self.nodes.iter().filter(|(_, node)| {
             let is_recent = factor == 0 || now - node.failed_at <= self.config.timeout_ms().saturating_mul(factor);
             let is_down = if node.has_failed() { is_recent } else { node.process.refused.is_some() };
-            is_down && node.votes() && !node.replicas.is_empty() && node.shard < shard
+            is_down && node.owns_slots() && !node.replicas.is_empty() && node.shard < shard
         });
         before.count()
     }
@@ -285,11 +285,15 @@ impl Cluster {
             "invariant 14: an election without a reason"
         );
         self.epochs.current = self.epochs.current.next().max(least);
+        let own_vote = Some(self.nodes.me).filter(|me| self.is_voter(*me) && self.is_ready_to_vote(t.now));
+        if own_vote.is_some() {
+            self.epochs.last_vote = self.epochs.current;
+        }
         let election = &mut self.election;
         (election.epoch, election.asked, election.reminded) = (self.epochs.current, true, t.now);
         (election.repeat_at, election.repeat_in) = (t.now + (REPEAT_MS << election.votes.len().min(2)), None);
         election.asked_at = t.now;
-        election.votes.insert(election.epoch, BTreeSet::new());
+        election.votes.insert(election.epoch, BTreeSet::from_iter(own_vote));
         let config_epoch = self.nodes.epoch_of(self.nodes.me);
         t.notice(|| text::election_started(self.election.epoch.0, config_epoch.0));
         let mut header = self.header();
@@ -338,14 +342,14 @@ impl Cluster {
 
     /// Whether the last request has had no known winner for so long that it is repeated.
     fn is_unanswered(&self, now: i64, primary: Key) -> bool {
-        let is_reachable = |key: Key, node: &Node| node.votes() && node.is_normal() && self.is_linked(key);
+        let is_reachable = |key: Key, node: &Node| node.is(Flags::MYSELF) || node.is_normal() && self.is_linked(key);
         let (election, silent_ms) = (&self.election, now - self.nodes[primary].data_received);
         let has_resigned = self.nodes[primary].process.resigned_at >= self.nodes[primary].failed_at.max(1);
         election.asked
             && election.won_in.is_none()
             && now - election.asked_at >= UNANSWERED_MS
             && (silent_ms >= UNANSWERED_MS || has_resigned || self.is_primary_behind())
-            && self.nodes.iter().filter(|(key, node)| is_reachable(*key, node)).count() >= self.quorum()
+            && self.voters().filter(|(key, node)| is_reachable(*key, node)).count() >= self.quorum()
             && !self.yields(false)
     }
 
@@ -393,23 +397,30 @@ impl Cluster {
 
     /// A vote has arrived. Its header has the epoch in which it was given.
     pub(crate) fn hear_vote(&mut self, by: Key, header: &Header) {
-        if let Some(voters) = self.election.votes.get_mut(&header.current_epoch).filter(|_| self.nodes[by].votes()) {
+        let counts = self.is_voter(by);
+        if let Some(voters) = self.election.votes.get_mut(&header.current_epoch).filter(|_| counts) {
             voters.insert(by);
             self.todo.failover = true;
         }
     }
 
-    /// The votes in one epoch. That of a primary which has since been replaced does not count: its successor may have voted for
-    /// another candidate in the same epoch.
-    fn votes(&self, epoch: Epoch) -> usize {
+    /// The nodes that have voted in one epoch, and still are voters. The successor of a replaced primary may have voted for another
+    /// candidate in the same epoch.
+    fn votes(&self, epoch: Epoch) -> impl Iterator<Item = &Node> {
         let voters = self.election.votes.get(&epoch).into_iter().flatten();
-        voters.filter(|key| self.nodes.contains(**key) && self.nodes[**key].votes()).count()
+        voters.filter(|key| self.nodes.contains(**key) && self.is_voter(**key)).map(|key| &self.nodes[*key])
+    }
+
+    /// Without a roster only the primaries can make a winner. A shard that copies a group has none, and must not take writes.
+    fn has_majority(&self, epoch: Epoch) -> bool {
+        let has_primaries = || self.votes(epoch).filter(|node| node.owns_slots()).count() > self.voters.owners / 2;
+        self.votes(epoch).count() >= self.quorum() && (self.durability.own.is_active || has_primaries())
     }
 
     fn winning_epoch(&self) -> Option<Epoch> {
         // A claim under an epoch that is not newer than the primary's would lose.
         let newer = self.election.votes.keys().rev().filter(|epoch| **epoch > self.nodes.epoch_of(self.nodes.me));
-        self.election.won_in.or_else(|| newer.copied().find(|epoch| self.votes(*epoch) >= self.quorum()))
+        self.election.won_in.or_else(|| newer.copied().find(|epoch| self.has_majority(*epoch)))
     }
 
     /// A primary claims a new epoch. If it is of this shard, that ends an election in an earlier one.
@@ -437,7 +448,7 @@ impl Cluster {
         self.election.obstacle = Some((obstacle, t.now));
         t.log(LogLevel::Notice, || text::cannot_failover(text::CANT_FAILOVER[obstacle as usize]));
         if matches!(obstacle, Obstacle::Votes | Obstacle::Expired) {
-            let (needed, votes) = (self.quorum(), self.votes(self.election.epoch));
+            let (needed, votes) = (self.quorum(), self.votes(self.election.epoch).count());
             t.notice(|| text::votes(needed, votes));
         }
     }
@@ -462,12 +473,12 @@ mod tests {
         for epoch in [Epoch(16), Epoch(19)] {
             cluster.election.votes.insert(epoch, BTreeSet::new());
             cluster.epochs.current = epoch;
-            assert_eq!(cluster.votes(epoch), 0);
+            assert_eq!(cluster.votes(epoch).count(), 0);
             let header = cluster.header();
             cluster.hear_vote(voter, &header);
-            assert_eq!(cluster.votes(epoch), 1);
+            assert_eq!(cluster.votes(epoch).count(), 1);
         }
         cluster.slots.give(&mut cluster.nodes, slot, me);
-        assert_eq!(cluster.votes(Epoch(19)), 0);
+        assert_eq!(cluster.votes(Epoch(19)).count(), 0);
     }
 }

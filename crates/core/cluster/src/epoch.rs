@@ -9,8 +9,11 @@
 //! Two primaries must not hold one config epoch, or neither claim would win. An election gives a new one by agreement.
 //! A migration takes one without asking ([`Cluster::bump`]), which may collide with another's; then the node with the
 //! smaller name takes the next, until all differ.
+//!
+//! In a named cluster a primary with slots takes an epoch of its own accord only under the read lease of its roster.
 
 use crate::cluster::Cluster;
+use crate::codec::header::NAMED;
 use crate::id::Epoch;
 use crate::node::Key;
 use crate::turn::Turn;
@@ -39,10 +42,14 @@ impl Cluster {
         true
     }
 
-    /// Another primary speaks with this one's config epoch: the one with the smaller name moves on.
+    /// Another primary has this one's config epoch. The one with the smaller name takes the next, unless it is deposed.
     pub(crate) fn resolve_collision(&mut self, t: &mut Turn<'_>, other: Key) {
         let (me, node) = (self.nodes.myself(), &self.nodes[other]);
-        if node.config_epoch != me.config_epoch || !node.is_primary() || !me.is_primary() || node.id <= me.id {
+        if node.config_epoch != me.config_epoch || !node.is_primary() || !me.is_primary() {
+            return;
+        }
+        let cannot_move = self.participation_of(other).is_deposed && node.features.is_some_and(|it| it & NAMED != 0);
+        if node.id <= me.id && !cannot_move || me.owns_slots() && self.lacks_read_lease(t.now) {
             return;
         }
         self.take_next_epoch();

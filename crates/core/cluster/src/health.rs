@@ -1,7 +1,7 @@
 //! Whether the cluster serves, from this node's point of view.
 //!
 //! It is down when a slot has no working owner (if full coverage is required), and when this node sees only a minority of
-//! the voting primaries: on the other side somebody may be elected. A primary is slow to come back: after a start, and
+//! the [voters](crate::voters): on the other side a replica may be elected. A primary is slow to come back: after a start, and
 //! after a partition, it waits to hear whether it was replaced meanwhile, before it takes writes or votes.
 //!
 //! ```text
@@ -10,7 +10,7 @@
 //!                  │◄────────────── node timeout ──────────────►│ may be suspected
 //! ```
 //!
-//! So a voting primary does not wait until it suspects the others, which takes up to one and a half node timeouts: it counts
+//! So a primary with slots does not wait until it suspects the others, which takes up to one and a half node timeouts: it counts
 //! only those whose last answer was to a ping sent within the node timeout, and has stopped before anybody is elected in its
 //! place, in whichever direction the network is cut. Redis waits for the suspicion. The price is that the others are pinged every
 //! quarter of the node timeout, and that three quarters of it without an answer from a majority stop the writes.
@@ -39,14 +39,12 @@ pub(crate) struct Health {
     pub ok: bool,
     /// Enough time has passed since the start.
     pub may_vote: bool,
-    /// How many primaries vote.
-    pub size: usize,
     /// Until when a majority cannot suspect this primary.
     pub lease_until: i64,
     why: Option<Down>,
     first_look: Option<i64>,
     in_minority: i64,
-    /// Since when this node votes.
+    /// Since when this node owns slots, and so needs a lease.
     votes_since: Option<i64>,
 }
 
@@ -63,7 +61,6 @@ impl Health {
         Health {
             ok: false,
             may_vote: false,
-            size: 0,
             lease_until: i64::MAX,
             why: None,
             first_look: None,
@@ -78,7 +75,7 @@ impl Cluster {
     pub(crate) fn judge(&mut self, t: &mut Turn<'_>) {
         self.todo.state = false;
         // Before anything else: what a majority is must be known from the first moment on.
-        self.health.size = self.nodes.iter().filter(|(_, node)| node.votes()).count();
+        self.count_voters();
         let first_look = *self.health.first_look.get_or_insert(t.now);
         let primary = self.nodes.myself().is_primary();
         self.health.may_vote = !primary || self.health.ok || t.now - first_look >= WRITABLE_DELAY_MS;
@@ -91,7 +88,7 @@ impl Cluster {
             why = Some(Down::NotCovered);
         }
         let voted_since = self.health.votes_since.unwrap_or(t.now);
-        self.health.votes_since = self.nodes.myself().votes().then_some(voted_since);
+        self.health.votes_since = self.nodes.myself().owns_slots().then_some(voted_since);
         self.renew_lease();
         if self.is_in_minority(t.now) {
             why = Some(Down::Minority);
@@ -138,10 +135,18 @@ impl Cluster {
             true => i64::MAX,
             false => since.max(node.reached) + self.config.timeout_ms().max(LEAST_LEASE_MS),
         };
-        let voters = self.nodes.iter().filter(|(_, node)| node.votes() && !node.is(Flags::FAIL | Flags::PFAIL));
+        let voters = self.voters().filter(|(_, node)| !node.is(Flags::FAIL | Flags::PFAIL));
         let mut ends: Vec<i64> = voters.map(|(_, node)| until(node)).collect();
         ends.sort_unstable_by(|one, other| other.cmp(one));
         self.health.lease_until = ends.get(self.quorum() - 1).copied().unwrap_or(0);
+    }
+
+    /// Whether this node has had time since its start to learn of the claims that `nodes.conf` lacks.
+    pub(crate) fn is_ready_to_vote(&self, now: i64) -> bool {
+        match self.nodes.myself().owns_slots() {
+            true => self.health.may_vote,
+            false => self.health.first_look.is_some_and(|at| now - at >= WRITABLE_DELAY_MS),
+        }
     }
 
     fn was_lately_alone(&self, now: i64) -> bool {
@@ -154,10 +159,10 @@ impl Cluster {
         !self.health.may_vote || self.is_in_minority(now) || self.was_lately_alone(now)
     }
 
-    /// Whether this node reaches fewer voting primaries than a majority, or cannot count itself as one.
+    /// Whether this node reaches fewer voters than a majority, or cannot count itself as one.
     pub(crate) fn is_in_minority(&self, now: i64) -> bool {
-        let voters = self.nodes.iter().filter(|(_, node)| node.votes());
-        voters.filter(|(_, node)| self.reaches(node, now)).count() < self.quorum() || self.may_have_successor(now)
+        self.voters().filter(|(_, node)| self.reaches(node, now)).count() < self.quorum()
+            || self.may_have_successor(now)
     }
 
     /// Who has only begun to vote has had no reason yet to ask everybody.

@@ -89,6 +89,7 @@ mod tests {
             reported_offset: None,
             users: 0,
             route: 0,
+            features: 0,
         }
     }
 

@@ -57,6 +57,7 @@ mod turn;
 mod upstream;
 mod view;
 mod vote;
+mod voters;
 
 pub use action::{
     Action, Direction, Due, Event, FailoverMode, Fitness, Keys, Outbox, PrimaryLink, Replication, SetSlot,

@@ -39,6 +39,8 @@ pub(crate) struct Link {
     pub extensions: bool,
     /// The peer is a Rubellite node.
     pub is_rubellite: bool,
+    /// The peer accepts light durability packets on this link.
+    pub accepts_light: bool,
     /// The last offset report on this link.
     pub reported_offset: Option<u64>,
     pub peer: Option<IpAddr>,
@@ -96,6 +98,7 @@ fn new(now: i64, node: Option<Key>) -> Link {
         queued: 0,
         extensions: false,
         is_rubellite: false,
+        accepts_light: false,
         reported_offset: None,
         peer: None,
         local: None,

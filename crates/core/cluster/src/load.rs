@@ -52,7 +52,7 @@ impl Cluster {
                 let me = self.nodes.me;
                 self.nodes.rename(me, saved.id);
                 self.durability.former_ports = vec![saved.address.port, saved.address.tls_port];
-                if self.config.keeps_hostname && self.config.announced.hostname.is_empty() {
+                if self.config.is_named && self.config.announced.hostname.is_empty() {
                     self.config.announced.hostname.clone_from(&saved.announced.hostname);
                 }
                 self.nodes[me] = node;

@@ -47,6 +47,8 @@ pub(crate) struct Node {
     pub is_new: bool,
     /// What it last said about `durability replicated`; `None` if it has no such feature.
     pub participation: Option<crate::durability::Participation>,
+    /// The last [`crate::codec::Header::features`] that it sent; `None` if this process has not heard it.
+    pub features: Option<u8>,
     pub process: crate::crash::Process,
     /// The last [`crate::codec::Header::placement`] that it sent; for this node, only its offers.
     pub placement: u8,
@@ -121,6 +123,7 @@ impl Node {
             announced: Announced::default(),
             is_new: false,
             participation: None,
+            features: None,
             process: Default::default(),
             placement: 0,
             users: 0,
@@ -162,8 +165,8 @@ impl Node {
         self.is(Flags::FAIL)
     }
 
-    /// A primary with slots: they vote, and their number is the cluster's size.
-    pub fn votes(&self) -> bool {
+    /// A primary with slots. Their number is the cluster's size.
+    pub fn owns_slots(&self) -> bool {
         self.is_primary() && self.slot_count > 0
     }
 
@@ -291,7 +294,7 @@ impl Nodes {
 
     /// The primaries with slots, in an order that is the same on every node and after a failover.
     pub fn primaries_by_slot(&self) -> Vec<Key> {
-        let mut keys = Vec::from_iter(self.iter().filter(|(_, node)| node.votes()).map(|(key, _)| key));
+        let mut keys = Vec::from_iter(self.iter().filter(|(_, node)| node.owns_slots()).map(|(key, _)| key));
         keys.sort_by_cached_key(|key| self[*key].slots.iter().next());
         keys
     }

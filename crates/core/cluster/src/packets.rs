@@ -9,7 +9,7 @@
 //! than what is known, or an old packet could make a chain of replicas.
 
 use crate::cluster::Cluster;
-use crate::codec::header::{HAS_EXTENSIONS, PAUSED};
+use crate::codec::header::{ACCEPTS_LIGHT, HAS_EXTENSIONS, PAUSED};
 use crate::codec::packet::Refused;
 use crate::codec::{Body, Extensions, Flags, Header, Kind, Packet, gossip};
 use crate::complaints::Complaint;
@@ -18,6 +18,7 @@ use crate::node::Key;
 use crate::slots::Inherited;
 use crate::turn::Turn;
 use log_text::cluster as text;
+use roster::weaken::{Rule, is_weak};
 
 impl Cluster {
     pub(crate) fn packet(&mut self, t: &mut Turn<'_>, link: LinkId, bytes: &[u8]) {
@@ -74,8 +75,10 @@ impl Cluster {
             return self.close(t, link);
         };
         self.nodes[sender].data_received = t.now;
-        if let Body::Publish { sharded, channel, message } = *body {
-            self.hear_publish(t, sharded, channel, message);
+        match *body {
+            Body::Publish { sharded, channel, message } => self.hear_publish(t, sharded, channel, message),
+            Body::Durability(message) => self.hear_durability(sender, message),
+            _ => {}
         }
     }
 
@@ -84,6 +87,7 @@ impl Cluster {
         if let Some(link) = self.links.get_mut(link) {
             link.extensions |= header.message_flags & HAS_EXTENSIONS != 0;
             link.is_rubellite = header.durability != 0;
+            link.accepts_light = header.features & ACCEPTS_LIGHT != 0;
         }
         if let Some(key) = sender {
             self.hear_header(t, key, link, header);
@@ -152,6 +156,8 @@ impl Cluster {
             self.todo.view = true;
         }
         node.offset = header.offset;
+        let features = Some(header.features & !ACCEPTS_LIGHT);
+        self.todo.state |= std::mem::replace(&mut node.features, features) != features && self.config.is_named;
         self.hear_participation(sender, header);
         self.hear_placement(t, sender, header);
         self.note_process(sender, link, header);
@@ -217,7 +223,14 @@ impl Cluster {
         if claims {
             self.outbid_giver(t, sender, header.config_epoch, &header.slots, true);
         }
-        if claims && (was_replica || self.nodes[sender].slots != header.slots) {
+        // A replica gets `SETSLOT NODE` before its primary, whose next packet then lacks the slot. While it counts as released,
+        // any outdated claim wins it.
+        let claims_again = || {
+            self.config.is_named
+                && self.slots.unclaimed.iter().any(|slot| header.slots.contains(slot))
+                && !is_weak(Rule::Reclaim)
+        };
+        if claims && (was_replica || self.nodes[sender].slots != header.slots || claims_again()) {
             self.claim(t, sender, header.config_epoch, &header.slots);
             if let Some((_, owner)) = self.newer_claim(header).filter(|(_, owner)| *owner != sender) {
                 t.verbose(|| text::old_slots(&self.called(sender), &self.called(owner)));
@@ -278,7 +291,7 @@ impl Cluster {
                 Some(_) => {}
             }
         }
-        let renews_lease = kind == Kind::Ping && sender.is_some_and(|key| self.nodes[key].votes());
+        let renews_lease = kind == Kind::Ping && sender.is_some_and(|key| self.nodes[key].owns_slots());
         let told = gossip.iter().flatten().filter(|entry| !entry.flags.any(Flags::PFAIL)).count();
         self.send_gossip(t, link, Kind::Pong, renews_lease && told <= crate::ping::LEAST_GOSSIP);
     }

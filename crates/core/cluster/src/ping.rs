@@ -6,11 +6,11 @@
 //!
 //! Ping, pong and meet are one packet with three meanings: *answer me*, *here is my answer* (or my news), *take me in*.
 //! Gossip tells of a tenth of the known nodes, at least three, and of all that this node cannot reach, so that a failure
-//! is agreed upon in about the node timeout. The frequent pings by which voters renew their lease, and the pongs to them, tell
-//! of three only: a tenth would make each voter's traffic grow with the square of the cluster's size.
+//! is agreed upon in about the node timeout. The frequent pings by which primaries renew their lease, and the pongs to them, tell
+//! of three only: a tenth would make each primary's traffic grow with the square of the cluster's size.
 
 use crate::cluster::Cluster;
-use crate::codec::header::{DISTRUSTS, HAS_EXTENSIONS, Header, PAUSED, STOPPING};
+use crate::codec::header::{ACCEPTS_LIGHT, ALL_VOTE, DISTRUSTS, HAS_EXTENSIONS, Header, NAMED, PAUSED, STOPPING};
 use crate::codec::{Extensions, Flags, Gossip, Kind, packet};
 use crate::id::LinkId;
 use crate::node::{Key, Node};
@@ -54,6 +54,7 @@ impl Cluster {
             message_flags,
             placement: self.placement_bits(),
             durability: self.durability.own.to_byte() | if self.is_stopping { STOPPING } else { 0 },
+            features: if self.config.is_named { NAMED } else { 0 } | if self.config.all_vote { ALL_VOTE } else { 0 },
             memory: 0,
             reported_offset: None,
             users: 0,
@@ -94,6 +95,9 @@ impl Cluster {
             header.offset = self.offset_for_primary();
         }
         header.message_flags |= HAS_EXTENSIONS;
+        if self.config.is_named && to.is_some_and(|key| !self.nodes[key].is_handshake()) {
+            header.features |= ACCEPTS_LIGHT;
+        }
         if to.is_some_and(|key| self.distrusts(key, t.now)) {
             header.placement |= DISTRUSTS;
         }
@@ -114,7 +118,10 @@ impl Cluster {
         let keys = self.nodes.keys();
         let start = self.random.modulo(keys.len() as u64) as usize;
         let mut entries = Vec::with_capacity(wanted);
-        let crashed = receiver.and_then(|key| self.nodes[key].replica_of).filter(|key| self.crashed_at(*key).is_some());
+        // A replica needs the reports of most voters about its primary, also of those that have marked it FAIL already.
+        let is_down =
+            |key: &Key| self.crashed_at(*key).is_some() || self.config.all_vote && self.nodes[*key].has_failed();
+        let crashed = receiver.and_then(|key| self.nodes[key].replica_of).filter(is_down);
         for key in keys[start..].iter().chain(&keys[..start]).copied() {
             if entries.len() >= wanted {
                 break;
@@ -134,7 +141,7 @@ impl Cluster {
             self.nodes.iter().filter(|(_, node)| node.is(Flags::PFAIL) && !node.is(Flags::HANDSHAKE | Flags::MYSELF));
         entries.extend(suspects.map(|(_, node)| self.gossip_about(node)));
         if let Some(mut entry) = crashed.map(|key| self.gossip_about(&self.nodes[key])) {
-            entry.flags.set(Flags::PFAIL);
+            entry.flags.put(Flags::PFAIL, !entry.flags.any(Flags::FAIL));
             entries.push(entry);
         }
         entries

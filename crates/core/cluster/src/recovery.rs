@@ -95,7 +95,7 @@ impl Cluster {
     /// Whether this is a restarted primary whose data set may be older than that of a replica.
     pub(crate) fn has_unverified_data(&self) -> bool {
         !matches!(self.recovery, Recovery::Done)
-            && self.nodes.myself().votes()
+            && self.nodes.myself().owns_slots()
             && self.shard_replicas().next().is_some()
     }
 
@@ -103,7 +103,8 @@ impl Cluster {
     /// predecessor has kept slots that this node did not know of, its replicas stay with it and would never replace this node.
     fn shard_replicas(&self) -> impl Iterator<Item = Key> {
         let (me, shard) = (self.nodes.me, self.nodes.myself().shard);
-        let is_orphan = |node: &Node| node.is_replica() && !node.replica_of.is_some_and(|key| self.nodes[key].votes());
+        let is_orphan =
+            |node: &Node| node.is_replica() && !node.replica_of.is_some_and(|key| self.nodes[key].owns_slots());
         let is_ours = move |node: &Node| node.replica_of == Some(me) || node.shard == shard && is_orphan(node);
         self.nodes.iter().filter(move |(_, node)| is_ours(node)).map(|(key, _)| key)
     }
@@ -128,7 +129,8 @@ impl Cluster {
         let Recovery::Comparing(comparison) = &mut self.recovery else { return };
         let mut comparison = std::mem::take(comparison);
         // With a roster, the witnesses decide which copies are complete.
-        let is_over = !self.nodes.myself().votes() || self.durability.own.is_active || self.compare(t, &mut comparison);
+        let is_over =
+            !self.nodes.myself().owns_slots() || self.durability.own.is_active || self.compare(t, &mut comparison);
         self.recovery = if is_over { Recovery::Done } else { Recovery::Comparing(comparison) };
         self.todo.view |= is_over;
         if self.recovery.has_stepped_down() {

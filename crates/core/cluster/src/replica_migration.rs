@@ -31,7 +31,7 @@ impl Cluster {
     fn is_orphaned(&self, key: Key) -> bool {
         let node = &self.nodes[key];
         let is_reachable = !node.is(Flags::FAIL | Flags::NOADDR);
-        node.votes() && is_reachable && node.is(Flags::MIGRATE_TO) && self.nodes.working_replicas(key) == 0
+        node.owns_slots() && is_reachable && node.is(Flags::MIGRATE_TO) && self.nodes.working_replicas(key) == 0
     }
 
     /// Whether this node joins the shard that takes its shard's last slot. Under a roster, every write there would

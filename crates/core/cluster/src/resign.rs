@@ -15,10 +15,9 @@ impl Cluster {
         let is_electable = |key: &Key| {
             !self.nodes[*key].is(Flags::FAIL | Flags::PFAIL | Flags::NOFAILOVER) && !self.is_outside_roster(*key)
         };
-        let other_voters =
-            self.nodes.iter().filter(|(_, node)| node.votes() && !node.is(Flags::MYSELF | Flags::FAIL | Flags::PFAIL));
+        let other_voters = self.voters().filter(|(_, node)| !node.is(Flags::MYSELF | Flags::FAIL | Flags::PFAIL));
         let me = self.nodes.myself();
-        me.votes() && me.replicas.iter().any(is_electable) && other_voters.count() >= self.quorum()
+        me.owns_slots() && me.replicas.iter().any(is_electable) && other_voters.count() >= self.quorum()
     }
 
     /// Whether a replica could commit with `copies` copies where this primary cannot. That needs nodes which the others still reach and

@@ -91,8 +91,10 @@ impl Cluster {
             format!("Setting myself to primary in shard {shard} after failover; my old primary is {}", self.called(old))
         });
         self.become_primary(t, me);
-        // The former primary may have voted in any epoch so far, and a shard has one vote.
-        self.epochs.last_vote = self.epochs.current;
+        if !self.voters.counts_all {
+            // The former primary may have voted in any epoch so far, and a shard has one vote.
+            self.epochs.last_vote = self.epochs.current;
+        }
         // This promotion outranks any that this node voted for when it was last a primary.
         self.nomination = None;
         let slots = self.nodes[old].slots.clone();

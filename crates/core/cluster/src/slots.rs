@@ -22,6 +22,7 @@ use crate::node::{Key, Nodes};
 use crate::taken::Taken;
 use crate::turn::Turn;
 use newtypes::{LogLevel, Slot, SlotSet};
+use roster::weaken::{Rule, is_weak};
 use std::collections::BTreeMap;
 
 /// The tables of slots.
@@ -234,10 +235,17 @@ impl Cluster {
         let is_ours = owner.is_some_and(|owner| self.nodes.same_shard(owner, self.nodes.me));
         let is_granted = is_ours && self.is_granted_to(slot, claimant, epoch);
         let is_outdated = owner.is_some_and(|owner| self.nodes[owner].config_epoch >= epoch);
-        if !free && !is_granted && (is_outdated || is_ours && self.was_received_from(slot, claimant)) {
+        let is_void = || is_ours && (self.was_received_from(slot, claimant) || self.defers_bid(t.now, slot, claimant));
+        if !free && !is_granted && (is_outdated || is_void()) {
             return;
         }
         let me = self.nodes.me;
+        // A replaced primary of this shard may claim a slot that has left since, and that its present owner is passing on. Its
+        // demotion would give that slot to this shard's primary, which has none of its keys.
+        let is_former = Some(claimant) != mine && self.nodes.same_shard(claimant, me);
+        if self.config.is_named && is_former && is_outdated && !is_weak(Rule::StaleClaim) {
+            return;
+        }
         let is_reopened = !is_granted && self.reopen_import(t, slot, claimant);
         if let Some(owner) = owner.filter(|_| !is_reopened) {
             if !free && !self.nodes.same_shard(owner, claimant) {
@@ -296,7 +304,7 @@ impl Cluster {
         }
         // Not before a majority has been heard: the new epoch is for all slots of this node, and one that has just come back may have
         // been replaced. The slot stays the claimant's meanwhile, so this comes again with its next packet.
-        let is_current = self.nodes.myself().is_primary() && self.health.ok;
+        let is_current = self.nodes.myself().is_primary() && self.health.ok && !self.lacks_read_lease(t.now);
         // A packet from before the claimant had the slot does not mean that it has released it.
         let may_be_older = self.slots.moved_until.get(&slot).is_some_and(|until| t.now <= *until);
         if self.slots.importing.get(&slot) == Some(&claimant) && is_current && !may_be_older {
@@ -344,7 +352,16 @@ impl Cluster {
             lost_to_claimant = true;
         }
         let none_left = mine.is_none_or(|mine| self.nodes[mine].slot_count == 0);
-        if lost_to_claimant && none_left {
+        // A roster has one leader. A replica that stayed with the former primary, for a slot that the successor does not claim,
+        // would take over with that slot alone, and leave the others to a primary that cannot lead.
+        let is_successor = self.config.is_named
+            && self.nodes.myself().is_replica()
+            && same_shard
+            && mine != Some(claimant)
+            && !claimed.is_empty()
+            && self.nodes.epoch_of(me) < epoch
+            && !is_weak(Rule::Successor);
+        if lost_to_claimant && none_left || is_successor {
             // After a failover and a migration, the last slot can go to another shard although this shard still has slots.
             let primary = if same_shard { claimant } else { self.promoted_in_shard().unwrap_or(claimant) };
             let leaves_shard = !self.nodes.same_shard(primary, me);

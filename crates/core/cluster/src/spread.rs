@@ -272,7 +272,10 @@ impl Cluster {
             let (remaining, _) = loss.missing_majority?;
             let is_repaired = layout.without(loss.domain).is_none_or(|after| after.missing_majority.is_none());
             let (domain, all) = (loss.domain, primaries.len());
-            is_repaired.then(|| format!("without {domain}, only {remaining} of {all} primaries could vote"))
+            is_repaired.then(|| match self.voters.counts_all {
+                true => format!("{domain} has {} of {all} primaries", all - remaining),
+                false => format!("without {domain}, only {remaining} of {all} primaries could vote"),
+            })
         })
     }
 

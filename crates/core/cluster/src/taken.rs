@@ -75,6 +75,7 @@ impl Cluster {
         let primary = self.nodes.primary_of(self.nodes.me);
         let me = self.nodes.myself();
         let may_bid = me.is_primary() && epoch > me.config_epoch && !self.may_be_replaced(t.now);
+        let may_bid = may_bid && !self.lacks_read_lease(t.now);
         let mut bids = false;
         let mut taken = std::mem::take(&mut self.slots.taken);
         taken.retain(|slot, taken| {
@@ -90,6 +91,15 @@ impl Cluster {
         if bids {
             self.bump(t);
         }
+    }
+
+    /// Whether this primary ignores a giver's claim because its bid only waits for the read lease, which a late replica can delay.
+    pub(crate) fn defers_bid(&self, now: i64, slot: Slot, claimant: Key) -> bool {
+        self.lacks_read_lease(now)
+            && self.slots.taken.get(&slot).is_some_and(|taken| self.is_giver(taken, claimant))
+            && self.current_primary(self.my_id()) == Some(self.nodes.me)
+            && !self.durability.own.is_deposed
+            && !self.may_be_replaced(now)
     }
 
     /// A claim has won a slot. True if this is a replica, and the slot goes back to its giver: then it is imported again.

@@ -14,7 +14,7 @@ const CHANCE: u64 = 10;
 const LOOKED_AT: usize = 5;
 /// A node that does not take connections is tried so many times per half node timeout.
 const TRIES: i64 = 10;
-/// So many times per node timeout the voting primaries ask each other, so that none goes on alone ([`crate::health`]).
+/// So many times per node timeout a primary with slots asks the voters, so that it does not go on alone ([`crate::health`]).
 const VOTERS_ASK: i64 = 4;
 
 impl Cluster {
@@ -124,7 +124,11 @@ impl Cluster {
         let node = &self.nodes[key];
         // The only voter needs a recent answer from a second one as soon as that has a slot.
         let may_vote_next = node.is_primary() && self.nodes.myself().slot_count == newtypes::Slot::COUNT;
-        let votes = node.votes() && self.nodes.myself().votes() || may_vote_next;
+        let renews_lease = self.nodes.myself().owns_slots() && (node.owns_slots() || self.config.is_named);
+        // The answers have the reports that this replica has missed.
+        let needs_reports =
+            self.voters.counts_all && self.my_primary().is_some_and(|primary| self.nodes[primary].is(Flags::PFAIL));
+        let votes = renews_lease || needs_reports || may_vote_next;
         let is_stale = t.now - node.pong_received > interval;
         let due = is_stale || votes && t.now - node.reached > timeout / VOTERS_ASK;
         if node.ping_sent == 0 && due {

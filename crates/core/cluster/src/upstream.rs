@@ -206,7 +206,7 @@ impl Cluster {
         }
         let is_same_history =
             matches!(self.upstream.synced, Synced::WithPrimary(_, epoch) if epoch == node.config_epoch);
-        let is_loss = has_less && node.votes() && is_same_history;
+        let is_loss = has_less && node.owns_slots() && is_same_history;
         let replaces = match first {
             Precedence::Recent(uptime_ms) => {
                 let has_just_started = uptime_ms.zip(self.validity_ms()).is_some_and(|(uptime, limit)| uptime < limit);

@@ -35,6 +35,7 @@ pub struct View {
     /// This is a restarted primary whose data set may be older than a replica's. Nothing may rely on its keys.
     pub(crate) has_unverified_data: bool,
     pub(crate) has_source: bool,
+    pub(crate) counts_all_nodes: bool,
     pub(crate) preferred: Endpoint,
 }
 
@@ -78,6 +79,7 @@ impl View {
             ok: false,
             has_unverified_data: false,
             has_source: false,
+            counts_all_nodes: false,
             preferred: Endpoint::Ip,
         }
     }
@@ -103,6 +105,11 @@ impl View {
     /// Whether this node replicates a server outside the cluster.
     pub fn has_source(&self) -> bool {
         self.has_source
+    }
+
+    /// Whether every node of a shard with slots is a voter, and not only its primary.
+    pub fn counts_all_nodes(&self) -> bool {
+        self.counts_all_nodes
     }
 
     /// The evidence for the authority.
@@ -304,6 +311,7 @@ impl crate::cluster::Cluster {
             ok: self.health.ok,
             has_unverified_data: self.has_unverified_data(),
             has_source: self.has_source(),
+            counts_all_nodes: self.voters.counts_all,
             preferred: self.config.preferred_endpoint,
         }
     }

@@ -1,28 +1,32 @@
 //! The voter's side of an [election](crate::election).
 //!
-//! A primary with slots votes once per epoch, for a replica of a failed primary whose claim is not older than what the voter
+//! A [voter](crate::voters) votes once per epoch, for a replica of a failed primary whose claim is not older than what the voter
 //! knows. The vote is on disk before it is sent.
 
 use crate::cluster::Cluster;
 use crate::codec::header::FORCE_ACK;
-use crate::codec::{Header, Kind, packet};
+use crate::codec::{Flags, Header, Kind, packet};
 use crate::node::Key;
 use crate::successor::Nomination;
 use crate::turn::Turn;
 use log_text::cluster as text;
+use roster::weaken::{Rule, is_weak};
 
 impl Cluster {
     /// A replica asks for this node's vote.
     pub(crate) fn vote_if_right(&mut self, t: &mut Turn<'_>, candidate: Key, header: &Header) {
-        if !self.nodes.myself().votes() {
+        if !self.may_be_counted() {
             return;
         }
         let current = self.epochs.current;
         let node = &self.nodes[candidate];
         let is_own = node.replica_of == Some(self.nodes.me);
         let has_stepped_down = |primary: Key| primary == self.nodes.me && self.recovery.has_stepped_down();
-        let primary_up = node.replica_of.is_some_and(|key| !self.nodes[key].has_failed() && !has_stepped_down(key));
-        let why = if !self.health.may_vote {
+        // Two zones can spare few votes, so a voter that has missed the FAIL message goes by its own suspicion.
+        let down = if self.voters.counts_all { Flags::FAIL | Flags::PFAIL } else { Flags::FAIL };
+        let primary_up = node.replica_of.is_some_and(|key| !self.nodes[key].is(down) && !has_stepped_down(key));
+        let checks_slots = self.nodes.myself().is_primary() || !is_weak(Rule::VoterSlots);
+        let why = if !self.is_ready_to_vote(t.now) {
             ": it is not safe to vote in this moment".to_owned()
         } else if self.has_source() {
             ": this node replicates a server outside the cluster".to_owned()
@@ -40,7 +44,7 @@ impl Cluster {
             format!(" for epoch {}: my own replica may have replaced me", header.current_epoch)
         } else if self.is_outside_roster(candidate) {
             format!(" for epoch {}: it is not in sync with its shard", header.current_epoch)
-        } else if let Some((slot, owner)) = self.newer_claim(header) {
+        } else if let Some((slot, owner)) = self.newer_claim(header).filter(|_| checks_slots) {
             let (epoch, told) = (self.nodes[owner].config_epoch, header.config_epoch);
             t.verbose(|| text::old_slots(&self.called(candidate), &self.called(owner)));
             // With the newer claim it can try again; without, it would never win.

@@ -4,6 +4,7 @@ mod chaos;
 mod failover;
 mod life;
 mod migration;
+mod named;
 mod net;
 mod placement;
 mod resign;

@@ -109,12 +109,28 @@ pub enum Rule {
     Rebuilt,
     /// Sentinel's rule 8: an empty replica is promoted.
     PromoteEmpty,
+    /// Only the primaries of a named cluster vote.
+    AllVote,
+    /// The seats of a named cluster leave a silent zone.
+    ZoneSeats,
+    /// A replica votes for a candidate with an outdated slot map.
+    VoterSlots,
+    /// A primary takes a config epoch without the read lease.
+    EpochLease,
+    /// A replaced primary's answer ends the inquiry about a slot migration.
+    Inquiry,
+    /// A replaced primary's claim wins a slot that another shard is passing on.
+    StaleClaim,
+    /// A slot still counts as released after its owner has claimed it again.
+    Reclaim,
+    /// A replica stays with a replaced primary that has a slot left.
+    Successor,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number. Further ways to weaken one add a multiple of 100.
-    pub const NUMBERED: [(u8, Rule); 52] = [
+    pub const NUMBERED: [(u8, Rule); 60] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -152,6 +168,14 @@ impl Rule {
         (56, Rule::Discover),
         (57, Rule::Rebuilt),
         (58, Rule::PromoteEmpty),
+        (60, Rule::AllVote),
+        (61, Rule::ZoneSeats),
+        (62, Rule::VoterSlots),
+        (63, Rule::EpochLease),
+        (64, Rule::Inquiry),
+        (65, Rule::StaleClaim),
+        (66, Rule::Reclaim),
+        (67, Rule::Successor),
         (101, Rule::Seats),
         (102, Rule::Half),
         (103, Rule::Keep),

@@ -133,6 +133,7 @@ impl Witness {
         let is_loading = control.loading && control.config.replication.durability == Durability::Replicated;
         let now = node.now();
         node.with(|machine, out| {
+            machine.set_read_lease(server.durability.read_lease().deadline());
             machine.participate(now, part.unwrap_or(Participation { is_loading, ..Participation::default() }), out);
             outgoing.iter().for_each(|(to, message)| machine.send_durability(now, to, message.as_bytes(), out));
         });

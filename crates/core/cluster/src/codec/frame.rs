@@ -100,9 +100,7 @@ fn length_of(head: &[u8; HEAD], limits: Limits) -> Option<usize> {
     let least = if number & LIGHT != 0 { header::LIGHT_LENGTH } else { header::LENGTH };
     let most = match Kind::of(number) {
         _ if !limits.known => STRANGER,
-        Some(kind) if kind.may_be_light() => {
-            limits.message.saturating_mul(2).saturating_add(header::LENGTH as u64 + 16)
-        }
+        Some(kind) if kind.is_message() => limits.message.saturating_mul(2).saturating_add(header::LENGTH as u64 + 16),
         _ => GOSSIP,
     };
     let length_64 = u64::from(length);

@@ -15,8 +15,8 @@ pub(crate) const SIGNATURE: &[u8; 4] = b"RCmb";
 pub(crate) const VERSION: u16 = 1;
 /// How many bytes an address field has.
 pub(crate) const IP_LENGTH: usize = 46;
-/// The reserved bytes before [`Header::memory`].
-const RESERVED: usize = 12;
+/// The reserved bytes before [`Header::features`].
+const RESERVED: usize = 11;
 
 /// The sender is a primary that has paused its writes for a failover.
 pub(crate) const PAUSED: u8 = 1;
@@ -38,6 +38,13 @@ pub(crate) const MAY_TAKE_OVER: u8 = 1 << 2;
 pub(crate) const UNSETTLED: u8 = 1 << 3;
 /// The receiver may not start one, because it has failed repeatedly.
 pub(crate) const DISTRUSTS: u8 = 1 << 4;
+
+/// A bit of [`Header::features`]: the sender is a node of a named cluster. Releases up to 0.8.0 set none of these bits.
+pub(crate) const NAMED: u8 = 1;
+/// The sender lets every node of a shard [vote](crate::voters).
+pub(crate) const ALL_VOTE: u8 = 1 << 1;
+/// The sender knows the node at the other end of this link, so durability packets on it may have the light header.
+pub(crate) const ACCEPTS_LIGHT: u8 = 1 << 2;
 
 /// Everything in the header that is not about the packet itself.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -65,6 +72,8 @@ pub(crate) struct Header {
     pub placement: u8,
     /// A [`crate::Participation`], and [`STOPPING`].
     pub durability: u8,
+    /// [`NAMED`] and the bits after it. Always 0 from Redis and Valkey.
+    pub features: u8,
     /// In a primary's ping or pong to its replica, a digest of its memory limit and policy ([`crate::spread`]); otherwise 0.
     pub memory: u32,
     /// In a primary's ping or pong to its replica, its offset report ([`crate::crash`]). It is sent plus one, and 0 is none.
@@ -95,6 +104,7 @@ impl Header {
         let ip = text(cursor.take(IP_LENGTH)?);
         let extensions = cursor.u16()?;
         cursor.take(RESERVED)?;
+        let features = cursor.u8()?;
         let memory = cursor.u32()?;
         let reported_offset = cursor.u64()?.checked_sub(1);
         let users = cursor.u16()?;
@@ -120,6 +130,7 @@ impl Header {
             message_flags,
             placement,
             durability,
+            features: if durability == 0 { 0 } else { features },
             memory,
             reported_offset,
             users,
@@ -146,6 +157,7 @@ impl Header {
         put_text(&mut out, &self.ip, IP_LENGTH);
         out.extend_from_slice(&small(extensions).to_be_bytes());
         out.extend_from_slice(&[0; RESERVED]);
+        out.push(self.features);
         out.extend_from_slice(&self.memory.to_be_bytes());
         out.extend_from_slice(&self.reported_offset.map_or(0, |offset| offset.saturating_add(1)).to_be_bytes());
         out.extend_from_slice(&self.users.to_be_bytes());

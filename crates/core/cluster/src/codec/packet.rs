@@ -75,6 +75,11 @@ impl Kind {
 
     /// Whether it may travel under the light header.
     pub fn may_be_light(self) -> bool {
+        self.is_message() || self == Kind::Durability
+    }
+
+    /// Whether it carries the data of a client or module, which may be as long as a value.
+    pub fn is_message(self) -> bool {
         matches!(self, Kind::Publish | Kind::PublishShard | Kind::Module)
     }
 }
@@ -218,9 +223,10 @@ pub(crate) fn fail(header: &Header, node: NodeId) -> Bytes {
     header::finish(out)
 }
 
-/// A message of the durability protocol.
-pub(crate) fn durability(header: &Header, message: &[u8]) -> Bytes {
-    let mut out = header.write(Kind::Durability.number(), 0, 0);
+/// A message of the durability protocol, under the light header unless a full one is given.
+pub(crate) fn durability(header: Option<&Header>, message: &[u8]) -> Bytes {
+    let number = Kind::Durability.number();
+    let mut out = header.map_or_else(|| header::write_light(number), |header| header.write(number, 0, 0));
     out.extend_from_slice(message);
     header::finish(out)
 }

@@ -2,9 +2,13 @@
 //!
 //! The questions are `CLUSTER GETSLOTMIGRATIONS` and then `CLUSTER NODES`, so Valkey can answer too. In that order, a job that
 //! is listed as finished or not at all cannot change the slot table that follows.
+//!
+//! A primary that has been replaced answers those too, and its successor may decide otherwise. So a named cluster goes on with
+//! `DBSIZE`, which a primary answers only while it leads its roster, and `ROLE`, which shows that it did not answer as a replica.
 
 use newtypes::{Slot, SlotSet};
 use resp::value::Value;
+use roster::weaken::{Rule, is_weak};
 
 use super::job::{Common, encode};
 use super::link::Link;
@@ -76,14 +80,28 @@ impl Inquiry {
     }
 }
 
-fn send_questions(t: &mut Turn<'_>, link: &Link) {
-    link.send(t, encode(&["CLUSTER", "GETSLOTMIGRATIONS"]));
-    link.send(t, encode(&["CLUSTER", "NODES"]));
+/// Whether the replies to `DBSIZE` and `ROLE` are a leader's. If an ACL or `rename-command` denies them, waiting would not help.
+fn is_from_leader(count: &Value, role: &Value) -> bool {
+    let is_denied = |reply: &Value| {
+        let error = reply.as_error().map(String::from_utf8_lossy);
+        error.is_some_and(|text| text.starts_with("NOPERM") || text.contains("unknown command"))
+    };
+    let is_primary = role.as_array().and_then(|words| words.first()?.as_str()) == Some("master");
+    (count.as_int().is_some() || is_denied(count)) && (is_primary || is_denied(role))
 }
 
 impl Cluster {
+    fn questions(&self) -> &'static [&'static [&'static str]] {
+        const ALL: &[&[&str]] = &[&["CLUSTER", "GETSLOTMIGRATIONS"], &["CLUSTER", "NODES"], &["DBSIZE"], &["ROLE"]];
+        if self.config.is_named && !is_weak(Rule::Inquiry) { ALL } else { &ALL[..2] }
+    }
+
+    fn send_questions(&self, t: &mut Turn<'_>, link: &Link) {
+        self.questions().iter().for_each(|words| link.send(t, encode(words)));
+    }
+
     /// The primary that now leads the shard of `peer`; `None` if the node was forgotten.
-    pub(super) fn current_primary(&self, peer: NodeId) -> Option<Key> {
+    pub(crate) fn current_primary(&self, peer: NodeId) -> Option<Key> {
         let followed = self.nodes.primary_of(self.nodes.find(&peer)?);
         let primaries =
             self.nodes.iter().filter(|(key, node)| node.is_primary() && self.nodes.same_shard(*key, followed));
@@ -121,7 +139,7 @@ impl Cluster {
         match report {
             Report::Connected { link } if link == attempt.link.id => {
                 if !self.authenticate(t, &mut attempt.link) {
-                    send_questions(t, &attempt.link);
+                    self.send_questions(t, &attempt.link);
                 }
                 return None;
             }
@@ -132,12 +150,12 @@ impl Cluster {
                         // After the last refusal, the replies to the questions say what is wrong.
                         if !is_refused || !self.authenticate(t, &mut attempt.link) {
                             attempt.link.awaits_login = false;
-                            send_questions(t, &attempt.link);
+                            self.send_questions(t, &attempt.link);
                         }
                         return None;
                     }
                     attempt.replies.extend(replies.into_iter().filter(|reply| !reply.is_ok()));
-                    if attempt.replies.len() < 2 {
+                    if attempt.replies.len() < self.questions().len() {
                         return None;
                     }
                 }
@@ -159,7 +177,11 @@ impl Cluster {
                 )
             });
         }
-        let [jobs, nodes] = &replies[..] else { return None };
+        let (jobs, nodes) = match &replies[..] {
+            [jobs, nodes] if self.questions().len() == 2 => (jobs, nodes),
+            [jobs, nodes, count, role] if is_from_leader(count, role) => (jobs, nodes),
+            _ => return None,
+        };
         let primaries: Vec<Primary> = nodes.as_str()?.lines().filter_map(parse_primary).collect();
         let from =
             self.nodes.find(&asked).filter(|_| !is_late && self.current_primary(asked) == self.nodes.find(&asked))?;

@@ -288,6 +288,6 @@ impl Cluster {
 
     /// Whether this primary may take a new epoch. One that may have been replaced would win over its successor.
     fn may_take_epoch(&self, now: i64) -> bool {
-        self.may_propagate() && !self.may_be_replaced(now)
+        self.may_propagate() && !self.may_be_replaced(now) && !self.lacks_read_lease(now)
     }
 }

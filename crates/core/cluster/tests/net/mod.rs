@@ -15,8 +15,8 @@ mod server;
 
 use cluster::Now;
 use cluster::{
-    Action, Announced, Asker, Cluster, Config, Event, Fitness, Keys, LinkId, Loaded, NodeId, Outbox, PrimaryLink,
-    Replication, Saved, Slot, SlotSet,
+    Action, Announced, Asker, Cluster, Config, Event, Fitness, Keys, LinkId, Loaded, NodeId, Outbox, Participation,
+    PrimaryLink, Replication, Saved, Slot, SlotSet,
 };
 use newtypes::UnixMillis;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -76,6 +76,10 @@ pub struct Sim {
     pub reports: bool,
     /// False for a replica that accepts any full sync, as Redis does.
     pub compares_offsets: bool,
+    /// In a named cluster: the roster has chosen another node of its shard, so it has no read lease and answers no client.
+    pub is_replaced: bool,
+    /// In a named cluster: its shard has a roster.
+    pub has_roster: bool,
     pub follows: Option<IpAddr>,
     /// The node whose stream it receives.
     source: Option<usize>,
@@ -183,6 +187,8 @@ impl Net {
             stuck_link: None,
             reports: true,
             compares_offsets: true,
+            is_replaced: false,
+            has_roster: true,
             follows: None,
             source: None,
             resyncs: Vec::new(),
@@ -468,6 +474,9 @@ impl Net {
             if !self.nodes[at].up || self.nodes[at].frozen {
                 continue;
             }
+            if self.config.is_named {
+                self.act_as_roster(at);
+            }
             let source = self.nodes[at].follows.and_then(|ip| self.at_ip(ip));
             let source =
                 source.filter(|from| self.nodes[*from].up && !self.nodes[*from].frozen && self.can_reach(at, *from));
@@ -495,6 +504,21 @@ impl Net {
                     fitness,
                 }),
             );
+        }
+    }
+
+    /// Every node is a member, and the witnesses agree to every candidate at once.
+    fn act_as_roster(&mut self, at: usize) {
+        let Sim { has_roster, is_replaced, .. } = self.nodes[at];
+        let part = Participation { is_active: has_roster, is_member: has_roster, ..Participation::default() };
+        self.nodes[at].cluster.set_read_lease(if is_replaced { 0 } else { u64::MAX });
+        self.ask(at, |cluster, now, out| cluster.participate(now, part, out));
+        if self.nodes[at].cluster.take_candidacy().is_some() {
+            let shard = self.nodes[at].cluster.view().me().shard;
+            for (other, node) in self.nodes.iter_mut().enumerate() {
+                node.is_replaced = other != at && (node.is_replaced || node.cluster.view().me().shard == shard);
+            }
+            self.ask(at, |cluster, now, out| cluster.promote(now, out));
         }
     }
 

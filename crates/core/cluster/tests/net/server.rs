@@ -82,7 +82,8 @@ impl Net {
     pub fn write(&mut self, at: usize, slot: u16) -> Option<u64> {
         let (node, key) = (&mut self.nodes[at], Slot::new(slot).unwrap());
         let view = node.cluster.view();
-        let is_serving = node.up && !node.paused && view.is_ok() && node.cluster.lease_until() >= self.now;
+        let is_serving =
+            node.up && !node.paused && !node.is_replaced && view.is_ok() && node.cluster.lease_until() >= self.now;
         if !is_serving || !view.is_mine(key) || view.hold(key).is_some() {
             return None;
         }
@@ -234,6 +235,9 @@ impl Net {
             (_, [b"AUTH", b"unknown", _]) => reply.raw(b"-WRONGPASS\r\n"),
             (_, [b"AUTH", ..]) => reply.ok(),
             (_, [b"SET", slot, value]) => self.nodes[at].server.apply(Entry::Write(number(slot) as u16, number(value))),
+            (_, [b"DBSIZE"]) if self.nodes[at].is_replaced => reply.raw(b"-MASTERDOWN\r\n"),
+            (_, [b"DBSIZE"]) => reply.raw(b":1\r\n"),
+            (_, [b"ROLE"]) => reply.raw(&command(&[if self.is_primary(at) { "master" } else { "slave" }])),
             (_, [_, b"NODES"]) => reply.bulk(self.nodes[at].text().as_bytes()),
             (_, [_, b"GETSLOTMIGRATIONS"]) => {
                 let jobs = self.nodes[at].cluster.slot_migrations(self.nodes[at].cluster.view());

@@ -19,6 +19,8 @@ pub(super) fn write(page: &mut Page<'_>) {
             "cluster_node_state",
             if crate::durability::sync_checks::is_removed(page.server) { "removed" } else { "" },
         );
+        let voting = page.server.cluster.iter().flat_map(|node| node.ask(|machine| machine.voting_fields()));
+        Vec::from_iter(voting).into_iter().for_each(|(name, value)| page.field(name, value));
     }
 }
 

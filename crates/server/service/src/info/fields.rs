@@ -280,10 +280,13 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
     ]),
     ("cluster", &[
         ("cluster_enabled", "1 in cluster mode. `CLUSTER INFO` has the cluster's state."),
-        ("cluster_name", "The value of `cluster`. This field and the next three appear only with that directive."),
+        ("cluster_name", "The value of `cluster`. This field and the rest of the section appear only with that directive."),
         ("cluster_weakened", "The directives whose values protect less than the defaults of `cluster`."),
         ("cluster_damaged_files", "The files that this node could not load, until it starts to refill from its shard."),
         ("cluster_node_state", "`removed` if the cluster has forgotten this replica, and its primary refuses it. Otherwise empty."),
+        ("cluster_voting", "Who [votes](cluster.md#who-votes), as this node counts: all `nodes` of the shards with slots, or only their `primaries`."),
+        ("cluster_voting_wanted", "The same by this node's own settings. One node with `primaries`, or without this field, decides for all."),
+        ("cluster_voters cluster_voters_up", "The number of voters, and how many of them answer. `CLUSTER INFO` has these four fields too."),
     ]),
     ("aside", &[
         ("cluster_slots_set_aside cluster_keys_set_aside",

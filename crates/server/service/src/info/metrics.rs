@@ -212,6 +212,8 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("cluster_nodes_pfail", "cluster_nodes_pfail", Gauge, Same, "Nodes marked PFAIL."),
     ("cluster_nodes_fail", "cluster_nodes_fail", Gauge, Same, "Nodes marked FAIL."),
     ("cluster_size", "cluster_size", Gauge, Same, "Primaries that have slots."),
+    ("cluster_voters", "cluster_voters", Gauge, Same, "Nodes of a named cluster that vote."),
+    ("cluster_voters_up", "cluster_voters_up", Gauge, Same, "Those of them that answer."),
     ("cluster_current_epoch", "cluster_current_epoch", Gauge, Same, "Current cluster epoch."),
     (
         "cluster_keys_set_aside",
