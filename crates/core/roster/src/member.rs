@@ -528,6 +528,11 @@ impl Member {
         }
     }
 
+    /// Whether all nodes of this server's cluster vote, and not only its primaries.
+    pub fn set_all_vote(&mut self, now: u64, all_vote: bool) {
+        self.peers.set_all_vote(now, all_vote);
+    }
+
     /// The number of nodes in this server's shard.
     pub fn set_shard_size(&mut self, nodes: usize) {
         self.servers.shard_size = nodes;

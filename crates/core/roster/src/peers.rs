@@ -26,7 +26,7 @@ const PROBE_MS: u64 = 1_500;
 const SLOW_PROBE_MS: u64 = 30_000;
 /// How soon an unanswered announcement is repeated.
 const REPEAT_MS: u64 = 500;
-/// A peer that has answered within this time is up. Outside a group, a witness that is not loses its seat.
+/// A peer that has answered within this time is up. Outside a group, a witness that is not can lose its seat.
 pub(crate) const UP_MS: u64 = 3_000;
 /// How often the leader of a group asks each witness for a new stamp, with clients and without.
 const STAMP_MS: u64 = 1_000;
@@ -74,6 +74,8 @@ pub(crate) struct Peers {
     cluster_size: Option<usize>,
     /// The cluster's primaries, in the order in which they get seats.
     primaries: Vec<String>,
+    /// All nodes of the cluster vote. Seats then stay in their zones and on their hosts, whichever nodes are primaries or silent.
+    all_vote: bool,
     /// The name of this cluster node.
     own_name: String,
     /// The highest stamps that any record has shown for the witnesses of the roster.
@@ -92,6 +94,14 @@ impl Peers {
             let peer = before.remove(&name).unwrap_or_default();
             let is_wanted = self.primaries.iter().take(MOST_WITNESSES).any(|primary| *primary == name);
             self.peers.insert(name, Peer { place, is_wanted, ..peer });
+        }
+    }
+
+    pub fn set_all_vote(&mut self, now: u64, all_vote: bool) {
+        let all_vote = all_vote && !is_weak(Rule::ZoneSeats);
+        if !std::mem::replace(&mut self.all_vote, all_vote) && all_vote {
+            // Any node may be due a seat now, and one without an answer is asked at once.
+            self.peers.values_mut().filter(|peer| peer.fresh(now).is_none()).for_each(|peer| peer.answer = None);
         }
     }
 
@@ -156,15 +166,15 @@ impl Peers {
         self.cluster_size.unwrap_or_else(|| up().map(|peer| peer.electorate).max().unwrap_or(0).max(up().count()))
     }
 
-    /// Whether most Sentinels, most nodes or most primaries of the cluster are up.
+    /// Whether most Sentinels or cluster nodes are up, or most primaries where only those vote.
     pub fn reaches_majority(&self, now: u64) -> bool {
         let primaries = self.primaries.iter().filter(|name| self.peers[*name].fresh(now).is_some());
-        self.up(now, None) > self.electorate(now) / 2 || primaries.count() > self.primaries.len() / 2
+        self.up(now, None) > self.electorate(now) / 2 || !self.all_vote && primaries.count() > self.primaries.len() / 2
     }
 
     /// Whether the cluster has enough primaries to take all seats.
     pub fn seats_primaries(&self) -> bool {
-        self.primaries.len() >= CLUSTER_WITNESSES
+        !self.all_vote && self.primaries.len() >= CLUSTER_WITNESSES
     }
 
     /// How many witnesses of a roster are up; without one, how many peers are.
@@ -210,6 +220,7 @@ impl Peers {
         for (name, peer) in &mut self.peers {
             let is_seated = roster.is_some_and(|roster| roster.witnesses.iter().any(|seat| seat.name == *name));
             let is_witness = is_seated && active.is_some();
+            let is_wanted = peer.is_wanted && !self.all_vote;
             let silence = peer.answer.as_ref().map_or(u64::MAX, |answer| now.saturating_sub(answer.at));
             let known = peer.answer.as_ref().and_then(|answer| answer.newest.as_ref());
             // A cluster node without a seat needs only a generation's first roster, and the one that has taken its seat.
@@ -227,7 +238,7 @@ impl Peers {
                 true => {
                     lacks
                         || silence
-                            > if is_witness || is_short || peer.is_wanted && (active.is_some() || is_founding) {
+                            > if is_witness || is_short || is_wanted && (active.is_some() || is_founding) {
                                 PROBE_MS
                             } else {
                                 SLOW_PROBE_MS
@@ -235,7 +246,7 @@ impl Peers {
                 }
                 // The primary may have failed right after it switched the mode off.
                 false if active.is_none() => is_seated && lacks,
-                false => (is_witness || peer.is_wanted) && silence > PROBE_MS,
+                false => (is_witness || is_wanted) && silence > PROBE_MS,
             };
             if is_due && peer.asked.is_none_or(|asked| now.saturating_sub(asked) >= REPEAT_MS) {
                 peer.request.get_or_insert_with(|| Request { base: roster.cloned(), step: Step::Learn });
@@ -265,7 +276,9 @@ impl Peers {
     }
 
     fn wanted(&self) -> usize {
-        self.cluster_size.map_or(MOST_WITNESSES, |size| size.min(CLUSTER_WITNESSES))
+        // An odd number, so that two of three zones have more seats than a bare majority.
+        let large = if self.all_vote { (self.primaries.len() | 1).min(MOST_WITNESSES) } else { 0 };
+        self.cluster_size.map_or(MOST_WITNESSES, |size| size.min(CLUSTER_WITNESSES.max(large)))
     }
 
     /// Whether the Sentinel with this ID has called lately.
@@ -290,9 +303,14 @@ impl Peers {
             Some(Some(answer)) => answer.id != seat.id || now.saturating_sub(answer.at.max(since)) > UP_MS,
             _ => now.saturating_sub(since) > UP_MS,
         };
+        // A failed zone keeps its share of the seats, because it may return when another one fails.
+        let is_silent = |seat: &Seat| {
+            let is_same = |peer: &Peer| peer.answer.as_ref().is_none_or(|answer| answer.id == seat.id);
+            self.all_vote && is_gone(seat) && self.peers.get(&seat.name).is_some_and(is_same)
+        };
         let answering: Vec<Seat> = self.peers.iter().filter_map(seat_of).collect();
         let (mut candidates, gone) = match servers.listed.is_empty() || is_weak(Rule::Seats) {
-            true => self.of_answering(roster, answering, is_gone),
+            true => self.of_answering(roster, answering, |seat| is_gone(seat) && !is_silent(seat)),
             false => of_list(roster, &answering, is_gone, servers, most),
         };
         let stays = |seat: &Seat| self.peers.get(&seat.name).is_none_or(|peer| !peer.is_retiring);
@@ -300,7 +318,7 @@ impl Peers {
             candidates.retain(stays);
         }
         let mut seats = if servers.listed.is_empty() {
-            self.place(&candidates)
+            self.place(&candidates, |seat| roster.witnesses.contains(seat) && is_silent(seat))
         } else {
             candidates.into_iter().take(MOST_WITNESSES).collect()
         };
@@ -338,7 +356,7 @@ impl Peers {
     }
 
     /// As many of the candidates as are wanted; in a small cluster only three if that keeps one zone, the replicas or one host from holding half of the seats.
-    fn place(&self, candidates: &[Seat]) -> BTreeSet<Seat> {
+    fn place(&self, candidates: &[Seat], is_silent: impl Fn(&Seat) -> bool) -> BTreeSet<Seat> {
         if self.cluster_size.is_none() {
             return candidates.iter().take(self.wanted()).cloned().collect();
         }
@@ -350,8 +368,13 @@ impl Peers {
                 return seats;
             }
         }
-        let places: Vec<&Place> = candidates.iter().map(|seat| &self.peers[&seat.name].place).collect();
-        let (all, few) = (spread(&places, self.wanted()), spread(&places, LEAST_WITNESSES));
+        let mut places = Vec::from_iter(candidates.iter().map(|seat| self.peers[&seat.name].place.clone()));
+        if self.all_vote {
+            places.iter_mut().for_each(|place| (place.is_primary, place.zone_primaries) = (false, 0));
+        }
+        let places = Vec::from_iter(&places);
+        let silent = Vec::from_iter((0..candidates.len()).filter(|at| is_silent(&candidates[*at])));
+        let (all, few) = (spread(&places, &silent, self.wanted()), spread(&places, &silent, LEAST_WITNESSES));
         let chosen = if resilience(&places, &few) > resilience(&places, &all) { few } else { all };
         chosen.into_iter().map(|at| candidates[at].clone()).collect()
     }

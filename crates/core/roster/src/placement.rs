@@ -1,4 +1,4 @@
-//! Spreads the seats of witnesses over availability zones and hosts, and gives most or all of them to primaries.
+//! Spreads the seats of witnesses over availability zones and hosts, and gives most or all of them to primaries where only those vote.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -39,18 +39,18 @@ fn interleave(nodes: &mut Vec<&(String, Place)>, domain: fn(&Place) -> &str) {
 }
 
 /// Chooses up to `count` of the places, and returns their indexes. An earlier place gives way only to one that spreads the seats
-/// better, so a choice that is listed first is made again.
-pub(crate) fn spread(places: &[&Place], count: usize) -> Vec<usize> {
+/// better, so a choice that is listed first is made again. A `silent` one gives way to any other that spreads them as well.
+pub(crate) fn spread(places: &[&Place], silent: &[usize], count: usize) -> Vec<usize> {
     let mut chosen: Vec<usize> = (0..count.min(places.len())).collect();
     // Each swap lowers the pairs that share a zone, else the seats that the primaries lack for a majority, else the pairs that
-    // share a host, else it raises the zones' primaries. So this ends.
-    while let Some((seat, spare)) = improvement(places, &chosen) {
+    // share a host, else the silent seats, else it raises the zones' primaries. So this ends.
+    while let Some((seat, spare)) = improvement(places, silent, &chosen) {
         chosen[seat] = spare;
     }
     chosen
 }
 
-fn improvement(places: &[&Place], chosen: &[usize]) -> Option<(usize, usize)> {
+fn improvement(places: &[&Place], silent: &[usize], chosen: &[usize]) -> Option<(usize, usize)> {
     (0..chosen.len()).rev().find_map(|seat| {
         let cost = |candidate: usize| {
             let place = places[candidate];
@@ -58,7 +58,13 @@ fn improvement(places: &[&Place], chosen: &[usize]) -> Option<(usize, usize)> {
             let zones = others().filter(|other| other.zone == place.zone).count();
             let hosts = others().filter(|other| other.host == place.host).count();
             let needs_primary = 2 * others().filter(|other| other.is_primary).count() <= chosen.len();
-            (zones, needs_primary && !place.is_primary, hosts, Reverse(place.zone_primaries))
+            (
+                zones,
+                needs_primary && !place.is_primary,
+                hosts,
+                silent.contains(&candidate),
+                Reverse(place.zone_primaries),
+            )
         };
         let best = (0..places.len()).filter(|spare| !chosen.contains(spare)).min_by_key(|spare| cost(*spare))?;
         (cost(best) < cost(chosen[seat])).then_some((seat, best))

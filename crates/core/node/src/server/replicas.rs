@@ -109,6 +109,7 @@ impl Server {
         });
         let shard = roster::GroupId::named(view.me().shard.as_bytes());
         state.member.set_cluster(at.now, shard, view.me().id.to_string(), nodes.collect());
+        state.member.set_all_vote(at.now, view.counts_all_nodes());
         state.member.set_shard_size(view.nodes().iter().filter(|node| node.shard == view.me().shard).count());
     }
 
