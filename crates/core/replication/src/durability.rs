@@ -103,6 +103,8 @@ pub struct State {
 struct Connection {
     /// The address that it has announced, while its handshake has had no claim.
     anonymous: Option<String>,
+    /// The address in its handshake.
+    address: String,
     claim: Option<Claim>,
     /// The copy ID under which it follows, as far as that is known.
     copy: Option<CopyId>,
@@ -644,7 +646,8 @@ impl State {
         if let Some(claim) = claim {
             let is_other = |it: &Connection| it.claim.is_none_or(|other| other.process != claim.process);
             for holder in self.replicas.values_mut().filter(|it| it.copy == Some(claim.copy) && is_other(it)) {
-                match self.member.judge_duplicate(at.now, claim.copy) {
+                let judge = if holder.address == address { Member::judge_reboot } else { Member::judge_duplicate };
+                match judge(&self.member, at.now, claim.copy) {
                     Duplicate::Reject => is_duplicate = true,
                     Duplicate::Defer => return None,
                     Duplicate::Replace => (holder.copy, holder.ack, holder.is_replaced) = (None, None, true),
@@ -656,8 +659,8 @@ impl State {
         }
         let answer = self.member.greeted(at, greeting, is_duplicate);
         let copy = claim.map(|claim| claim.copy).filter(|_| !answer.rejects_claim());
-        let anonymous = claim.is_none().then_some(address);
-        self.replicas.insert(client, Connection { anonymous, claim, copy, ..Connection::default() });
+        let anonymous = claim.is_none().then(|| address.clone());
+        self.replicas.insert(client, Connection { anonymous, address, claim, copy, ..Connection::default() });
         Some(answer)
     }
 

@@ -142,6 +142,14 @@ impl Member {
         }
     }
 
+    /// The same if both connections are from one address. In a named cluster too, that is a rebooted server and no clone.
+    pub fn judge_reboot(&self, now: u64, copy: CopyId) -> Duplicate {
+        match (&self.state, self.terms()) {
+            (State::Leading(leader), Some(terms)) if self.settings.is_group => leader.judge_duplicate(now, copy, terms),
+            _ => Duplicate::Reject,
+        }
+    }
+
     /// Answers a replica's greeting. A primary that was replaced or wiped learns so here at the latest.
     /// `is_duplicate`: [`Member::judge_duplicate`] has rejected its claim.
     pub fn greeted(&mut self, at: Moment, greeting: &Greeting, is_duplicate: bool) -> Greeting {
