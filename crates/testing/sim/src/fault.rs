@@ -94,6 +94,12 @@ pub enum Name {
     Host,
     /// The same for a zone.
     Zone,
+    /// After the other faults, the zones of a named cluster lose power in any order. Whenever two run, they must serve.
+    ZoneOutage,
+    /// A firewall resets the cluster bus links between a node and some others. Clients, replicas and migrations still reach it.
+    CutBus,
+    /// A node stops letting replicas vote, as one of an earlier release does.
+    PrimariesVote,
     /// One replica of every shard gets `CLUSTER FAILOVER`.
     Handovers,
     /// The primaries of all groups hang for 14 seconds.
@@ -233,6 +239,9 @@ const NAMES: &[(Name, &str)] = &[
     (Name::Shutdown, "shutdown"),
     (Name::Host, "host"),
     (Name::Zone, "zone"),
+    (Name::ZoneOutage, "zone-outage"),
+    (Name::CutBus, "cut-bus"),
+    (Name::PrimariesVote, "primaries-vote"),
     (Name::Handovers, "handovers"),
     (Name::HangPrimaries, "hang-primaries"),
     (Name::Firewall, "firewall"),
@@ -465,7 +474,7 @@ pub fn plan(settings: &Settings, targets: u64, random: &mut Random) -> Vec<Fault
                 Name::DegradedDisk => *random.pick(&[100_000, 300_000, 800_000, 1_500_000, 3_000_000]),
                 Name::StallPrimary => random.between(800_000, 4_000_000) as i64,
                 Name::WrongClock => random.between(60_000, 10_800_000) as i64 * random.pick(&[1, -1]),
-                Name::Firewall | Name::SilentLink => spared_peers(targets, random),
+                Name::Firewall | Name::SilentLink | Name::CutBus => spared_peers(targets, random),
                 _ => 0,
             };
             let who = Pid(random.below(targets) as u16);

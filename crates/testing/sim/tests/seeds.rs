@@ -42,6 +42,8 @@ scenarios! {
     cluster_layouts: "cluster-layouts.txt" => "long",
     cluster_migration: "cluster-migration.txt" => "long",
     cluster_named: "cluster-named.txt" => "long",
+    cluster_named_moves: "cluster-named-moves.txt" => "long",
+    cluster_named_zones: "cluster-named-zones.txt" => "long",
     cluster_planned: "cluster-planned.txt",
     cluster_reshard: "cluster-reshard.txt",
     cluster_restart: "cluster-restart.txt" => "long",
@@ -172,6 +174,19 @@ fn a_weakened_durability_rule_is_caught() {
     for (rule, file) in failures.into_iter().chain(disks).chain(lags).chain([(Rule::Digest, "group-bit-rot.txt")]) {
         let scenario = Scenario { weakened: Some(rule), ..scenario(file) };
         assert_caught(&scenario, 500, "");
+    }
+}
+
+/// The hazards around slots need several failovers in a fixed order, so the tests of `cluster` script them.
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn votes_of_primaries_only_and_seats_that_leave_a_zone_are_caught() {
+    for rule in [Rule::AllVote, Rule::ZoneSeats] {
+        assert_caught(
+            &Scenario { weakened: Some(rule), ..scenario("cluster-named-zones.txt") },
+            100,
+            "takes no writes",
+        );
     }
 }
 

@@ -14,7 +14,7 @@ use config::Config;
 
 pub mod administrator;
 pub mod appender;
-mod bus;
+pub(crate) mod bus;
 pub mod client;
 pub mod group_clients;
 pub mod host;

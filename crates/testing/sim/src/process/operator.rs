@@ -82,6 +82,8 @@ pub struct Operator {
     pub nodes: Vec<Pid>,
     /// Replicas of each primary.
     pub replicas: usize,
+    /// Over how many zones it spreads each shard.
+    pub zones: usize,
     /// Slots worth moving.
     pub slots: Vec<Slot>,
     /// What it does.
@@ -208,7 +210,10 @@ impl Operator {
             who.insert(id.clone(), *pid);
             nodes.push(Node::new(id, &address(*pid).to_string(), PORT));
         }
-        let empty = Picture::new(nodes);
+        let mut empty = Picture::new(nodes);
+        for (id, pid) in who.iter().filter(|_| self.zones > 1) {
+            empty.set_zone(id, &format!("zone-{}", pid.index() % self.zones));
+        }
         let plan = Layout::of(&empty, self.replicas).plan(&empty);
         let planned = empty.after(&plan.steps);
         let mut executor = executor(hand, &who, &planned);

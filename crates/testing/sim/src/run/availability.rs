@@ -91,7 +91,14 @@ impl Watch {
 impl World<'_> {
     /// Starts the check, if the scenario has it.
     pub(super) fn begin_probing(&mut self) {
-        let Some(watch) = self.durable.as_ref().filter(|_| self.scenario.outage_ms.is_some()) else { return };
+        if self.scenario.outage_ms.is_some() {
+            self.start_probes();
+        }
+    }
+
+    /// Gives each server a probe.
+    pub(super) fn start_probes(&mut self) {
+        let Some(watch) = &self.durable else { return };
         for server in (0..self.servers).map(|n| Pid(n as u16)) {
             let pid = Pid(self.processes.len() as u16);
             let program = ScriptProgram::new(pid, |hand| probe(hand, server, watch.tags.clone(), watch.record.clone()));

@@ -55,7 +55,7 @@ impl World<'_> {
     }
 
     /// Waits until all nodes have been in sync for this long.
-    fn await_health(&mut self, duration: Micros) -> Result<(), String> {
+    pub(super) fn await_health(&mut self, duration: Micros) -> Result<(), String> {
         let (mut since, began) = (self.u.now, self.u.now);
         while self.u.now < since + duration {
             self.step(self.u.now + SLICE)?;
@@ -70,7 +70,7 @@ impl World<'_> {
         Ok(())
     }
 
-    fn list_without_write(&self, since: Micros) -> Option<usize> {
+    pub(super) fn list_without_write(&self, since: Micros) -> Option<usize> {
         let watch = self.durable.as_ref()?;
         (0..watch.tags.len()).find(|list| watch.record.borrow().history.last_write(*list) <= since)
     }

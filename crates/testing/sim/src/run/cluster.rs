@@ -205,6 +205,7 @@ impl World<'_> {
         let operator = Operator {
             nodes: (0..self.servers).map(|n| Pid(n as u16)).collect(),
             replicas: self.servers / watch.shards - 1,
+            zones: if self.template.config.cluster.name.is_some() { self.scenario.zones } else { 1 },
             slots,
             chores: self.scenario.chores,
             rest: self.scenario.rest_ms * 1000,

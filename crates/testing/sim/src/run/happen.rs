@@ -72,6 +72,10 @@ impl World<'_> {
             Name::PowerInTurn => self.end_power_in_turn(who),
             // See `black_out_cluster`.
             Name::Blackout if self.cluster.is_some() => {}
+            // See `lose_zones`.
+            Name::ZoneOutage => {}
+            Name::CutBus => self.cut_bus(&fault, begins),
+            Name::PrimariesVote => self.let_replicas_vote(who, !begins),
             Name::RestartEmpty if begins => {
                 self.processes[who.index()].stop(true, &mut self.u);
                 self.processes[who.index()].disk.wipe(&[CONFIG, "nodes.conf", "nodes.conf.previous"]);

@@ -32,6 +32,7 @@ mod spread;
 mod startup;
 mod unfit;
 mod watch;
+mod zones;
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
@@ -394,6 +395,7 @@ impl<'s> World<'s> {
             self.step((self.u.now + SLICE).min(self.faults_end))?;
         }
         self.black_out_cluster()?;
+        self.lose_zones()?;
         self.heal()?;
         self.await_sentinel_service()?;
         if !self.converge()? {

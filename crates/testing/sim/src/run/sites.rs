@@ -180,6 +180,7 @@ impl World<'_> {
         let SiteShape::Cluster(_, replicas) = shape else { return None };
         let bench = Rc::<RefCell<Bench>>::default();
         let operator = Operator {
+            zones: 1,
             nodes: nodes.to_vec(),
             replicas,
             slots: (0..self.scenario.tags).map(|tag| Slot::of(tag.to_string().as_bytes())).collect(),
