@@ -44,6 +44,8 @@ pub struct Shard<'a> {
 pub enum Voters<'a> {
     /// A majority of the primaries, as in a cluster.
     Primaries,
+    /// A majority of `all` nodes, as in a named cluster, of which those at `places` run. Primaries need it to serve, too.
+    Nodes { places: Vec<Place<'a>>, all: usize },
     /// A majority of the Sentinels, and at least `quorum` of them.
     Sentinels { places: Vec<Place<'a>>, quorum: usize },
     /// An operator promotes a replica by hand.
@@ -102,7 +104,7 @@ impl<'a> Layout<'a> {
 
     fn places(&self) -> impl Iterator<Item = Place<'a>> + '_ {
         let sentinels = match &self.voters {
-            Voters::Sentinels { places, .. } => places.as_slice(),
+            Voters::Sentinels { places, .. } | Voters::Nodes { places, .. } => places.as_slice(),
             Voters::Primaries | Voters::None => &[],
         };
         let replicas = self.shards.iter().flat_map(|shard| &shard.replicas).map(|replica| replica.place);

@@ -1,6 +1,6 @@
 //! What the loss of one failure domain costs.
 
-use crate::layout::{Domain, Layout, Shard, Voters};
+use crate::layout::{Domain, Layout, Place, Shard, Voters};
 
 /// Why a deployment would stop serving without `domain`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,16 +21,17 @@ impl<'a> Layout<'a> {
     /// `None` if every shard would have a primary again after the loss of `domain`.
     pub fn without(&self, domain: Domain<'a>) -> Option<Loss<'a>> {
         let affected = || self.shards.iter().enumerate().filter(|(_, shard)| domain.contains(shard.primary));
-        affected().next()?;
+        if !matches!(self.voters, Voters::Nodes { .. }) {
+            affected().next()?;
+        }
+        let outside = |places: &[Place]| places.iter().filter(|place| !domain.contains(**place)).count();
         let has_successor =
             |shard: &Shard| shard.replicas.iter().any(|it| it.can_take_over && !domain.contains(it.place));
         let shards: Vec<_> = affected().filter(|(_, shard)| !has_successor(shard)).map(|(index, _)| index).collect();
         let votes = match &self.voters {
             Voters::Primaries => Some((self.shards.len() - affected().count(), self.shards.len() / 2 + 1)),
-            Voters::Sentinels { places, quorum } => {
-                let remaining = places.iter().filter(|place| !domain.contains(**place)).count();
-                Some((remaining, (places.len() / 2 + 1).max(*quorum)))
-            }
+            Voters::Nodes { places, all } => Some((outside(places), all / 2 + 1)),
+            Voters::Sentinels { places, quorum } => Some((outside(places), (places.len() / 2 + 1).max(*quorum))),
             Voters::None => None,
         };
         let missing_majority = votes.filter(|(remaining, needed)| remaining < needed);

@@ -99,12 +99,18 @@ pub async fn drive<H: Host, E: From<Stop>>(
     let (mut pacer, mut history, mut advanced, mut blocked) = (Pacer::default(), History::default(), host.now(), 0);
     // Only a step or a state that is new counts as progress, so a cycle times out.
     let (mut attempts, mut states) = (BTreeMap::new(), BTreeSet::new());
+    let mut was_promoting = false;
     let stop = |message| Err(Stop::Blocked(message).into());
     loop {
         let begun = host.now();
         let Pass { next, details, urgency } = pass(host, &mut history).await?;
         history.has_sent = false;
         blocked = if matches!(next, Next::Blocked(..)) { blocked + 1 } else { 0 };
+        // A replica that has been promoted meanwhile refuses the command, which is no obstacle.
+        let is_promoting = matches!(&next, Next::Step(step) if step.kind == Kind::Promoting);
+        if std::mem::replace(&mut was_promoting, is_promoting) && !is_promoting {
+            history.failure.clear();
+        }
         let state = match next {
             Next::Done => return Ok(()),
             Next::Wait(state) => state,

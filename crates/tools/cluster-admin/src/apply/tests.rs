@@ -158,6 +158,21 @@ fn new_primaries_are_on_different_hosts_and_an_interrupted_assignment_resumes() 
 }
 
 #[test]
+fn failed_primaries_are_left_to_an_election_while_most_voting_nodes_run() {
+    let without_two_primaries =
+        |info| Servers::formed().with(&[2, 3, 5, 6, 8, 9], move |it| it.info = info).failed(&[1, 4]);
+    without_two_primaries("cluster_voting:primaries").expect(NINE, "FAILOVER TAKEOVER");
+    without_two_primaries("cluster_voting:nodes\ncluster_voters:9\ncluster_voters_up:7")
+        .expect(NINE, "Wait(1 does not answer");
+}
+
+#[test]
+fn waiting_for_a_node_says_whether_the_cluster_serves() {
+    Servers::formed().failed(&[3]).expect(NINE, "Wait(3 does not answer: timed out; every shard takes writes)");
+    Servers::formed().failed(&[1]).expect(NINE, "Wait(1 does not answer: timed out)");
+}
+
+#[test]
 fn a_wrong_layout_is_refused_with_its_line() {
     Servers::blank().failed(&[5]).expect(NINE, "BadInput, line 2: 5 does not answer");
     Servers::blank().with(&[1], |it| it.slots = "0-16383").expect(NINE, "BadInput, line 1: 1 has slots or keys");

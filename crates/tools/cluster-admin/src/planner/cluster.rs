@@ -135,7 +135,7 @@ impl Cluster {
         node.slots.iter().next().is_some_and(is_free)
     }
 
-    /// Whether no member reaches a node. Without a majority of the primaries, `fail?` never becomes `fail`.
+    /// Whether no member reaches a node. Without a majority of the voters, `fail?` never becomes `fail`.
     pub(crate) fn has_failed(&self, id: &NodeId) -> bool {
         let mut views = self.known().filter(|node| node.id == *id);
         views.all(|node| ["fail", "fail?", "noaddr"].iter().any(|flag| node.has_flag(flag)))

@@ -2,15 +2,25 @@
 
 use super::cluster::{Cluster, Member, is_leaving};
 use crate::Slot;
-use crate::health::{self, Needs};
+use crate::health::{self, Needs, Service};
 
 /// The first reason why it is not.
 pub fn unsettled(cluster: &Cluster) -> Option<String> {
+    let owned: usize = cluster.owners().map(Member::slots).sum();
     if let Some(member) = cluster.members().find(|member| !member.answers()) {
-        return Some(format!("{} does not answer: {}", member.name, member.report.error));
+        let takes_writes = |it: &Member| {
+            let fault = health::fault(
+                &it.report.info,
+                None,
+                Needs { service: Service::Writable, is_in_sync: false, roster: None },
+            );
+            it.can_commit() && fault.is_none() && !it.report.info.is("cluster_state", "fail")
+        };
+        let serves = owned == Slot::COUNT && cluster.owners().all(takes_writes);
+        let service = if serves { "; every shard takes writes" } else { "" };
+        return Some(format!("{} does not answer: {}{service}", member.name, member.report.error));
     }
     let mut in_use = cluster.leaders().into_iter().filter(|(line, _)| !(is_leaving(line) && cluster.is_vacant(line)));
-    let owned: usize = cluster.owners().map(Member::slots).sum();
     let views = || cluster.members().map(Member::named_view);
     in_use
         .find_map(|(line, leader)| shard(cluster, line, leader))

@@ -17,11 +17,22 @@ pub fn take_over(cluster: &Cluster, replica: &Member, is_overdue: bool) -> Optio
     if !(cluster.gone.contains(&primary.id) || has_witnesses && cluster.has_failed(&primary.id)) {
         return None;
     }
-    let voters = replica.report.nodes.iter().filter(|node| !node.slots.is_empty()).count();
-    match cluster.owners().count() * 2 > voters {
+    match can_elect(cluster, replica) {
         true => is_overdue.then(|| command(&["CLUSTER", "FAILOVER", "FORCE"])),
         false => Some(command(&["CLUSTER", "FAILOVER", "TAKEOVER"])),
     }
+}
+
+/// Whether a majority of the replica's voters runs. `TAKEOVER` skips their check of its slots, so it is the last resort.
+fn can_elect(cluster: &Cluster, replica: &Member) -> bool {
+    let info = &replica.report.info;
+    if info.is("cluster_voting", "nodes") && is_in_roster(replica) {
+        // A node that has just started has yet to connect to the others.
+        let answering =
+            cluster.members().filter(|it| it.slots() > 0 || it.primary().is_some_and(|id| cluster.has_slots(id)));
+        return 2 * info.number("cluster_voters_up").max(answering.count() as u64) > info.number("cluster_voters");
+    }
+    2 * cluster.owners().count() > replica.report.nodes.iter().filter(|node| !node.slots.is_empty()).count()
 }
 
 fn absent_primary<'a>(cluster: &Cluster, replica: &'a Member) -> Option<&'a Node> {

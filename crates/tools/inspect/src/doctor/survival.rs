@@ -8,6 +8,7 @@
 //! `placement` does the arithmetic of shards and voters. A risk that needs no more than the loss of one process is reported
 //! once, and not again for each host and zone.
 
+pub mod cluster;
 pub mod group;
 pub mod logins;
 pub mod takeover;
@@ -107,7 +108,10 @@ impl<'g> Group<'g> {
             })),
         };
         let voters = match &self.failover {
-            Failover::Cluster => Voters::Primaries,
+            Failover::Cluster => self.voting_nodes().map_or(Voters::Primaries, |voters| Voters::Nodes {
+                places: self.members().filter(|it| !it.is_down).map(Member::place).collect(),
+                all: voters.all,
+            }),
             Failover::Unknown | Failover::Manual => Voters::None,
             Failover::Sentinels { sentinels, .. } => {
                 let voters = sentinels.iter().filter(|it| !it.member.is_down && !it.is_locked_out);
@@ -132,7 +136,9 @@ impl<'g> Group<'g> {
             Failover::Sentinels { fewest_known, .. } => Some(*fewest_known),
             Failover::Unknown | Failover::Manual => None,
         };
-        let mut risks = Vec::from_iter(voters.filter(|voters| (1..3).contains(voters)).map(Risk::FewVoters));
+        let mut risks = Vec::from_iter(
+            voters.filter(|it| (1..3).contains(it) && self.voting_nodes().is_none()).map(Risk::FewVoters),
+        );
         for shard in &self.shards {
             let is_gone = |it: &Replica<'_>| it.member.is_down && matches!(self.failover, Failover::Cluster);
             if shard.replicas.iter().all(is_gone) {

@@ -54,6 +54,12 @@ impl Verdict {
         self.sites.iter().filter(|site| !site.name.is_empty())
     }
 
+    /// Whether a cluster would survive the loss of any one zone or host. The findings say so for each of several sites.
+    pub fn cluster_outlook(&self) -> Option<String> {
+        let [site] = &self.sites[..] else { return None };
+        survival::cluster::cluster_outlook(&site.picture)
+    }
+
     pub fn servers(&self) -> impl Iterator<Item = &Server> {
         self.sites.iter().flat_map(|site| &site.picture.servers)
     }

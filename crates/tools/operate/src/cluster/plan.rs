@@ -4,7 +4,7 @@ use cluster_admin::SlotSet;
 use cluster_admin::apply::{Survey, endpoint};
 use cluster_admin::planner::{self, Cluster, Member};
 use inspect::text::{listed, several};
-use placement::{Place, Replica, Shard, Voters};
+use placement::{Domain, Place, Replica, Shard, Voters};
 
 fn names<'a>(members: impl Iterator<Item = &'a Member>) -> Option<String> {
     Some(Vec::from_iter(members.map(|it| it.name.as_str())).join(", ")).filter(|names| !names.is_empty())
@@ -69,14 +69,39 @@ fn critical_domains(cluster: &Cluster) -> Option<String> {
         let mut members = Vec::from_iter(line.iter().filter(|it| !it.is_leaving));
         members.sort_by_key(|it| leader.is_none_or(|leader| leader.name != it.name));
         let mut replicas = members.into_iter().map(|it| Replica {
-            place: Place { host: &it.ip, zone: it.report.info.zone() },
+            place: place(it),
             can_take_over: !it.node().is_some_and(|own| own.has_flag("nofailover")),
         });
         Some(Shard { primary: replicas.next()?.place, replicas: replicas.collect() })
     });
-    let mut layout = placement::Layout { shards: shards.collect(), voters: Voters::Primaries };
+    let staying = || cluster.members().filter(|it| !it.is_leaving);
+    let all_vote = staying().filter(|it| it.answers()).all(|it| it.report.info.is("cluster_voting_wanted", "nodes"));
+    let voters = match all_vote {
+        true => Voters::Nodes { places: staying().map(place).collect(), all: staying().count() },
+        false => Voters::Primaries,
+    };
+    let mut layout = placement::Layout { shards: shards.collect(), voters };
     layout.spread_primaries().into_iter().for_each(|failover| layout.apply(failover));
-    let domains = Vec::from_iter(layout.losses().iter().map(|loss| loss.domain.to_string()));
-    let remedy = "Spread each line, and the primaries, over at least three hosts and zones";
+    let stops_shard = |domain: Domain| {
+        let mut lines = cluster.lines.iter().filter(|line| line.iter().any(|it| !it.is_leaving));
+        lines.any(|line| {
+            let needed = line.iter().map(|it| it.report.info.number("durability_min_copies")).max().unwrap_or(0);
+            (line.iter().filter(|it| !it.is_leaving && !domain.contains(place(it))).count() as u64) < needed.max(1)
+        })
+    };
+    let critical =
+        Vec::from_iter(layout.domains().into_iter().filter(|it| stops_shard(*it) || layout.without(*it).is_some()));
+    let remedy = match () {
+        () if critical.iter().any(|it| stops_shard(*it)) => "Spread each line over at least three hosts and zones",
+        () if all_vote => "Each host and zone must have fewer than half of the nodes",
+        () => {
+            "Each host and zone must have fewer than half of the primaries, unless all nodes vote, as in a named cluster of this release with durability-min-copies 2"
+        }
+    };
+    let domains = Vec::from_iter(critical.iter().map(Domain::to_string));
     (!domains.is_empty()).then(|| format!("the cluster would not survive the loss of {}. {remedy}", listed(&domains)))
+}
+
+fn place(member: &Member) -> Place<'_> {
+    Place { host: &member.ip, zone: member.report.info.zone() }
 }

@@ -6,6 +6,7 @@ use cluster_admin::{Node, Slot};
 use super::Gravity::{Danger, Warning};
 use super::group::{covers, weaker_settings};
 use super::{Case, Check, Look, with_failure};
+use crate::doctor::survival::cluster::VotingNodes;
 use crate::picture::{Picture, Server};
 use crate::text::{several, shell_word, shown};
 
@@ -25,10 +26,10 @@ pub const CHECKS: &[Check] = &[
         name: "cluster-down",
         gravity: Danger,
         title: "A node reports that the cluster is down",
-        why: "It cannot reach a majority of primaries, or some slots have no working primary. Clients get CLUSTERDOWN.",
+        why: "It cannot reach a majority of the voters, or some slots have no working primary. Clients get CLUSTERDOWN.",
         look: Look::Data(|server| {
             let is_down = server.info.is("cluster_state", "fail") || server.info.is("serving_reason", "cluster-down");
-            let remedy = "Add it to a cluster, or restore the primaries that are missing.";
+            let remedy = "Add it to a cluster, or restore the nodes that are missing.";
             is_down.then(|| Case::new("cluster_state is fail").say(remedy))
         }),
     },
@@ -61,8 +62,8 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "majority-lost",
         gravity: Danger,
-        title: "Too few primaries are left to elect new ones",
-        why: "A failover needs the votes of most primaries, so the cluster stays down until they return or you replace them.",
+        title: "Too few voters are left to elect new primaries",
+        why: "A failover needs most of the votes, so the cluster stays down until they return or you replace them.",
         look: Look::All(lost_majority),
     },
     Check {
@@ -111,6 +112,13 @@ pub fn failed_nodes(picture: &Picture) -> impl Iterator<Item = Address> {
 }
 
 fn lost_majority(picture: &Picture) -> Option<Case> {
+    if let Some(voters) = VotingNodes::of(picture.data()) {
+        let case = Case::new(format!("{} of {} voting nodes are unreachable", voters.all - voters.up, voters.all)).say(
+            "Restart them if you can. If they are gone for good, recover each shard that recovery-needed names, replace them in \
+             the layout, and run rubellite cluster --apply, which forgets them.",
+        );
+        return voters.lacks_majority().then_some(case);
+    }
     let cluster = picture.cluster()?;
     // A primary that answers here is only cut off from the node that reports it.
     let answers = |node: &Node| picture.data().any(|server| server.myself().is_some_and(|own| own.id == node.id));

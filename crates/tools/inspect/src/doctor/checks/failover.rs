@@ -5,6 +5,7 @@ use discovery::Fields;
 
 use super::Remedy;
 use super::durability::group;
+use crate::doctor::survival::cluster::VotingNodes;
 use crate::picture::{Picture, Server};
 use crate::{durability, hello};
 
@@ -14,6 +15,12 @@ const NO_QUORUM: &str =
     "Primary down, and too few Sentinels are reachable for a failover. Start the missing Sentinels.";
 const NO_MAJORITY: &str = "Primary down, and no majority of primaries is reachable for a failover. Restart the failed \
                            primaries, or run CLUSTER FAILOVER TAKEOVER on a replica.";
+const NO_VOTERS: &str =
+    "Primary down, and no majority of the nodes is reachable for a failover. Start the nodes that are down.";
+const FEW_WITNESSES: &str =
+    "Primary down, and too few of the nodes that confirm its successor are reachable. Start the nodes that are down.";
+const FEW_COPIES: &str =
+    "Primary down, and fewer nodes of its shard run than durability-min-copies requires. Start them.";
 const NO_CANDIDATE: &str = "Primary down, and no reachable replica is eligible for promotion. Restart the primary.";
 const NO_DATA: &str = "Primary down, and no eligible replica has synced with it. Restart the primary. SENTINEL FAILOVER \
                        <name> FORCE would continue without its data.";
@@ -107,13 +114,27 @@ fn in_cluster(picture: &Picture, primary: &Address) -> &'static str {
     let voters: Vec<Address> = owners.map(|node| Address::tcp(&node.host, node.port)).collect();
     let reachable = voters.iter().filter(|voter| !is_unreachable(picture, voter)).count();
     let is_opted_out = |replica: &Server| replica.myself().is_some_and(|node| node.has_flag("nofailover"));
+    let is_candidate =
+        |it: &&Server| !is_opted_out(it) && !has_never_synced(it) && !it.info.is("durability_member", "0");
+    let candidates = || replicas(picture, primary).filter(is_candidate).map(|replica| &replica.info);
+    let lacks_witnesses = |info: &Fields| {
+        let seats = info.number("durability_witnesses");
+        seats > 0 && info.number("durability_witnesses_up") <= seats / 2
+    };
+    let (nodes, copies) = (VotingNodes::of(picture.data()), replicas(picture, primary).count() as u64);
     if !voters.contains(primary) {
         // Its slots already have a new owner.
         IN_PROGRESS
-    } else if reachable * 2 <= voters.len() {
+    } else if nodes.is_some_and(VotingNodes::lacks_majority) {
+        NO_VOTERS
+    } else if nodes.is_none() && reachable * 2 <= voters.len() {
         NO_MAJORITY
-    } else if replicas(picture, primary).all(|replica| is_opted_out(replica) || has_never_synced(replica)) {
+    } else if candidates().next().is_none() {
         NO_CANDIDATE
+    } else if candidates().all(lacks_witnesses) {
+        FEW_WITNESSES
+    } else if candidates().all(|info| copies < info.number("durability_min_copies")) {
+        FEW_COPIES
     } else {
         PENDING
     }

@@ -72,7 +72,7 @@ fn not_serving(server: &Server) -> Option<Case> {
              CLUSTER BUMPEPOCH here to discard them."
         }
         "disk-stalled" => "Repair its disk. If a replica can take over, it does so after the failure timeout.",
-        "lease-expired" => "Restore the network to the other primaries.",
+        "lease-expired" => "Restore the network to the other nodes.",
         _ => "Run doctor again in a few seconds.",
     };
     let verb = if server.info.is("serving_state", "hold") { "holds" } else { "refuses" };

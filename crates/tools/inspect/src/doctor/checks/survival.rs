@@ -5,6 +5,7 @@ use placement::{Distance, Domain};
 use super::Gravity::{Danger, Warning};
 use super::cluster::manager;
 use super::{Case, Check, Look};
+use crate::doctor::survival::cluster::why_primaries_vote;
 use crate::doctor::survival::group::{Failover, Group, Member, Replica, Shard};
 use crate::doctor::survival::takeover::Obstacle;
 use crate::doctor::survival::{Risk, Shortage};
@@ -173,11 +174,21 @@ fn spread_over(domain: Domain<'_>) -> &'static str {
 }
 
 fn no_majority(group: &Group<'_>, domain: Domain<'_>, shortage: Shortage) -> Case {
+    if let Some(voters) = group.voting_nodes() {
+        return Case::new(too_few(group, domain, "the voting nodes", voters.all, shortage)).say(
+            match voters.up < voters.all {
+                true => "Start the nodes that are down, or replace them with rubellite cluster --apply.".to_owned(),
+                false => format!("Run the nodes {}.", spread_over(domain)),
+            },
+        );
+    }
     let Failover::Sentinels { name, sentinels, .. } = &group.failover else {
         let primaries = group.shards.iter().map(|shard| &shard.primary);
         let lost: Vec<String> = primaries.filter(|primary| primary.is_in(domain)).map(Member::name).collect();
         let fact = too_few(group, domain, "the primaries", group.shards.len(), shortage);
-        return spread_primaries(Case::new(format!("{fact}. It has {}", listed(&lost))), group, domain);
+        let why = why_primaries_vote(group.members().filter_map(|member| member.server));
+        let case = why.into_iter().fold(Case::new(format!("{fact}. It has {}", listed(&lost))), Case::say);
+        return spread_primaries(case, group, domain);
     };
     if group.has_members() {
         let remedy = format!("Run the members {}. rubellite group replace moves one.", spread_over(domain));

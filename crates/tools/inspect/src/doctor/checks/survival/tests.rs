@@ -360,3 +360,37 @@ fn the_primaries_of_a_cluster_need_the_same_users() {
     check(&with([all; 3]), "", "", &[]);
     check(&with(["off", "", ""]), "", "", &[]);
 }
+
+fn named(text: &str, change: impl FnOnce(&mut [Server])) -> Picture {
+    changed(text, |servers| {
+        let count = servers.len();
+        for info in servers.iter_mut().map(|server| &mut server.info) {
+            ["cluster_voting", "cluster_voting_wanted"].into_iter().for_each(|name| info.set(name, "nodes"));
+            ["cluster_voters", "cluster_voters_up"].into_iter().for_each(|name| info.set(name, count));
+        }
+        change(servers);
+    })
+}
+
+#[test]
+fn half_of_the_primaries_in_one_zone_are_a_risk_only_while_replicas_do_not_vote() {
+    const LAYOUT: &str = "a/x b/y c/z | d/x e/y f/z | g/y h/z i/x | j/z k/x l/y";
+    let outlook = |picture: &Picture| survival::cluster::cluster_outlook(picture).unwrap();
+    let upgraded = named(LAYOUT, |_| {});
+    check(&upgraded, "", "", &[]);
+    assert_eq!(outlook(&upgraded), "The cluster survives the loss of any one zone or host.");
+
+    let mixed = named(LAYOUT, |servers| {
+        servers.iter_mut().for_each(|server| server.info.set("cluster_voting", "primaries"));
+        servers[4].info.set("cluster_voting_wanted", "primaries");
+    });
+    let why = "Only the primaries vote, because of durability-min-copies 1 or an earlier release on e:7004.";
+    check(&mixed, "majority-at-risk", "zone x", &[why]);
+    assert_eq!(outlook(&mixed), format!("Warning: the cluster would not survive the loss of zone x. {why}"));
+}
+
+#[test]
+fn a_zone_with_half_of_the_voting_nodes_is_a_risk_even_without_a_primary() {
+    let picture = named("a/x b/z c/z | d/y e/z f/z | g/w h/z i/x", |_| {});
+    check(&picture, "majority-at-risk", "zone z", &["would leave 4 of the voting nodes (9 in all, 5 needed)"]);
+}
