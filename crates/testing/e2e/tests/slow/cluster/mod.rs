@@ -24,6 +24,7 @@ mod outages;
 mod restart;
 mod slots;
 mod tutorial;
+mod zones;
 
 fn builder(program: &e2e::Program) -> e2e::Builder {
     e2e::Builder::of(program).failure_timeout_ms(2000)

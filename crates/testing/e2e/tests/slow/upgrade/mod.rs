@@ -1,5 +1,6 @@
 //! Rolling upgrades from the last release under writes, as in `docs/guide/upgrade.md`. `tools::upgrade` tests the tool's own options.
 
+mod shards;
 mod shared_edits;
 mod sites;
 
@@ -49,7 +50,7 @@ fn switch_to<'s>(program: &Program, processes: impl IntoIterator<Item = &'s mut 
         command.args(["upgrade", &seed]).args(&login).args(words).current_dir(&requests);
         command
     };
-    let plan = Output::of(tool(&[])).success();
+    let plan = Output::of(tool(&["--restart", RESTART])).success();
     assert!(plan.contains("Nothing was changed"), "{plan}");
 
     let apply = tool(&["--apply", "--restart", RESTART]);
