@@ -106,6 +106,10 @@ impl Cluster {
         from_primary: bool,
     ) -> Result<(), Error> {
         let node = self.may_set_slot(slot, what, keys, from_primary)?;
+        if node.is_none() && self.awaits_claim(slot) {
+            return Ok(());
+        }
+        self.slots.reopened.remove(&slot);
         if node != Some(self.nodes.primary_of(self.nodes.me)) {
             // It may go back to where it came from.
             self.slots.taken.remove(&slot);

@@ -33,6 +33,8 @@ pub(crate) struct Slots {
     pub importing: BTreeMap<Slot, Key>,
     /// Slots of this node, or of its primary, whose giver may still claim them.
     pub taken: BTreeMap<Slot, Taken>,
+    /// When this replica opened an import again because the giver still claimed the slot.
+    pub reopened: BTreeMap<Slot, i64>,
     /// Slots that have moved to another shard, and until when packets from before their new owner had them may arrive.
     pub moved_until: BTreeMap<Slot, i64>,
     /// Slots of [`Action::SetAside`] that this node has neither owned nor imported since.
@@ -49,6 +51,7 @@ impl Slots {
             migrating: BTreeMap::new(),
             importing: BTreeMap::new(),
             taken: BTreeMap::new(),
+            reopened: BTreeMap::new(),
             moved_until: BTreeMap::new(),
             lost: SlotSet::new(),
             moved: None,

@@ -28,6 +28,7 @@ use crate::id::Epoch;
 use crate::node::Key;
 use crate::turn::Turn;
 use newtypes::{Slot, SlotSet};
+use roster::weaken::{Rule, is_weak};
 
 /// No packet is on its way for longer than so many node timeouts: its connection would have been given up.
 const TIMEOUTS: i64 = 2;
@@ -111,7 +112,18 @@ impl Cluster {
         t.notice(|| format!("Slot {slot} is still claimed by node {}: its import continues.", self.called(claimant)));
         self.slots.taken.remove(&slot);
         self.slots.importing.insert(slot, claimant);
+        self.slots.reopened.insert(slot, t.now);
         true
+    }
+
+    /// Whether this replica has reopened the import, and not heard its primary on the bus since. A repair takes that import for a
+    /// leftover. If it were closed, this node would be elected without the slot, which would stay with a primary that cannot lead.
+    pub(crate) fn awaits_claim(&self, slot: Slot) -> bool {
+        let heard = self.nodes.myself().replica_of.map(|primary| self.nodes[primary].data_received);
+        self.config.is_named
+            && self.slots.importing.contains_key(&slot)
+            && heard.zip(self.slots.reopened.get(&slot)).is_some_and(|(heard, reopened)| heard <= *reopened)
+            && !is_weak(Rule::ReopenedImport)
     }
 
     /// The primary exports these slots, so it does not import them. A lagging replica may have seen the target's claim first.

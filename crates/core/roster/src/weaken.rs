@@ -125,12 +125,14 @@ pub enum Rule {
     Reclaim,
     /// A replica stays with a replaced primary that has a slot left.
     Successor,
+    /// `SETSLOT STABLE` closes the reopened import of a replica that has not heard its primary since.
+    ReopenedImport,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number. Further ways to weaken one add a multiple of 100.
-    pub const NUMBERED: [(u8, Rule); 60] = [
+    pub const NUMBERED: [(u8, Rule); 61] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -176,6 +178,7 @@ impl Rule {
         (65, Rule::StaleClaim),
         (66, Rule::Reclaim),
         (67, Rule::Successor),
+        (68, Rule::ReopenedImport),
         (101, Rule::Seats),
         (102, Rule::Half),
         (103, Rule::Keep),
