@@ -249,6 +249,17 @@ impl Cluster {
         if self.config.is_named && is_former && is_outdated && !is_weak(Rule::StaleClaim) {
             return;
         }
+        if is_former && epoch <= self.nodes[me].config_epoch && self.was_elected_importing(slot) {
+            // The former primary confirms that the import had ended. It cannot serve the slot, and would never give it up.
+            if self.is_current_primary(t) {
+                t.notice(|| format!("Slot {slot} had reached node {}: its import is complete.", self.called(claimant)));
+                self.take_imported_slot(t, slot);
+                if epoch == self.nodes[me].config_epoch {
+                    self.take_next_epoch();
+                }
+            }
+            return;
+        }
         let is_reopened = !is_granted && self.reopen_import(t, slot, claimant);
         if let Some(owner) = owner.filter(|_| !is_reopened) {
             if !free && !self.nodes.same_shard(owner, claimant) {
@@ -305,22 +316,31 @@ impl Cluster {
             self.slots.migrating.insert(slot, claimant);
             self.todo.save_and_judge();
         }
-        // Not before a majority has been heard: the new epoch is for all slots of this node, and one that has just come back may have
-        // been replaced. The slot stays the claimant's meanwhile, so this comes again with its next packet.
-        let is_current = self.nodes.myself().is_primary() && self.health.ok && !self.lacks_read_lease(t.now);
+        // Until then the slot stays the claimant's, so this comes again with its next packet.
+        let is_current = self.is_current_primary(t);
         // A packet from before the claimant had the slot does not mean that it has released it.
         let may_be_older = self.slots.moved_until.get(&slot).is_some_and(|until| t.now <= *until);
         if self.slots.importing.get(&slot) == Some(&claimant) && is_current && !may_be_older {
             // The giver has let go and this node missed the last step, or took over from a primary that did.
             t.notice(|| format!("Slot {slot} was released by node {}: its import is complete.", self.called(claimant)));
-            self.slots.importing.remove(&slot);
-            let me = self.nodes.me;
-            if self.slots.owner(slot) != Some(me) {
-                self.slots.give(&mut self.nodes, slot, me);
-                self.bump(t);
-                self.todo.save_and_judge();
-                self.todo.fsync = true;
-            }
+            self.take_imported_slot(t, slot);
+        }
+    }
+
+    /// Not before a majority has been heard: a new epoch is for all slots of this node, and one that has just come back may have
+    /// been replaced.
+    fn is_current_primary(&self, t: &Turn<'_>) -> bool {
+        self.nodes.myself().is_primary() && self.health.ok && !self.lacks_read_lease(t.now)
+    }
+
+    fn take_imported_slot(&mut self, t: &mut Turn<'_>, slot: Slot) {
+        self.slots.importing.remove(&slot);
+        let me = self.nodes.me;
+        if self.slots.owner(slot) != Some(me) {
+            self.slots.give(&mut self.nodes, slot, me);
+            self.bump(t);
+            self.todo.save_and_judge();
+            self.todo.fsync = true;
         }
     }
 
@@ -490,6 +510,7 @@ impl Cluster {
         self.slots.importing.retain(|slot, _| held.contains(*slot));
         self.slots.taken.retain(|slot, _| held.contains(*slot));
         for (slot, migrating, id) in open {
+            self.slots.reopened.remove(slot);
             let Some(key) = self.node_by_name(t, *id) else { continue };
             let table = if *migrating { &mut self.slots.migrating } else { &mut self.slots.importing };
             table.insert(*slot, key);

@@ -120,10 +120,17 @@ impl Cluster {
     /// leftover. If it were closed, this node would be elected without the slot, which would stay with a primary that cannot lead.
     pub(crate) fn awaits_claim(&self, slot: Slot) -> bool {
         let heard = self.nodes.myself().replica_of.map(|primary| self.nodes[primary].data_received);
-        self.config.is_named
-            && self.slots.importing.contains_key(&slot)
-            && heard.zip(self.slots.reopened.get(&slot)).is_some_and(|(heard, reopened)| heard <= *reopened)
-            && !is_weak(Rule::ReopenedImport)
+        heard.zip(self.reopened_at(slot)).is_some_and(|(heard, reopened)| heard <= reopened)
+    }
+
+    /// Whether this primary still has an import that it reopened as a replica.
+    pub(crate) fn was_elected_importing(&self, slot: Slot) -> bool {
+        self.nodes.myself().is_primary() && self.reopened_at(slot).is_some()
+    }
+
+    fn reopened_at(&self, slot: Slot) -> Option<i64> {
+        let counts = self.config.is_named && self.slots.importing.contains_key(&slot) && !is_weak(Rule::ReopenedImport);
+        self.slots.reopened.get(&slot).copied().filter(|_| counts)
     }
 
     /// The primary exports these slots, so it does not import them. A lagging replica may have seen the target's claim first.

@@ -282,23 +282,50 @@ fn a_slot_that_its_owner_claims_again_is_not_free_for_its_former_owner() {
     });
 }
 
+/// Node 4 is elected with an import that the giver's late claim has reopened. Its primary, node 1, is cut off and has the slot.
+fn elect_importing(is_repaired: bool) -> Net {
+    let (mut net, slot) = (named(3, 1), Slot::new(SLOT).unwrap());
+    let set = |net: &mut Net, at: usize, what: SetSlot| {
+        net.ask(at, |cluster, now, out| cluster.set_slot(now, slot, what, &Data::default(), at == 4, out)).unwrap();
+    };
+    let (from, to) = (SetSlot::Importing(net.id(0)), SetSlot::Node(net.id(1)));
+    net.kill(7);
+    bump(&mut net, 0);
+    net.run(TIMEOUT);
+    link_only(&mut net, 1, &[]);
+    [(4, from), (1, from), (4, to), (1, to)].into_iter().for_each(|(at, what)| set(&mut net, at, what));
+    net.until(TIMEOUT, "the giver's claim", |net| net.nodes[4].has_logged("its import continues"));
+    net.nodes[0].server.keys.remove(&SLOT);
+    set(&mut net, 0, to);
+    if is_repaired {
+        set(&mut net, 4, SetSlot::Stable);
+    } else {
+        // So the giver's release cannot end the import.
+        net.run(TIMEOUT);
+        net.until(10 * TIMEOUT, "a failover", |net| net.is_primary(4));
+        net.cut.insert((0, 4));
+    }
+    assert_eq!(successor(&mut net, 1), 4);
+    net
+}
+
 #[test]
 fn a_repair_does_not_close_the_import_of_a_replica_that_has_not_heard_its_primary() {
     assert_needs(Rule::ReopenedImport, || {
-        let (mut net, slot) = (named(3, 1), Slot::new(SLOT).unwrap());
-        let set = |net: &mut Net, at: usize, what: SetSlot| {
-            net.ask(at, |cluster, now, out| cluster.set_slot(now, slot, what, &Data::default(), at == 4, out)).unwrap();
-        };
-        let (from, to) = (SetSlot::Importing(net.id(0)), SetSlot::Node(net.id(1)));
-        net.kill(7);
-        link_only(&mut net, 1, &[]);
-        [(4, from), (1, from), (4, to), (1, to)].into_iter().for_each(|(at, what)| set(&mut net, at, what));
-        bump(&mut net, 0);
-        net.until(TIMEOUT, "the giver's claim", |net| net.nodes[4].has_logged("its import continues"));
-        net.nodes[0].server.keys.remove(&SLOT);
-        [(0, to), (4, SetSlot::Stable)].into_iter().for_each(|(at, what)| set(&mut net, at, what));
-        assert_eq!(successor(&mut net, 1), 4);
+        let mut net = elect_importing(true);
         net.run(5 * TIMEOUT);
         [0, 2, 4].into_iter().all(|at| net.owner(at, SLOT) == Some(4))
+    });
+}
+
+#[test]
+fn the_claim_of_the_former_primary_ends_a_reopened_import() {
+    assert_needs(Rule::ReopenedImport, || {
+        let mut net = elect_importing(false);
+        link_only(&mut net, 1, &[4]);
+        net.run(3 * TIMEOUT);
+        net.heal();
+        net.run(5 * TIMEOUT);
+        !net.is_primary(1) && [0, 1, 2, 4].into_iter().all(|at| net.owner(at, SLOT) == Some(4))
     });
 }

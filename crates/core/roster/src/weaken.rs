@@ -125,7 +125,7 @@ pub enum Rule {
     Reclaim,
     /// A replica stays with a replaced primary that has a slot left.
     Successor,
-    /// `SETSLOT STABLE` closes the reopened import of a replica that has not heard its primary since.
+    /// A repair, or the claim of a replaced primary, closes a reopened import without giving the slot to the shard's leader.
     ReopenedImport,
 }
 
