@@ -488,7 +488,7 @@ impl Cluster {
             Body::AuthAck => self.hear_vote(sender, header),
             Body::MfStart => self.hear_mfstart(t, sender, link),
             Body::Update { epoch, node, slots } => {
-                let Some(node) = self.nodes.find(&node).filter(|node| self.nodes[*node].config_epoch < epoch) else {
+                let Some(node) = self.nodes.find(&node).filter(|node| self.is_news(*node, epoch)) else {
                     return;
                 };
                 t.notice(|| {
@@ -510,6 +510,17 @@ impl Cluster {
             Body::Durability(message) => self.hear_durability(sender, message),
             Body::Ping { .. } | Body::Module => {}
         }
+    }
+
+    /// Whether an `UPDATE` about a node is to be heard. A former primary may have its successor's epoch from a replica, without the
+    /// slots. If the successor is down, nothing else tells it to step down, so that it can be elected.
+    fn is_news(&self, about: Key, epoch: Epoch) -> bool {
+        let (me, node) = (self.nodes.myself(), &self.nodes[about]);
+        let is_successor = self.config.is_named
+            && me.is_primary()
+            && me.config_epoch < epoch
+            && self.nodes.same_shard(about, self.nodes.me);
+        node.config_epoch < epoch || is_successor && node.config_epoch == epoch && node.slot_count == 0
     }
 }
 
