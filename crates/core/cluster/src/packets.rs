@@ -222,6 +222,9 @@ impl Cluster {
         }
         if claims {
             self.outbid_giver(t, sender, header.config_epoch, &header.slots, true);
+            if self.nodes.myself().replica_of == Some(sender) {
+                self.slots.reopened = newtypes::SlotSet::new();
+            }
         }
         // A replica gets `SETSLOT NODE` before its primary, whose next packet then lacks the slot. While it counts as released,
         // any outdated claim wins it.

@@ -109,7 +109,7 @@ impl Cluster {
         if node.is_none() && self.awaits_claim(slot) {
             return Ok(());
         }
-        self.slots.reopened.remove(&slot);
+        self.slots.reopened.remove(slot);
         if node != Some(self.nodes.primary_of(self.nodes.me)) {
             // It may go back to where it came from.
             self.slots.taken.remove(&slot);

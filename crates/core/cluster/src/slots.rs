@@ -33,8 +33,8 @@ pub(crate) struct Slots {
     pub importing: BTreeMap<Slot, Key>,
     /// Slots of this node, or of its primary, whose giver may still claim them.
     pub taken: BTreeMap<Slot, Taken>,
-    /// When this replica opened an import again because the giver still claimed the slot.
-    pub reopened: BTreeMap<Slot, i64>,
+    /// Imports that this node reopened as a replica, without a claim by its primary since.
+    pub reopened: SlotSet,
     /// Slots that have moved to another shard, and until when packets from before their new owner had them may arrive.
     pub moved_until: BTreeMap<Slot, i64>,
     /// Slots of [`Action::SetAside`] that this node has neither owned nor imported since.
@@ -51,7 +51,7 @@ impl Slots {
             migrating: BTreeMap::new(),
             importing: BTreeMap::new(),
             taken: BTreeMap::new(),
-            reopened: BTreeMap::new(),
+            reopened: SlotSet::new(),
             moved_until: BTreeMap::new(),
             lost: SlotSet::new(),
             moved: None,
@@ -510,7 +510,7 @@ impl Cluster {
         self.slots.importing.retain(|slot, _| held.contains(*slot));
         self.slots.taken.retain(|slot, _| held.contains(*slot));
         for (slot, migrating, id) in open {
-            self.slots.reopened.remove(slot);
+            self.slots.reopened.remove(*slot);
             let Some(key) = self.node_by_name(t, *id) else { continue };
             let table = if *migrating { &mut self.slots.migrating } else { &mut self.slots.importing };
             table.insert(*slot, key);

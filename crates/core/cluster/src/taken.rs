@@ -112,25 +112,24 @@ impl Cluster {
         t.notice(|| format!("Slot {slot} is still claimed by node {}: its import continues.", self.called(claimant)));
         self.slots.taken.remove(&slot);
         self.slots.importing.insert(slot, claimant);
-        self.slots.reopened.insert(slot, t.now);
+        self.slots.reopened.insert(slot);
         true
     }
 
-    /// Whether this replica has reopened the import, and not heard its primary on the bus since. A repair takes that import for a
+    /// Whether this replica has reopened the import, and not heard its primary's slots since. A repair takes that import for a
     /// leftover. If it were closed, this node would be elected without the slot, which would stay with a primary that cannot lead.
     pub(crate) fn awaits_claim(&self, slot: Slot) -> bool {
-        let heard = self.nodes.myself().replica_of.map(|primary| self.nodes[primary].data_received);
-        heard.zip(self.reopened_at(slot)).is_some_and(|(heard, reopened)| heard <= reopened)
+        self.nodes.myself().is_replica() && self.is_reopened(slot)
     }
 
     /// Whether this primary still has an import that it reopened as a replica.
     pub(crate) fn was_elected_importing(&self, slot: Slot) -> bool {
-        self.nodes.myself().is_primary() && self.reopened_at(slot).is_some()
+        self.nodes.myself().is_primary() && self.is_reopened(slot)
     }
 
-    fn reopened_at(&self, slot: Slot) -> Option<i64> {
-        let counts = self.config.is_named && self.slots.importing.contains_key(&slot) && !is_weak(Rule::ReopenedImport);
-        self.slots.reopened.get(&slot).copied().filter(|_| counts)
+    fn is_reopened(&self, slot: Slot) -> bool {
+        let is_open = self.slots.importing.contains_key(&slot) && self.slots.reopened.contains(slot);
+        self.config.is_named && is_open && !is_weak(Rule::ReopenedImport)
     }
 
     /// The primary exports these slots, so it does not import them. A lagging replica may have seen the target's claim first.

@@ -18,8 +18,7 @@ fn fits(shards: &[Vec<usize>], room: &[usize]) -> bool {
 impl World<'_> {
     /// Names a zone that has half of the primaries, although failovers could leave none that has.
     pub(super) fn crowded_zone(&self) -> Option<String> {
-        // Where all nodes vote, the primaries may stay where failovers have left them.
-        if !self.template.config.cluster.spread_primaries || self.template.config.cluster.name.is_some() {
+        if !self.template.config.cluster.spread_primaries {
             return None;
         }
         let (mut shards, mut primaries) = (BTreeMap::<_, Vec<usize>>::new(), vec![0; self.scenario.zones]);

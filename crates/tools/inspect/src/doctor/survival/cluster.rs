@@ -53,7 +53,16 @@ pub fn cluster_outlook(picture: &Picture) -> Option<String> {
     // A host that is a whole zone is named once.
     let is_listed = |domain: &Domain<'_>| matches!(domain, Domain::Zone(_)) || cluster.twin(*domain).is_none();
     let fatal = single_points_of_failure(&groups).into_iter().filter(is_listed);
-    let fatal = Vec::from_iter(fatal.map(|domain| shown(&domain.to_string())));
+    let mut fatal = Vec::from_iter(fatal.map(|domain| shown(&domain.to_string())));
+    // The findings leave out a zone that has all nodes.
+    let mut zones = Vec::from_iter(cluster.members().filter_map(|member| member.server).map(|it| it.info.zone()));
+    zones.dedup();
+    if let [zone] = zones[..]
+        && !zone.is_empty()
+        && cluster.members().all(|member| member.zone.is_empty())
+    {
+        fatal.insert(0, format!("zone {}", shown(zone)));
+    }
     let has_zones = cluster.members().any(|member| !member.zone.is_empty());
     let outlook = match () {
         () if cluster.shards.iter().any(|shard| shard.primary.is_down) => return None,
@@ -62,7 +71,8 @@ pub fn cluster_outlook(picture: &Picture) -> Option<String> {
             "Whether the cluster survives the loss of a zone or host is unknown.".to_owned()
         }
         () if has_zones => "The cluster survives the loss of any one zone or host.".to_owned(),
-        () => "The cluster survives the loss of any one host.".to_owned(),
+        () => "The cluster survives the loss of any one host. To check zones, set availability-zone on each node."
+            .to_owned(),
     };
     Some(why_primaries_vote(picture.data()).into_iter().fold(outlook, |outlook, why| format!("{outlook} {why}")))
 }
