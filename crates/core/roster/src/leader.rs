@@ -31,6 +31,10 @@ pub(crate) const FSYNCS_PER_ACK: u64 = 4;
 pub const PROGRESS_BYTES: u64 = 1 << 20;
 /// The time that it takes to store so many bytes at once says nothing about this leader's link or disk.
 pub(crate) const BULK_BYTES: u64 = 4 * PROGRESS_BYTES;
+/// A burst is so many times the usual growth of the stream, and [`BULK_BYTES`] more.
+const BURST_FACTOR: u64 = 4;
+/// The usual growth is an average over about this time.
+const GROWTH_WINDOW_MS: u64 = 2_000;
 /// A leader without clients lets its read lease run down to this, or to a quarter of the timeout, before it renews it.
 const LEASE_MARGIN_MS: u64 = 250;
 /// It does that only if commits have been quick for so long.
@@ -151,8 +155,10 @@ pub(crate) struct Leader {
     last_tick: Moment,
     /// When the end of the stream last moved.
     grew_at: u64,
-    /// The end of the stream after it last grew by [`BULK_BYTES`].
+    /// The end of the stream after its last burst, as of a large value. A steady load is none, however heavy.
     bulk_end: Option<u64>,
+    /// The usual growth of the stream.
+    bytes_per_ms: u64,
     /// When a commit last took longer than a tick.
     slow_at: u64,
 }
@@ -202,6 +208,7 @@ impl Leader {
             last_tick: at,
             grew_at: at.now,
             bulk_end: None,
+            bytes_per_ms: 0,
             slow_at: at.now,
         }
     }
@@ -383,9 +390,11 @@ impl Leader {
         if at.end != last.end {
             self.grew_at = at.now;
         }
-        if at.end >= last.end + BULK_BYTES {
+        let (growth, elapsed) = (at.end.saturating_sub(last.end), at.now.saturating_sub(last.now));
+        if growth >= BULK_BYTES + BURST_FACTOR * self.bytes_per_ms * elapsed {
             self.bulk_end = Some(at.end);
         }
+        self.bytes_per_ms = (self.bytes_per_ms * GROWTH_WINDOW_MS + growth) / (GROWTH_WINDOW_MS + elapsed);
         if self.committed < last.end {
             self.slow_at = at.now;
         }

@@ -333,6 +333,32 @@ fn replicas_that_take_long_to_store_large_operations_are_no_reason_to_hand_over(
 }
 
 #[test]
+fn late_replicas_are_noticed_under_a_steady_load_of_any_size() -> Verdict {
+    for bytes_per_tick in [1_000, 10 * PROGRESS_BYTES] {
+        let mut model = Model::group(1, 3)?;
+        run(&mut model, 3_000, disks([2; 3]))?;
+        let (now, reign) = (model.now, model.servers[0].member.roster().expect("it leads").reign);
+        let replicas = [1, 2].map(|n| model.servers[n].member.stored().copy);
+        let leader = &mut model.servers[0].member;
+        let is_noticed = (1..400).any(|step| {
+            let at = Moment { now: now + 100 * step, end: PROGRESS_BYTES + step * bytes_per_tick };
+            leader.set_health(at.now, disks([2; 3])[0], false);
+            leader.tick(at);
+            for copy in replicas {
+                leader.health_reported(at.now, copy, disks([2; 3])[0]);
+                // Every three seconds, the acknowledgements pause for 0.8 s.
+                if step % 30 < 22 {
+                    leader.acknowledged(at, format!("{copy}/{reign}/{}", at.end).parse().unwrap(), true);
+                }
+            }
+            leader.impairment(at.now) == Some(Impairment::ReplicasLate)
+        });
+        assert!(is_noticed, "{bytes_per_tick} bytes per tick");
+    }
+    Ok(())
+}
+
+#[test]
 fn only_long_flushes_of_few_bytes_are_stalls() -> Verdict {
     for (bytes, expected) in [(1_000, Some(Impairment::Stalling)), (200 * PROGRESS_BYTES, None)] {
         let mut model = Model::group(1, 3)?;
