@@ -6,7 +6,7 @@
 //!      └──── a growing pause ◄── outbid ─────┘
 //! ```
 //!
-//! The pause grows fourfold with each lost round, so it soon outlasts a rival's round, however slowly the witnesses save their votes. A
+//! The pause grows with the number and the length of the lost rounds, so that a rival can finish although witnesses save slowly. A
 //! value is also decided once a majority shows it accepted in one ballot, whichever proposer's that was.
 //!
 //! The voters are the witnesses of the base. The first roster, and the first after the mode was off, has no such witnesses: it
@@ -24,7 +24,10 @@ use crate::witness::{Ballot, Record, Request, Step};
 const REPEAT_MS: u64 = 200;
 /// The shortest and the longest pause after the first lost round and the following ones. The first is usually lost to a proposer
 /// that has ended. Within those limits, a pause takes twice as long as the lost round.
-const PAUSES_MS: [(u64, u64); 4] = [(0, 0), (900, 4_500), (4_500, 18_900), (18_900, 18_900)];
+///
+/// A round can be lost quickly at a fast witness while the rival waits for a slow one, so there has to be a shortest pause. It stays
+/// under half of a candidacy, because the rival may have died.
+const PAUSES_MS: [(u64, u64); 3] = [(0, 0), (900, 4_500), (4_500, 18_900)];
 /// The random part that is added to each.
 const JITTER_MS: u64 = 300;
 
@@ -158,5 +161,28 @@ impl Proposer {
     fn begin(&mut self, phase: Phase, due: u64) {
         (self.phase, self.due) = (phase, due);
         self.votes.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::witness::Witnesses;
+
+    #[test]
+    fn quick_lost_rounds_never_cost_a_pause_as_long_as_a_candidacy() {
+        let (mut random, mut now) = (Random::new(1), 0);
+        let (mut proposer, mut witness) = (Proposer::new(None, None, &mut random), Witnesses::new(1));
+        for lost in 1..=8 {
+            let since = now;
+            while proposer.poll(now).is_none() {
+                now += 100;
+            }
+            assert!(now - since < 5_000, "{} ms before round {lost}", now - since);
+            let step = Step::Prepare(Ballot { round: 10 * lost, proposer: 0 });
+            let record = witness.answer("shop", Some(&Request { base: None, step }));
+            assert!(record.promised > proposer.ballot);
+            proposer.hear(now, "a", record, 3, &mut random);
+        }
     }
 }
