@@ -36,7 +36,7 @@ use crate::{Answer, Decision, Member, Own, Reason, Report, State, Status, Step, 
 /// How long a member may be silent.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a connection is reused. A failover needs new ones, which a certificate or a firewall may prevent.
-const RECONNECT: Duration = Duration::from_secs(60);
+const RECONNECT: Duration = Duration::from_secs(10);
 /// How often a standby announces itself.
 const ANNOUNCE_MS: u64 = 3_000;
 /// A reason, or the state `joining`, is logged once it has lasted so long. Most are over sooner.
