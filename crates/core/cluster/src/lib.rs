@@ -43,6 +43,7 @@ mod replica_migration;
 mod resign;
 mod role;
 mod seek;
+mod sightings;
 mod slot_commands;
 mod slots;
 mod source;

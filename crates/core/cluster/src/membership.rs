@@ -230,6 +230,9 @@ impl Cluster {
         let reported = self.count_reports(key, t.now) > 0;
         let address = self.gossiped_address(entry);
         let node = &mut self.nodes[key];
+        if !down && entry.ping_sent == 0 {
+            node.sightings.add(t.now, node.data_received, self.config.timeout_ms());
+        }
         if !down && node.is_normal() && node.ping_sent == 0 && !reported {
             // Somebody has had an answer from it more recently than we: no need to ask now.
             let heard = self.wall.timer(newtypes::UnixMillis(i64::from(entry.pong_received) * 1000));

@@ -76,6 +76,7 @@ pub(crate) struct Node {
     pub inbound_lost: i64,
     /// Who says that it cannot be reached, and when that was last said.
     pub reports: BTreeMap<Key, i64>,
+    pub sightings: crate::sightings::Sightings,
 }
 
 /// Where a node is. Port 0 and an empty address: not known, or not there.
@@ -142,6 +143,7 @@ impl Node {
             connect_tried: 0,
             inbound_lost: now,
             reports: BTreeMap::new(),
+            sightings: Default::default(),
         }
     }
 

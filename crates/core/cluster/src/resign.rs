@@ -6,7 +6,7 @@
 use crate::action::Outbox;
 use crate::cluster::Cluster;
 use crate::codec::Flags;
-use crate::node::Key;
+use crate::node::{Key, Node};
 use crate::turn::Now;
 
 impl Cluster {
@@ -22,16 +22,20 @@ impl Cluster {
 
     /// Whether a replica could commit with `copies` copies where this primary cannot. That needs nodes which the others still reach and
     /// this one does not: its replicas, or its witnesses.
-    pub fn has_better_connected_replica(&self, copies: usize, lacks_witnesses: bool) -> bool {
-        let running = || self.nodes.myself().replicas.iter().filter(|key| !self.nodes[**key].is(Flags::FAIL));
-        let is_successor = |key: &Key| {
-            let is_unreached = self.nodes[*key].is(Flags::PFAIL);
-            let is_better = if is_unreached { running().count() >= copies } else { lacks_witnesses };
-            is_better && !self.nodes[*key].is(Flags::NOFAILOVER) && !self.is_outside_roster(*key)
-        };
-        // An announcement that reaches no node now would arrive when the network has healed.
-        let is_heard = self.nodes.iter().any(|(_, node)| !node.is(Flags::MYSELF | Flags::FAIL | Flags::PFAIL));
-        is_heard && self.nodes.iter().any(|(_, node)| node.is(Flags::PFAIL)) && running().any(is_successor)
+    pub fn has_better_connected_replica(&self, now: Now, copies: usize, lacks_witnesses: bool) -> bool {
+        let is_hidden =
+            |node: &Node| node.is(Flags::PFAIL) && node.sightings.last_for(now.timer(), self.config.timeout_ms());
+        let is_reached = |node: &Node| !node.is(Flags::FAIL | Flags::PFAIL);
+        let replicas = || self.nodes.myself().replicas.iter().map(|key| (*key, &self.nodes[*key]));
+        let reached = replicas().filter(|(_, node)| is_reached(node)).count();
+        let hidden = replicas().filter(|(_, node)| is_hidden(node)).count();
+        // With its witnesses and enough replicas, it waits only for a full sync, which a failover would restart.
+        let hidden_can_commit = reached + hidden >= copies && (lacks_witnesses || 1 + reached < copies);
+        let reached_can_commit = lacks_witnesses && self.nodes.iter().any(|(_, node)| is_hidden(node));
+        replicas().any(|(key, node)| {
+            let is_better = is_hidden(node) && hidden_can_commit || is_reached(node) && reached_can_commit;
+            is_better && !node.is(Flags::NOFAILOVER) && !self.is_outside_roster(key)
+        })
     }
 
     /// Announces this primary's failure. Without a roster, the caller must hold writes for three node timeouts from then on: two until

@@ -81,7 +81,7 @@ impl ImpairmentCron {
             return;
         };
         if self.resigned_at.is_none_or(|at| now >= at + ANNOUNCE_MS)
-            && node.ask(|machine| machine.has_better_connected_replica(copies, lacks_witnesses))
+            && node.ask(|machine| machine.has_better_connected_replica(node.now(), copies, lacks_witnesses))
         {
             node.with(|machine, out| machine.resign(node.now(), out));
             if self.resigned_at.replace(now).is_none() {
