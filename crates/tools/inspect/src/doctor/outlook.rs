@@ -20,6 +20,9 @@ pub fn outlook(picture: &Picture) -> Option<String> {
         points.insert(0, format!("zone {}", shown(zone)));
     }
     Some(match points.split_last() {
+        None if !group.are_hosts_checked => {
+            "Whether the group survives the loss of a zone or host is unknown.".to_owned()
+        }
         None if zones.contains("") => {
             "The group survives the loss of any one host. To check zones, set availability-zone on each member."
                 .to_owned()
@@ -33,6 +36,7 @@ pub fn outlook(picture: &Picture) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use client::Address;
+    use discovery::Fields;
 
     use super::*;
     use crate::access::Failure;
@@ -40,7 +44,11 @@ mod tests {
     use crate::picture::Server;
 
     fn in_zones(zones: [&str; 3]) -> Picture {
-        let server = |(host, zone)| member(host, &format!("availability_zone:{zone}"));
+        let server = |(host, zone)| Server {
+            users: vec!["user default on nopass ~* &* +@all".to_owned()],
+            config: Fields::of_lines("maxmemory:0"),
+            ..member(host, &format!("availability_zone:{zone}"))
+        };
         Picture { servers: ["a", "b", "c"].into_iter().zip(zones).map(server).collect(), ..Picture::default() }
     }
 
@@ -55,6 +63,16 @@ mod tests {
         ] {
             let text = outlook(&in_zones(zones)).unwrap();
             assert!(text.contains(expected), "{zones:?}: {text}");
+        }
+    }
+
+    #[test]
+    fn survival_is_unknown_if_a_replica_could_not_be_compared() {
+        for zones in [["x", "y", "z"], ["x", "y", ""]] {
+            let mut picture = in_zones(zones);
+            picture.servers[1].users.clear();
+            let text = outlook(&picture).unwrap();
+            assert!(text.contains("is unknown"), "{zones:?}: {text}");
         }
     }
 

@@ -23,6 +23,8 @@ pub struct Group<'p> {
     pub shards: Vec<Shard<'p>>,
     /// What could not be found out, for the report.
     pub unknowns: Vec<String>,
+    /// Nothing is unknown, except perhaps zones.
+    pub are_hosts_checked: bool,
 }
 
 /// What authorizes a failover.
@@ -138,7 +140,7 @@ impl<'p> Group<'p> {
     }
 
     fn new(failover: Failover<'p>, shards: Vec<Shard<'p>>, has_zones: bool) -> Group<'p> {
-        let mut group = Group { failover, shards, unknowns: Vec::new() };
+        let mut group = Group { failover, shards, unknowns: Vec::new(), are_hosts_checked: false };
         let primaries = |condition: fn(&Shard<'_>) -> bool| {
             group.shards.iter().filter(|shard| condition(shard)).map(|shard| shard.primary.name()).collect()
         };
@@ -167,6 +169,8 @@ impl<'p> Group<'p> {
             ),
             ("the loss of a zone, because these have no known availability-zone", zoneless.map(Member::name).collect()),
         ];
+        let [of_hosts @ .., _zones] = &unknowns;
+        group.are_hosts_checked = of_hosts.iter().all(|(_, names)| names.is_empty());
         let unknowns = unknowns.into_iter().filter(|(_, names)| !names.is_empty());
         group.unknowns = unknowns.map(|(what, names)| format!("{what}: {}", listed(&names))).collect();
         group
