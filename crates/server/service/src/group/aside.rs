@@ -10,7 +10,9 @@ use platform::disk::{self, Disk, DiskError};
 pub(super) const DIRECTORY: &str = "damaged-files";
 /// The same for the last copy that could not cut its log.
 pub(crate) const DIVERGED: &str = "diverged-files";
-/// It is in the first while files are being moved, so that a second attempt keeps those of the first.
+/// Has a line for each set of kept files that may hold the only copy of acknowledged writes.
+const RECORD: &str = "lost-writes.txt";
+/// It is in [`DIRECTORY`] while files are being moved, so that a second attempt keeps those of the first.
 const UNFINISHED: &str = "unfinished";
 const MAX_BYTES: u64 = 1 << 30;
 /// The full sync needs room, so the files take at most this fraction of the free space.
@@ -61,6 +63,7 @@ fn keep_within(
     // That file is overwritten in place.
     let position = aof::Names::new(&config.aof.appendfilename).position();
     paths.retain(|path| !path.ends_with(disk::path(&position)));
+    let directory = &vacant(disk, directory)?;
     disk.list(directory)?.iter().for_each(|path| disk.remove(path));
     disk.make_folder(directory)?;
     let mut text = format!("The data files are kept in {}", disk::path(&config.general.dir).join(directory).display());
@@ -71,6 +74,28 @@ fn keep_within(
         }
     }
     disk.sync_folder(directory).map(|()| text)
+}
+
+/// The lines of a directory's record of lost writes.
+pub(crate) fn losses(disk: &dyn Disk, directory: &Path) -> Result<String, DiskError> {
+    Ok(String::from_utf8_lossy(&disk.read(&directory.join(RECORD))?.unwrap_or_default()).into_owned())
+}
+
+/// Where the next files go. Recorded ones are never replaced, so after one loss that is the subdirectory `2`, and so on.
+pub(crate) fn vacant(disk: &dyn Disk, directory: &Path) -> Result<PathBuf, DiskError> {
+    Ok(match losses(disk, directory)?.lines().count() {
+        0 => directory.to_owned(),
+        count => directory.join((count + 1).to_string()),
+    })
+}
+
+/// Protects the files that were last kept in [`DIVERGED`], until the operator deletes the record.
+pub(crate) fn record_loss(disk: &dyn Disk, line: &str) -> Result<(), DiskError> {
+    let directory = Path::new(DIVERGED);
+    let earlier = losses(disk, directory)?;
+    let lines = earlier.lines().filter(|it| *it != line).chain([line]);
+    let text = String::from_iter(lines.map(|line| format!("{line}\n")));
+    disk.replace(&directory.join(RECORD), text.as_bytes())
 }
 
 /// Moves the files that exist, in this order. Returns those that were deleted instead, which are the largest.

@@ -225,25 +225,32 @@ fn refusal(server: &Server, fork: u64, cut: Option<&Cut>) -> Option<FullSyncReas
 /// A full sync is about to discard the log after the fork. It goes ahead even if nothing can be kept, because the
 /// leader may need this copy to commit.
 fn keep_files(server: &Server, config: &Config, reason: FullSyncReason, fork: u64, cut: Option<&Cut>) {
-    // Uncommitted writes must not displace acknowledged ones that an earlier full sync has kept.
-    let record = Path::new(node::server::files::Files::LOST_WRITES);
-    let has_room = server.persistence.aof.is_on() && server.disk.len(record).is_none();
+    let (disk, diverged) = (&*server.disk, Path::new(aside::DIVERGED));
     let (writes, keeps_all) = match reason {
         FullSyncReason::BelowCommit => ("writes that may have been acknowledged", true),
         _ if cut.is_some_and(|cut| !cut.surplus.has_writes) => return,
-        _ => ("any uncommitted writes", has_room && reason == FullSyncReason::BelowBase),
+        _ => ("any uncommitted writes", server.persistence.aof.is_on() && reason == FullSyncReason::BelowBase),
     };
     let mut text =
         format!("Durability: the primary lacks this copy's log after offset {fork}, so a full sync discards {writes}");
-    let files = keeps_all.then(|| aside::keep(&*server.disk, config, aside::DIVERGED));
+    let position = format!(". This copy ends at offset {} of {}", server.journal.end().0, server.journal.history().id);
+    // Each attempt to sync comes here.
+    if aside::losses(disk, diverged).is_ok_and(|losses| losses.contains(&position)) {
+        return server.host.log(LogLevel::Warning, &format!("{text}. Its files are in {} already", aside::DIVERGED));
+    }
+    let files = keeps_all.then(|| aside::keep(disk, config, aside::DIVERGED));
+    if matches!(files, Some(Ok(_))) {
+        text += &position;
+    }
     // Beside those files, the next ordinary cut does not replace it.
-    let directory = if matches!(files, Some(Ok(_))) { aside::DIVERGED } else { "" };
-    for kept in cut.map(|cut| cut.keep(&*server.disk, config, directory)).into_iter().chain(files) {
+    let directory =
+        matches!(files, Some(Ok(_))).then(|| aside::vacant(disk, diverged).ok()).flatten().unwrap_or_default();
+    for kept in cut.map(|cut| cut.keep(disk, config, &directory.to_string_lossy())).into_iter().chain(files) {
         text += ". ";
         text += &kept.unwrap_or_else(|error| format!("Cannot write {}: {error}", error.path.display()));
     }
     if reason == FullSyncReason::BelowCommit
-        && let Err(error) = server.disk.replace(record, format!("{text}\n").as_bytes())
+        && let Err(error) = aside::record_loss(disk, &text)
     {
         text += &format!(". Cannot write {}: {error}", error.path.display());
     }

@@ -102,6 +102,28 @@ fn a_copy_keeps_its_files_when_force_has_given_up_its_writes() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
+fn files_with_lost_writes_outlast_later_losses() {
+    e2e::rubellite_only!("groups");
+    let (mut group, [_, keeper, forced]) = group();
+    let losses = [("first", "diverged-files"), ("second", "diverged-files/2"), ("third", "diverged-files/3")];
+    for (write, _) in losses {
+        assert!(!group.servers[group.settle()].run(&format!("RPUSH list {write}-loss")).is_error());
+        group.servers.iter_mut().for_each(Server::kill);
+        fs::remove_dir_all(group.servers[forced].file("appendonlydir")).unwrap();
+        group.servers[forced].boot();
+        group.servers[forced].connect().expect("DURABILITY FORCE", "OK");
+        (0..3).filter(|n| *n != forced).for_each(|n| group.servers[n].boot());
+        group.servers[group.settle()].connect().expect("CONFIG SET durability-min-copies 3", "OK");
+    }
+    for (write, directory) in losses {
+        assert!(aof(&group.servers[keeper], directory).contains(&format!("{write}-loss")), "{directory}");
+    }
+    let record = fs::read_to_string(group.servers[keeper].file("diverged-files/lost-writes.txt")).unwrap();
+    assert_eq!(record.lines().count(), 3, "{record}");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_copy_keeps_its_files_when_the_forced_server_shares_no_history_with_it() {
     e2e::rubellite_only!("groups");
     let (mut group, [primary, other, forced]) = group();
