@@ -16,7 +16,6 @@ mod verdict;
 pub use checks::{Finding, Gravity, Remedy};
 pub use outlook::outlook;
 pub use repeat::{Glance, repeat};
-pub use survival::cluster::cluster_outlook;
 pub use verdict::Verdict;
 
 use crate::options::Request;

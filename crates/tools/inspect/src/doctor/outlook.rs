@@ -1,36 +1,52 @@
-//! One sentence for `doctor` and `status`: would the loss of one zone or host stop a group?
+//! One sentence for `doctor` and `status`: would the loss of one zone or host stop a group or a cluster?
 
 use std::collections::BTreeSet;
 
-use super::survival::group::Group;
+use placement::Domain;
+
+use super::survival::cluster::why_primaries_vote;
+use super::survival::group::{Failover, Group};
 use super::survival::single_points_of_failure;
 use crate::picture::Picture;
 use crate::text::shown;
 
-/// `None` for other deployments, and for a group without a primary that commits.
+/// `None` for other deployments, for a cluster with a primary that is down, and for a group without one that commits.
 pub fn outlook(picture: &Picture) -> Option<String> {
-    let groups = Group::all(picture);
+    let mut groups = Group::all(picture);
+    groups.retain(|group| !group.shards.is_empty());
     let [group] = &groups[..] else { return None };
-    group.shards[0].primary.server.filter(|it| it.is_member() && it.info.is("durability_state", "leading"))?;
-    let running = || group.members().filter(|member| !member.is_down);
-    let zones = BTreeSet::from_iter(running().map(|member| member.server.map_or("", |it| it.info.zone())));
-    let mut points = Vec::from_iter(single_points_of_failure(&groups).iter().map(|it| shown(&it.to_string())));
-    // The findings leave out a zone that has all members.
-    if let (Some(zone), 1) = (zones.first().filter(|zone| !zone.is_empty()), zones.len()) {
-        points.insert(0, format!("zone {}", shown(zone)));
+    let is_cluster = matches!(group.failover, Failover::Cluster);
+    let (whole, part, is_checked) = if is_cluster {
+        group.shards.iter().all(|shard| !shard.primary.is_down).then_some((
+            "cluster",
+            "node",
+            group.unknowns.is_empty(),
+        ))?
+    } else {
+        group.shards[0].primary.server.filter(|it| it.is_member() && it.info.is("durability_state", "leading"))?;
+        ("group", "member", group.are_hosts_checked)
+    };
+    let running = group.members().filter(|member| !member.is_down);
+    let zones = BTreeSet::from_iter(running.map(|member| member.server.map_or("", |it| it.info.zone())));
+    // A host that is a whole zone is named once.
+    let is_listed = |domain: &Domain<'_>| matches!(domain, Domain::Zone(_)) || group.twin(*domain).is_none();
+    let points = single_points_of_failure(&groups).into_iter().filter(is_listed);
+    let mut points = Vec::from_iter(points.map(|domain| shown(&domain.to_string())));
+    // The findings leave out a zone that has all servers.
+    let only_zone = zones.first().filter(|zone| zones.len() == 1 && !zone.is_empty());
+    if let Some(zone) = only_zone.map(|zone| format!("zone {}", shown(zone))).filter(|it| !points.contains(it)) {
+        points.insert(0, zone);
     }
-    Some(match points.split_last() {
-        None if !group.are_hosts_checked => {
-            "Whether the group survives the loss of a zone or host is unknown.".to_owned()
-        }
-        None if zones.contains("") => {
-            "The group survives the loss of any one host. To check zones, set availability-zone on each member."
-                .to_owned()
-        }
-        None => "The group survives the loss of any one zone or host.".to_owned(),
-        Some((only, [])) => format!("The loss of {only} would stop the group."),
-        Some((last, others)) => format!("The loss of {} or {last} would stop the group.", others.join(", ")),
-    })
+    let sentence = match points.split_last() {
+        None if !is_checked => format!("Whether the {whole} survives the loss of a zone or host is unknown."),
+        None if zones.contains("") => format!(
+            "The {whole} survives the loss of any one host. To check zones, set availability-zone on each {part}."
+        ),
+        None => format!("The {whole} survives the loss of any one zone or host."),
+        Some((only, [])) => format!("The loss of {only} would stop the {whole}."),
+        Some((last, others)) => format!("The loss of {} or {last} would stop the {whole}.", others.join(", ")),
+    };
+    Some(why_primaries_vote(picture.data()).into_iter().fold(sentence, |sentence, why| format!("{sentence} {why}")))
 }
 
 #[cfg(test)]

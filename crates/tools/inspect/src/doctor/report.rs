@@ -46,7 +46,6 @@ pub fn text(verdict: &Verdict) -> String {
         out.push_str("\nNot checked:\n");
         unseen.iter().for_each(|line| wrap(&mut out, line));
     }
-    out.extend(verdict.cluster_outlook().map(|outlook| format!("\n{outlook}\n")));
     out.push_str(&end(verdict));
     out
 }

@@ -54,12 +54,6 @@ impl Verdict {
         self.sites.iter().filter(|site| !site.name.is_empty())
     }
 
-    /// Whether a cluster would survive the loss of any one zone or host. The findings say so for each of several sites.
-    pub fn cluster_outlook(&self) -> Option<String> {
-        let [site] = &self.sites[..] else { return None };
-        survival::cluster::cluster_outlook(&site.picture)
-    }
-
     pub fn servers(&self) -> impl Iterator<Item = &Server> {
         self.sites.iter().flat_map(|site| &site.picture.servers)
     }
@@ -69,9 +63,10 @@ impl Verdict {
         self.sites.iter().map(|site| site.picture.left_out).sum()
     }
 
-    /// Whether a group would survive the loss of a zone or host.
+    /// Whether the deployment would survive the loss of a zone or host. The findings say so for each of several sites.
     pub fn outlook(&self) -> Option<String> {
-        super::outlook(&self.sites.first()?.picture)
+        let [site] = &self.sites[..] else { return None };
+        super::outlook(&site.picture)
     }
 
     /// The verdict as one sentence.

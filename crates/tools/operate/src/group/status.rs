@@ -40,7 +40,6 @@ pub fn run(request: &Request) -> Result<()> {
     screen::print(&screen::table(&rows))?;
     layout.iter().try_for_each(|layout| layout.warn_of_stale().and_then(|()| layout.warn_of_weak_settings()))?;
     inspect::doctor::outlook(&picture).iter().try_for_each(|text| say(text))?;
-    inspect::doctor::cluster_outlook(&picture).iter().try_for_each(|outlook| say(outlook))?;
 
     let troubled = rows[1..].iter().filter(|row| row[3] != "ok").count();
     match troubled {

@@ -375,7 +375,7 @@ fn named(text: &str, change: impl FnOnce(&mut [Server])) -> Picture {
 #[test]
 fn half_of_the_primaries_in_one_zone_are_a_risk_only_while_replicas_do_not_vote() {
     const LAYOUT: &str = "a/x b/y c/z | d/x e/y f/z | g/y h/z i/x | j/z k/x l/y";
-    let outlook = |picture: &Picture| survival::cluster::cluster_outlook(picture).unwrap();
+    let outlook = |picture: &Picture| crate::doctor::outlook(picture).unwrap();
     let upgraded = named(LAYOUT, |_| {});
     check(&upgraded, "", "", &[]);
     assert_eq!(outlook(&upgraded), "The cluster survives the loss of any one zone or host.");
@@ -386,7 +386,7 @@ fn half_of_the_primaries_in_one_zone_are_a_risk_only_while_replicas_do_not_vote(
     });
     let why = "Only the primaries vote, because of durability-min-copies 1 or an earlier release on e:7004.";
     check(&mixed, "majority-at-risk", "zone x", &[why]);
-    assert_eq!(outlook(&mixed), format!("Warning: the cluster would not survive the loss of zone x. {why}"));
+    assert_eq!(outlook(&mixed), format!("The loss of zone x would stop the cluster. {why}"));
 }
 
 #[test]
