@@ -79,6 +79,8 @@ pub(crate) struct Succession {
     chain: Vec<Vec<u8>>,
     /// When it answered the first pause of this check.
     paused_at: Option<Ms>,
+    /// Since when enough Sentinels have been reachable to replace this process, which was found stale.
+    replaceable_since: Option<Ms>,
     /// Its progress towards leading a durability roster.
     pub startup: roster::StartupWatch,
 }
@@ -104,6 +106,7 @@ impl Sentinel {
                 it.chain = group.chain.clone();
             }
             (it.verdict, it.since, it.saw_restart, it.paused_at) = (Verdict::Checking, now, it.seen.is_some(), None);
+            it.replaceable_since = None;
             self.ask_candidates(id, out);
         }
         self.judge_primary(id, out);
@@ -137,6 +140,9 @@ impl Sentinel {
         if verdict != before {
             self.change_verdict(id, verdict, reason, out);
         }
+        let is_replaceable = self.has_votes_to_replace(id) && self.successors_with_more(id).next().is_some();
+        let since = &mut self.group_mut(id).succession.replaceable_since;
+        *since = since.or((verdict == Verdict::Stale).then_some(now)).filter(|_| is_replaceable);
         let (group, paused_until) = (self.group(id), self.instance(primary).identity.paused_until);
         // Like a claim, a pause must not stop the writes for good if no failover succeeds.
         let may_renew = now - group.succession.since < FAILOVER_MS.max(group.failover_timeout);
@@ -235,7 +241,9 @@ impl Sentinel {
             false => !primary.data.has_roster,
         };
         // Clients avoid a primary that is marked down, so one that cannot be replaced must not stay so.
-        let is_futile = passed >= FAILOVER_MS && 1 + self.reachable_voters(id).count() < self.needed_votes(id);
+        let limit = group.failover_timeout.saturating_mul(2).saturating_add(FAILOVER_MS);
+        let is_futile = passed >= FAILOVER_MS && !self.has_votes_to_replace(id)
+            || it.replaceable_since.is_some_and(|since| self.now - since >= limit);
         let successor = self.successors_with_more(id).find(|(replica, _)| is_fresh(replica) && is_certain(replica));
         if let Some((replica, loss)) = successor.filter(|_| !is_futile || primary.data.has_roster) {
             let is_stopped =
@@ -263,6 +271,10 @@ impl Sentinel {
         let why = "has restarted, and its writes wait for a replica that may have more data: ";
         let remedy = primary.data.state.map_or("", |_| ". To end the wait, run REPLICAOF NO ONE on the primary");
         (Verdict::Awaiting, text!(why, replica.name, remedy))
+    }
+
+    fn has_votes_to_replace(&self, id: GroupId) -> bool {
+        1 + self.reachable_voters(id).count() >= self.needed_votes(id)
     }
 
     /// Whether a replica that is silent or loading may yet replace the primary, and still has time to.

@@ -147,6 +147,19 @@ fn an_empty_primary_is_paused_while_a_replica_is_silent_or_loading() {
 }
 
 #[test]
+fn sentinels_whose_promotions_keep_failing_give_the_primary_back() {
+    let mut it = with_data(FILE, 2);
+    it.server(2).stays_replica = true;
+    it.stop(1);
+    it.server(1).restart_empty();
+    for (span, is_down) in [(130_000, true), (40_000, false)] {
+        it.run(span);
+        let flags = [0, 1, 2].map(|node| it.field(node, "mymaster", "flags").is_some_and(|it| it.contains("down")));
+        assert_eq!(flags, [is_down; 3], "{}", it.story());
+    }
+}
+
+#[test]
 fn a_sentinel_that_cannot_fail_over_gives_the_primary_back_after_two_minutes() {
     let mut it = with_data(FILE, 2);
     (1..3).for_each(|node| it.crash(node));
