@@ -44,18 +44,56 @@ impl Keeper {
         }
         self.is_done = true;
         let outcome = match has_room {
+            true if !has_aof && !status.history.last_ok => {
+                "The files are not kept, because the save has failed".to_owned()
+            }
             true => aside::keep_all(&*server.disk, &config)
                 .unwrap_or_else(|error| format!("Cannot write {}: {error}", error.path.display())),
-            false => "The files are not kept, because the free space is less than twice the primary's data".to_owned(),
+            false => "The files are not kept, because the free space is less than twice the larger data set".to_owned(),
         };
         server.host.log(LogLevel::Warning, &log_text::replica::overwritten(&outcome));
         Ok(())
     }
 }
 
-/// Whether there is room for the primary's snapshot, and for the next one beside it.
+/// Whether there is room for a snapshot, and for the next one beside it. This replica's data count too: it may have to save them first,
+/// and a primary that has started empty soon grows to their size.
 fn has_room(server: &Server, info: &[u8]) -> bool {
     let used =
         fields(info).find(|(name, _)| *name == b"used_memory").and_then(|(_, it)| structures::number::parse_u64(it));
-    server.disk.space(Path::new(".")).is_none_or(|space| space.free / 2 >= used.unwrap_or(0))
+    let larger = used.unwrap_or(0).max(server.host.used_memory() as u64);
+    server.disk.space(Path::new(".")).is_none_or(|space| space.free / 2 >= larger)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::Node;
+
+    const SMALL_PRIMARY: &[u8] = b"used_memory:1000\r\n";
+
+    fn has_logged(node: &Node<'_>, text: &str) -> bool {
+        node.notes.log.lock().iter().any(|line| line.contains(text))
+    }
+
+    #[test]
+    fn a_replica_saves_nothing_that_would_fill_its_disk() {
+        let node = Node::start("save 3600 1");
+        node.set_other_memory(1_000_000);
+        node.disk.set_free_space(900_000);
+        assert_eq!(Keeper::default().keep_files(node.server, SMALL_PRIMARY), Ok(()));
+        assert!(has_logged(&node, "The files are not kept"));
+    }
+
+    #[test]
+    fn a_failed_save_is_reported_and_does_not_stop_the_sync() {
+        let (mut node, mut keeper) = (Node::start("save 3600 1"), Keeper::default());
+        node.disk.refuse_new_files();
+        assert!(keeper.keep_files(node.server, SMALL_PRIMARY).is_err());
+        let client = node.connect();
+        node.say(client, "BGSAVE");
+        crate::drive::snapshot::work(node.server, 1, node.server.persistence.jobs.take().expect("a save"));
+        assert_eq!(keeper.keep_files(node.server, SMALL_PRIMARY), Ok(()));
+        assert!(has_logged(&node, "The files are not kept") && !has_logged(&node, "are kept in"));
+    }
 }
