@@ -4,6 +4,7 @@ pub const RESTARTED: &str = "This primary has restarted and waits for its Sentin
 pub const STALLED: &str = "This primary was unresponsive and waits for its Sentinels to confirm its role";
 pub const REPLACED: &str = "A Sentinel names another server as the primary and will reconfigure this one";
 pub const PAUSED: &str = "A Sentinel has paused this restarted primary because a replica may have more data";
+pub const REFUSED: &str = "Replicas refuse to sync from this restarted primary and min-replicas-to-write is not met";
 pub const COMPARING: &str = "This primary has restarted and a replica may have more data";
 
 /// `replica` is the claimant's IP address and port.

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use authority::hello::Hello;
 use authority::monitored::Monitored;
-use journal::{History, ReplOffset};
+use journal::{ReplId, ReplOffset};
 use parking_lot::Mutex;
 use platform::{Host, LogLevel};
 use session::{ClientInfo, Flag};
@@ -67,6 +67,7 @@ impl Watched {
         let (false, Ok(hello)) = (from.is(Flag::Primary) || control.cluster.is_some(), Hello::parse(message)) else {
             return;
         };
+        from.set(Flag::SentHello, true);
         let laddr = from.laddr.map(|laddr| SocketAddr::new(laddr.ip().to_canonical(), laddr.port()));
         let route = from.addr.map(|addr| addr.ip().to_canonical()).zip(laddr);
         let (announced_host, announced_port) = control.config.announced_address();
@@ -95,9 +96,9 @@ pub(crate) fn file_name(control: &Control) -> Vec<u8> {
     }
 }
 
-/// Names the data of a log that ends at `end`, whichever unused IDs restarts have added.
-pub(crate) fn position(history: &History, end: ReplOffset) -> String {
-    format!("{} {end}", history.last_written(end))
+/// Where data files end, in the form of the record of a shutdown.
+pub(crate) fn position((id, end): (ReplId, ReplOffset)) -> String {
+    format!("{id} {end}")
 }
 
 /// Whether a client has the name that Sentinels give their connections.

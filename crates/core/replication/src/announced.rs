@@ -11,6 +11,9 @@ pub const NEWER_DATA: &[u8] = b"newer-data";
 /// The `REPLCONF capa` of a replica that refuses to sync without such a claim. Both let the primary's Sentinels find the replica.
 pub const SYNC_REFUSED: &[u8] = b"sync-refused";
 
+/// The `REPLCONF capa` that a primary answers with its `master_data_state`, for a replica that may not run `INFO`. Other servers reply `OK`.
+pub const DATA_STATE: &str = "data-state";
+
 /// The `REPLCONF capa` of a replica with `shared-config yes`.
 pub(crate) const SHARED_CONFIG: &[u8] = b"shared-config";
 

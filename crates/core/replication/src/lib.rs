@@ -33,7 +33,7 @@ pub mod stream;
 mod sync_guard;
 mod sync_reason;
 
-pub use announced::{Announced, NEWER_DATA, SYNC_REFUSED, Version, Wants};
+pub use announced::{Announced, DATA_STATE, NEWER_DATA, SYNC_REFUSED, Version, Wants};
 pub use resync::Resync;
 pub use screen::Screen;
 pub use shared::Replication;

@@ -82,6 +82,8 @@ pub enum Flag {
     MemberOnly = 1 << 26,
     /// Connected to the group port, directly or through another member.
     GroupPort = 1 << 27,
+    /// Has published a Sentinel's hello. That identifies a Sentinel that may not run `CLIENT SETNAME`.
+    SentHello = 1 << 30,
 }
 
 /// One client as others see it. Everything is an atomic or behind a small mutex, so that CLIENT LIST on one thread never

@@ -99,7 +99,7 @@ pub(crate) fn saved(server: &Server, good: bool, exit: Exit) -> bool {
         server.durability.begin_final_snapshot(None);
     }
     if good || exit.force {
-        leave(server, good);
+        leave(server);
         return true;
     }
     server.host.log(LogLevel::Warning, log_text::shutdown::CANNOT_SAVE);
@@ -279,14 +279,14 @@ fn last_look(server: &Server, control: &Control, wish: Wish) {
         server.host.log(LogLevel::Warning, log_text::shutdown::ELSEWHERE);
     }
     if control.loading || server.is_emptied() || wish.nosave || !(wish.save || points || elsewhere) {
-        return leave(server, false);
+        return leave(server);
     }
     server.host.log(LogLevel::Notice, log_text::shutdown::SAVING);
     set_stage(server, Stage::Save);
 }
 
 /// A clean exit. It is announced to Sentinels and cluster nodes, which would otherwise take it for a crash.
-fn leave(server: &Server, has_saved: bool) {
+fn leave(server: &Server) {
     // The last executor has no connections, and so no end of a turn to wait for.
     if let Some(by) = server.stats.counters.last().filter(|_| !server.is_sentinel()) {
         node::run::effects::hooks::publish(server, by, authority::hello::HELLO_CHANNEL, authority::hello::GOODBYE, 0);
@@ -296,13 +296,9 @@ fn leave(server: &Server, has_saved: bool) {
     }
     let _blocking = platform::event_loop::exempt(platform::event_loop::Exemption::Exit);
     server.write_files();
-    let control = server.control.load();
-    // The AOF records its position only once it is replicated.
-    let aof = &server.persistence.aof;
-    if !control.loading && if aof.is_on() { aof.replicates() } else { has_saved } {
-        node::replication::watched::shut_down(server, &control);
-    }
+    node::replication::watched::shut_down(server, &server.control.load());
     server.durability.shut_down(|end| {
+        let (aof, control) = (&server.persistence.aof, server.control.load());
         aof.check_files();
         let is_sound = aof.is_on() && aof.trouble(&control.config).is_none();
         is_sound && aof.flush(end, &control.config).is_ok() && aof.sync().is_ok() && aof.durable_offset() >= Some(end)

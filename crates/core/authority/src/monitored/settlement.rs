@@ -5,6 +5,9 @@
 //!          └─► edited ────┴─ REPLICAOF, CLUSTER BUMPEPOCH ─────────────────────────────────────────────────┘
 //! ```
 //!
+//! `min-replicas-to-write` can reject every write while the replicas refuse to sync. Such a primary settles once its Sentinels have
+//! confirmed it for two minutes, since no failover is coming then.
+//!
 //! A clean shutdown records where the data files end, and the next start compares that with what it has loaded. After a mismatch the
 //! record says [`EDITED`] until a client writes, so that a second restart does not undo a restore.
 
@@ -12,7 +15,7 @@ use std::collections::BTreeMap;
 
 use roster::weaken::{Rule, is_weak};
 
-use super::{CLAIM_MS, Monitored};
+use super::{CLAIM_MS, FAILOVER_MS, Monitored};
 use crate::compare::GRACE_MS;
 use crate::dataset::{DataState, Origin};
 
@@ -29,6 +32,10 @@ pub(super) struct Unsettled {
     first_write: Option<i64>,
     /// A claim has held the writes, which happens only once.
     was_claimed: bool,
+    /// Writes are rejected for lack of replicas, and some refuse to sync.
+    is_blocked: bool,
+    /// Since when Sentinels have named it the primary in that state.
+    blocked_since: Option<i64>,
 }
 
 impl Unsettled {
@@ -56,6 +63,8 @@ pub struct Activity {
     pub is_held: bool,
     /// It has a group or `durability replicated`.
     pub has_roster: bool,
+    /// `min-replicas-to-write` rejects its writes.
+    pub lacks_replicas: bool,
 }
 
 impl Monitored {
@@ -84,16 +93,19 @@ impl Monitored {
     }
 
     /// Settles this primary if that is due. Call it before anything that depends on [`Monitored::state`].
-    pub fn observe(&mut self, now: i64, Activity { has_written, is_held, has_roster }: Activity) {
+    pub fn observe(&mut self, now: i64, Activity { has_written, is_held, has_roster, lacks_replicas }: Activity) {
         self.memory.has_roster = has_roster;
         self.memory.left_at.take_if(|left_at| has_written && left_at == EDITED);
         self.refusers.retain(|_, (last, _)| now - *last < CLAIM_MS);
         let (is_young, is_held) = (self.is_young(now), is_held || self.claims.is_some());
         let Some(it) = &mut self.unsettled else { return };
+        it.is_blocked = lacks_replicas && !self.refusers.is_empty();
+        it.blocked_since = it.blocked_since.or(Some(now)).filter(|_| it.is_blocked && self.memory.is_monitored(now));
         if has_roster {
             self.unsettled.take_if(|_| !is_young);
-        } else if has_written
-            && (self.origin != Origin::Empty || now - *it.first_write.get_or_insert(now) >= GRACE_MS && !is_held)
+        } else if it.blocked_since.is_some_and(|since| now - since >= FAILOVER_MS) && !is_held
+            || has_written
+                && (self.origin != Origin::Empty || now - *it.first_write.get_or_insert(now) >= GRACE_MS && !is_held)
         {
             (self.unsettled, self.claims) = (None, None);
         }
@@ -127,9 +139,10 @@ impl Monitored {
         self.refusers.iter().map(|((ip, port), (_, claims))| (ip.as_str(), *port, *claims && self.claims.is_some()))
     }
 
-    /// Why writes wait, if they wait for a claim or for the Sentinels.
+    /// Why writes wait, if they wait for a claim, for the Sentinels or for replicas that refuse to sync.
     pub fn cause(&self) -> Option<String> {
         let claimant = self.refusers().find(|(.., claims)| *claims).map(|(ip, port, _)| (ip, port));
-        self.claims.map(|_| log_text::wait::claimed(claimant)).or(self.memory.cause().map(str::to_owned))
+        let blocked = self.unsettled.as_ref().filter(|it| it.is_blocked).map(|_| log_text::wait::REFUSED);
+        self.claims.map(|_| log_text::wait::claimed(claimant)).or(self.memory.cause().or(blocked).map(str::to_owned))
     }
 }

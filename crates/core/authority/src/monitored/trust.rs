@@ -190,10 +190,11 @@ impl Monitored {
         Err(Refusal { why, is_restart, claims: is_restart && may_claim })
     }
 
-    /// Whether a primary that forbids INFO may be asked for a sync now.
-    pub fn may_ask(&self, now: i64) -> Result<(), Refusal> {
+    /// Whether a primary that forbids INFO may be asked for a sync now. If no Sentinel is connected to end the refusal, those of that
+    /// primary have to find this replica.
+    pub fn may_ask(&self, now: i64, has_sentinel_client: bool) -> Result<(), Refusal> {
         let is_due = self.trust.refused.is_none_or(|last| now - last >= RETRY_MS);
-        if is_due { Ok(()) } else { Err(UNRELATED) }
+        if is_due { Ok(()) } else { Err(Refusal { is_restart: !has_sentinel_client, ..UNRELATED }) }
     }
 
     /// Judges a primary that forbids INFO by the position of its snapshot.
@@ -401,6 +402,6 @@ mod tests {
         let (mut replica, own) = replica();
         assert!(replica.judge_position(0, own, id("a"), ReplOffset(5_000)).is_ok());
         assert!(replica.judge_position(0, own, id("b"), ReplOffset(5_000)).is_err());
-        assert!(replica.may_ask(0).is_err());
+        assert!(replica.may_ask(0, true).is_err());
     }
 }

@@ -85,11 +85,17 @@ pub fn wait(server: &Server, control: &Control) -> Option<String> {
     cause.as_deref().or(other).map(|cause| log_text::wait::with_command(cause, control.cluster.is_some()))
 }
 
-/// This server exits with complete data files. A monitored primary records where they end, to recognise a restore at its next start.
+/// This server exits. A monitored primary records where its data files end, to recognise a restore at its next start.
 pub fn shut_down(server: &Server, control: &Control) {
-    if !control.is_replica() && !server.has_roster(control) && server.journal.is_awake() {
-        let position = position(&server.journal.history(), server.journal.end());
-        server.with_settlement(control, |monitored| monitored.shut_down(position));
+    let (aof, journal) = (&server.persistence.aof, &server.journal);
+    let end = match aof.is_on() {
+        // The AOF records its position only once it is replicated.
+        true => (aof.replicates() && journal.is_awake())
+            .then(|| (journal.history().last_written(journal.end()), journal.end())),
+        false => server.persistence.status().history.file_end,
+    };
+    if let Some(end) = end.filter(|_| !control.loading && !control.is_replica() && !server.has_roster(control)) {
+        server.with_settlement(control, |monitored| monitored.shut_down(position(end)));
         save_now(server, control);
     }
 }

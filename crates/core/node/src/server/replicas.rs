@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use authority::dataset::DataState;
 use authority::monitored::{Activity, Monitored, Start};
 use config::Config;
 use engine::operation::Sink;
@@ -148,23 +149,31 @@ impl Server {
         let (name, is_in_cluster) = (watched::file_name(control), control.cluster.is_some());
         let text = if is_in_cluster { None } else { self.disk.read(disk::path(&name)).ok().flatten() };
         let history = self.journal.history();
-        let position = history.second().map(|(_, loaded)| watched::position(&history, loaded)).unwrap_or_default();
         let (is_primary, file) = (!control.is_replica(), text.map(|text| (name, text)));
+        let loaded = history.second().map(|(_, end)| (history.last_written(end), end));
+        self.persistence.note_loaded_file(loaded.filter(|_| is_primary && !control.config.aof.appendonly));
+        let position = loaded.map(watched::position).unwrap_or_default();
         let start = Start { is_primary, is_in_cluster, has_keys, position, file };
         self.watched.with(|monitored| monitored.start(self.sentinel_time(), start))
     }
 
-    /// Whether a roster decides which copy is complete, in place of [`authority::dataset::DataState`].
+    /// Whether a roster decides which copy is complete, in place of [`DataState`].
     pub fn has_roster(&self, control: &Control) -> bool {
         self.durability.is_on() || control.config.group.list.is_some()
+    }
+
+    /// `master_data_state`, which only a primary without a roster has.
+    pub fn data_state(&self, control: &Control) -> Option<DataState> {
+        let has_state = !control.is_replica() && !control.loading && !self.has_roster(control);
+        has_state.then(|| self.with_settlement(control, |monitored| monitored.state()))
     }
 
     /// Like `watched.with`, after this primary has settled if that is due.
     pub fn with_settlement<R>(&self, control: &Control, step: impl FnOnce(&mut Monitored) -> R) -> R {
         let (is_held, has_roster) = (control.keeps_still(), self.has_roster(control));
         // The data offset begins when the files are loaded.
-        let activity =
-            Activity { has_written: !control.loading && self.data_offset.has_changed(), is_held, has_roster };
+        let has_written = !control.loading && self.data_offset.has_changed();
+        let activity = Activity { has_written, is_held, has_roster, lacks_replicas: self.too_few_replicas(control) };
         self.watched.with(|monitored| {
             monitored.observe(self.sentinel_time(), activity);
             step(monitored)

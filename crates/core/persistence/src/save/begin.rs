@@ -125,6 +125,7 @@ impl Persistence {
             target: target.clone(),
             since: data.seconds(),
             changes: data.changes,
+            end: self.journal.is_awake().then(|| (data.history.last_written(self.journal.end()), self.journal.end())),
             keys: export.keys(),
             spool: export.spool(),
             cancelled: cancelled.clone(),

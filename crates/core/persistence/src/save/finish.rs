@@ -41,6 +41,7 @@ impl Persistence {
             Target::SyncFile { keep, .. } => {
                 if *keep && result.is_ok() {
                     (state.history.last_save, state.history.last_ok) = (now, true);
+                    state.history.file_end = current.end;
                     self.count_saved(current.changes);
                 }
             }
@@ -72,7 +73,7 @@ impl Persistence {
         history.last_ok = result.is_ok() || is_reported && history.last_ok;
         match result {
             Ok(()) => {
-                history.last_save = now;
+                (history.last_save, history.file_end) = (now, current.end);
                 self.count_saved(current.changes);
                 state.complaint.ends();
                 self.platform.notice(log_text::snapshot::BACKGROUND_DONE);

@@ -25,6 +25,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use config::Config;
+use journal::{ReplId, ReplOffset};
 use log_text::Complaint;
 
 pub use self::error::{BeginError, SaveError};
@@ -87,6 +88,8 @@ pub struct History {
     pub last_copied: u64,
     /// The keys that the last snapshot file or AOF base lacked.
     pub missing: Missing,
+    /// Where the snapshot file ends, if that is known: the offset, and the replication ID under which its last byte was written.
+    pub file_end: Option<(ReplId, ReplOffset)>,
 }
 
 /// The progress of the running save.
@@ -146,6 +149,8 @@ struct Current {
     since: i64,
     /// The server's number of changes at the start.
     changes: u64,
+    /// See [`History::file_end`].
+    end: Option<(ReplId, ReplOffset)>,
     keys: u64,
     spool: Arc<Spool>,
     cancelled: Cancelled,
@@ -271,6 +276,11 @@ impl Persistence {
     pub fn is_rewriting(&self) -> bool {
         let state = self.saves.lock();
         state.has_rewrite(false) || state.rewrites.promised
+    }
+
+    /// The server has started from a snapshot file that ends here.
+    pub fn note_loaded_file(&self, end: Option<(ReplId, ReplOffset)>) {
+        self.saves.lock().history.file_end = end;
     }
 
     /// Writes the snapshot file as soon as nothing else runs.
@@ -400,7 +410,10 @@ mod tests {
         if is_cancelled {
             cancelled.set();
         }
-        State { current: Some(Current { target, since: 0, changes: 0, keys: 0, spool, cancelled }), ..State::default() }
+        State {
+            current: Some(Current { target, since: 0, changes: 0, end: None, keys: 0, spool, cancelled }),
+            ..State::default()
+        }
     }
 
     #[test]

@@ -90,7 +90,7 @@ impl Persistence {
     fn note_saved(&self, changes: u64) {
         self.count_saved(changes);
         let mut state = self.saves.lock();
-        (state.history.last_save, state.history.last_ok) = (self.seconds(), true);
+        (state.history.last_save, state.history.last_ok, state.history.file_end) = (self.seconds(), true, None);
         drop(state);
         self.platform.notice(log_text::snapshot::SAVED);
     }

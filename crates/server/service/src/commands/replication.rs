@@ -14,7 +14,7 @@ use node::run::Executor;
 use node::run::admission::login;
 use node::server::{LogLevel, Server};
 use platform::replication_id;
-use replication::{LinkStage, NEWER_DATA, Replica, Resync, SYNC_REFUSED, Version, Wants};
+use replication::{DATA_STATE, LinkStage, NEWER_DATA, Replica, Resync, SYNC_REFUSED, Version, Wants};
 use resp::error::{self, Error};
 use roster::Ack;
 use session::{Flag, Mailbox, Message, Wait};
@@ -67,6 +67,14 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
         } else {
             shared::serve_question(call, state)
         };
+    }
+    if args.len() == 3
+        && args.at(1).eq_ignore_ascii_case(b"capa")
+        && args.at(2) == DATA_STATE.as_bytes()
+        && let Some(state) = server.data_state(&call.executor.control())
+    {
+        call.client.out.status(state.name());
+        return Ok(());
     }
     let mut announced = server.replication.with(|state| state.announced(client));
     for i in (1..args.len()).step_by(2) {

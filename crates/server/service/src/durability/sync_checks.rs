@@ -9,13 +9,16 @@ use node::cluster_actions::standing;
 use node::control::Control;
 use node::server::Server;
 use replication::follower::LinkError;
-use replication::{Announced, NEWER_DATA};
+use replication::{Announced, DATA_STATE, NEWER_DATA};
 use resp::error::{self, Error};
 use session::ClientInfo;
 
-/// What a replica asks its primary before PSYNC. An ACL may forbid either.
-pub const PROBES: [&[&str]; 2] =
-    [&["CLUSTER", "MYID"], &["INFO", "server", "memory", "persistence", "replication", "keyspace"]];
+/// What a replica asks its primary before PSYNC. An ACL may forbid all but the first.
+pub const PROBES: [&[&str]; 3] = [
+    &["REPLCONF", "capa", DATA_STATE],
+    &["CLUSTER", "MYID"],
+    &["INFO", "server", "memory", "persistence", "replication", "keyspace"],
+];
 
 /// What the replies to [`PROBES`] leave to do before a full sync.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -31,10 +34,14 @@ pub enum Verified {
 ///
 /// `+FULLRESYNC` has the offset too, but may come seconds later, and meanwhile an empty primary accepts writes.
 pub fn verify_primary(server: &Server, replies: &[Option<Vec<u8>>], leads: bool) -> Result<Verified, LinkError> {
-    let (Some(node), [id, info]) = (&server.cluster, replies) else { return Ok(Verified::SoFar) };
+    let (Some(node), [state, id, info]) = (&server.cluster, replies) else { return Ok(Verified::SoFar) };
     let verdict = node.with(|machine, out| machine.verify_primary(node.now(), id.as_deref(), out));
     server.host.wake_control();
     verdict.map_err(|why| LinkError::Untrusted { why, notice: None })?;
+    if !leads && info.is_none() && state.as_deref() == Some(DataState::Settled.name().as_bytes()) {
+        let verdict = check_offset(server, u64::MAX, Precedence::Settled);
+        return verdict.map(|_| Verified::Fully).map_err(|why| LinkError::Untrusted { why, notice: None });
+    }
     let info = info.as_deref().unwrap_or_default();
     let primary = Dataset::parse(info);
     let has_line = |start: &[u8]| info.split(|byte| *byte == b'\n').any(|line| line.starts_with(start));

@@ -139,7 +139,7 @@ pub fn page(executor: &mut Executor<'_>, client: &session::ClientInfo, names: Ar
             })
     };
     // Small at first: what the page takes is part of the memory that it tells.
-    let is_for_sentinel = node::watched::is_sentinel(client);
+    let is_for_sentinel = node::watched::is_sentinel(client) || client.is(session::Flag::SentHello);
     let mut page = Page { server: executor.server, control: executor.control(), is_for_sentinel, text: String::new() };
     for section in SECTIONS.iter().filter(|section| asked(section) && is_there(page.server, section)) {
         if !page.text.is_empty() {

@@ -20,14 +20,12 @@ pub(super) fn write(page: &mut Page<'_>) {
     };
     let distrusts = server.watched.with(|monitored| monitored.distrusts_primary());
     server.replication.with(|state| state.info(&control.role, &control.config, now, end, distrusts, put));
-    let state = server.with_settlement(&control, |monitored| {
-        monitored.info(put);
-        monitored.state()
-    });
+    let state = server.data_state(&control);
+    server.watched.with(|monitored| monitored.info(put));
     if is_for_sentinel {
         list_refusers(server, put);
     }
-    if !control.is_replica() && !control.loading && !server.has_roster(&control) {
+    if let Some(state) = state {
         put("master_data_state", state.name().to_owned());
     }
     replication::backlog_info(&server.journal, server.persistence.spill.status(), &control.config, end, put);

@@ -114,7 +114,8 @@ impl Check {
                 Ok(())
             }
             (Check::Data { is_monitored: true, .. }, _) => {
-                server.watched.with(|monitored| monitored.may_ask(now)).map_err(refused)
+                let has_sentinel_client = server.has_sentinel_client();
+                server.watched.with(|monitored| monitored.may_ask(now, has_sentinel_client)).map_err(refused)
             }
             (Check::Cluster, _) => {
                 let verified = sync_checks::verify_primary(server, replies, false)?;

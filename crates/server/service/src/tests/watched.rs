@@ -146,6 +146,25 @@ fn a_sentinels_pause_keeps_an_empty_primary_unsettled_and_is_explained() {
 }
 
 #[test]
+fn a_refused_primary_that_lacks_replicas_settles_when_its_sentinels_have_had_their_time() {
+    let (mut node, sentinel, client) = started();
+    let replica = node.connect();
+    node.say(client, "CONFIG SET min-replicas-to-write 1");
+    for (is_monitored, seconds, state) in [(false, 200, "unsettled"), (true, 115, "unsettled"), (true, 10, "settled")] {
+        for _ in 0..2 * seconds {
+            if is_monitored {
+                hellos(&mut node, sentinel, 6379, 0);
+            }
+            node.say(replica, "REPLCONF listening-port 7001 capa sync-refused");
+            node.pass(500);
+        }
+        let info = node.say(client, "INFO replication");
+        assert!(info.contains(&format!("master_data_state:{state}\r\n")), "{info}");
+        assert_eq!(info.contains("serving_wait:Replicas refuse"), state == "unsettled", "{info}");
+    }
+}
+
+#[test]
 fn under_an_aof_a_write_is_acknowledged_after_its_offset_report() {
     let mut node = Node::start("appendonly yes");
     node.open_aof(false);

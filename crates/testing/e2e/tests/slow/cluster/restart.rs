@@ -41,14 +41,16 @@ fn a_primary_that_returns_empty_gets_its_data_from_its_replica() {
 
 #[test]
 fn a_late_replica_replaces_its_primary_only_before_the_first_write() {
-    for is_written in [false, true] {
+    for (is_written, rights) in [(false, "+@all"), (true, "+@all"), (true, "+psync +replconf +ping")] {
         let (mut primary, mut replica) = shard(&Program::ours(), &Program::ours());
+        replica.add_arguments(&["--primaryuser", "copier", "--primaryauth", "secret"]);
         primary.run("SAVE");
         write(&primary, &replica, &"long".repeat(1000));
         replica.shut_down("SAVE");
         primary.kill_and_restart();
         wait_until_up(&primary);
         primary.wait_for_info("serving_state", "open");
+        primary.connect().expect(&format!("ACL SETUSER copier on >secret {rights}"), "OK");
         if is_written {
             primary.connect().expect("SET new 1", "OK");
         }
