@@ -60,6 +60,8 @@ impl Chores {
 /// What the operator and the universe tell each other.
 #[derive(Default)]
 pub struct Bench {
+    /// When `CLUSTER FAILOVER` was last sent.
+    pub failover_at: Option<Micros>,
     /// The cluster is made, and all is well.
     pub formed: bool,
     /// The replicas have synced too, so chores may begin.
@@ -286,6 +288,7 @@ impl Operator {
         let to = *self.random.pick(&self.nodes);
         let forced = draw >= reshard + failover;
         hand.note(format!("asks {} to take over, forced: {forced}", to.0));
+        self.bench.borrow_mut().failover_at = Some(hand.now());
         let mut words = vec!["CLUSTER", "FAILOVER"];
         if forced {
             words.push("FORCE");

@@ -206,6 +206,9 @@ impl World<'_> {
 impl World<'_> {
     /// An administrator sends a command to a server, if that runs.
     pub(super) fn order(&mut self, pid: Pid, words: &[&str]) {
+        if let (Some(watch), ["CLUSTER", "FAILOVER", ..]) = (&self.cluster, words) {
+            watch.bench.borrow_mut().failover_at = Some(self.u.now);
+        }
         let process = &mut self.processes[pid.index()];
         if process.is_up()
             && let Some(server) = process.server_mut()

@@ -600,11 +600,14 @@ impl<'s> World<'s> {
 
     /// Returns false if a group has stopped, as it must, because its last complete copy is gone.
     fn converge(&mut self) -> Result<bool, String> {
-        let began = self.u.now;
-        while self.u.now < self.heal_limit(began) {
+        // The servers must agree in time. Only the spreading of primaries may wait for the end of an operator's hold.
+        let (began, mut has_agreed) = (self.u.now, false);
+        while self.u.now < self.heal_limit(if has_agreed { began.max(self.hold_end()) } else { began }) {
             // Out of step with the servers' ticks, just after which a heartbeat is always on its way.
             self.step(self.u.now + SLICE + SLICE / 14)?;
-            let Some(why) = self.roster_disagreement().or_else(|| self.disagreement()) else {
+            let why = self.roster_disagreement().or_else(|| self.disagreement());
+            has_agreed |= why.is_none();
+            let Some(why) = why.or_else(|| self.crowded_zone()) else {
                 self.healed_in = self.u.now - began;
                 return Ok(true);
             };
@@ -613,6 +616,9 @@ impl<'s> World<'s> {
                 return Ok(false);
             }
             self.u.trace.say(self.u.now, || format!("not yet: {why}"));
+        }
+        if let Some(why) = self.crowded_zone().filter(|_| has_agreed) {
+            return Err(format!("the primaries are not spread: {why}"));
         }
         let why = self.roster_disagreement().or_else(|| self.disagreement()).unwrap_or_default();
         Err(format!("no agreement {} ms after everything was healed: {why}", self.scenario.heal_ms))
@@ -634,7 +640,7 @@ impl<'s> World<'s> {
             return Some(why);
         }
         if self.cluster.is_some() {
-            return self.discord().or_else(|| self.crowded_zone());
+            return self.discord();
         }
         let primaries: Vec<Pid> = self.processes[..self.servers]
             .iter()

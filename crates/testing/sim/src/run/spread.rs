@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::World;
 use super::cluster::view_of;
+use crate::world::Micros;
 
 /// Whether one zone can be chosen for each shard so that no zone gets more primaries than its `room`.
 fn fits(shards: &[Vec<usize>], room: &[usize]) -> bool {
@@ -16,9 +17,15 @@ fn fits(shards: &[Vec<usize>], room: &[usize]) -> bool {
 }
 
 impl World<'_> {
+    /// Until when an operator's last `CLUSTER FAILOVER` stops the spreading: 20 node timeouts, and at least a minute.
+    pub(super) fn hold_end(&self) -> Micros {
+        let ordered_at = self.cluster.as_ref().and_then(|watch| watch.bench.borrow().failover_at);
+        ordered_at.map_or(0, |at| at + (20 * self.template.config.cluster.node_timeout).max(60_000) * 1000)
+    }
+
     /// Names a zone that has half of the primaries, although failovers could leave none that has.
     pub(super) fn crowded_zone(&self) -> Option<String> {
-        if !self.template.config.cluster.spread_primaries {
+        if self.cluster.is_none() || !self.template.config.cluster.spread_primaries {
             return None;
         }
         let (mut shards, mut primaries) = (BTreeMap::<_, Vec<usize>>::new(), vec![0; self.scenario.zones]);

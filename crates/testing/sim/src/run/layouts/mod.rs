@@ -74,7 +74,9 @@ impl World<'_> {
         }
         self.heal()?;
         self.check_layout()?;
-        self.await_no(|world| world.roster_disagreement().or_else(|| world.disagreement()))?;
+        self.await_no(|world| {
+            world.roster_disagreement().or_else(|| world.disagreement()).or_else(|| world.crowded_zone())
+        })?;
         self.complete_history()?;
         self.last_checks_of_cluster()
     }
