@@ -4,7 +4,8 @@
 //! is listed as finished or not at all cannot change the slot table that follows.
 //!
 //! A primary that has been replaced answers those too, and its successor may decide otherwise. So a named cluster goes on with
-//! `DBSIZE`, which a primary answers only while it leads its roster, and `ROLE`, which shows that it did not answer as a replica.
+//! `CLUSTER SYNCSLOTS LEADER`, which returns 1 only from a primary with its roster's read lease. It is a form of `SYNCSLOTS` because
+//! every user that can migrate slots has the right to that command.
 
 use newtypes::{Slot, SlotSet};
 use resp::value::Value;
@@ -13,7 +14,9 @@ use roster::weaken::{Rule, is_weak};
 use super::job::{Common, encode};
 use super::link::Link;
 use super::{JobName, JobState, Report};
+use crate::Now;
 use crate::cluster::Cluster;
+use crate::codec::header::NAMED;
 use crate::id::{Epoch, NodeId};
 use crate::node::Key;
 use crate::turn::Turn;
@@ -33,6 +36,7 @@ struct Attempt {
     link: Link,
     asked: NodeId,
     deadline: i64,
+    questions: &'static [&'static [&'static str]],
     replies: Vec<Value>,
 }
 
@@ -80,24 +84,29 @@ impl Inquiry {
     }
 }
 
-/// Whether the replies to `DBSIZE` and `ROLE` are a leader's. If an ACL or `rename-command` denies them, waiting would not help.
-fn is_from_leader(count: &Value, role: &Value) -> bool {
-    let is_denied = |reply: &Value| {
-        let error = reply.as_error().map(String::from_utf8_lossy);
-        error.is_some_and(|text| text.starts_with("NOPERM") || text.contains("unknown command"))
-    };
-    let is_primary = role.as_array().and_then(|words| words.first()?.as_str()) == Some("master");
-    (count.as_int().is_some() || is_denied(count)) && (is_primary || is_denied(role))
+impl Attempt {
+    fn send_questions(&self, t: &mut Turn<'_>) {
+        self.questions.iter().for_each(|words| self.link.send(t, encode(words)));
+    }
+}
+
+/// Whether this is the reply of 0.8.0 or Valkey to a form of `SYNCSLOTS` that they lack.
+fn is_unknown_form(reply: &Value) -> bool {
+    reply.as_error().is_some_and(|text| text == resp::error::common::SYNTAX.text())
 }
 
 impl Cluster {
-    fn questions(&self) -> &'static [&'static [&'static str]] {
-        const ALL: &[&[&str]] = &[&["CLUSTER", "GETSLOTMIGRATIONS"], &["CLUSTER", "NODES"], &["DBSIZE"], &["ROLE"]];
-        if self.config.is_named && !is_weak(Rule::Inquiry) { ALL } else { &ALL[..2] }
+    /// `CLUSTER SYNCSLOTS LEADER`: whether this is a primary that cannot have been replaced.
+    pub fn is_leader(&self, now: Now) -> bool {
+        self.nodes.myself().is_primary() && !self.lacks_read_lease(now.timer())
     }
 
-    fn send_questions(&self, t: &mut Turn<'_>, link: &Link) {
-        self.questions().iter().for_each(|words| link.send(t, encode(words)));
+    /// A node that is known to lack the last question is not asked it: Valkey would not reply while it pauses writes.
+    fn questions_for(&self, node: Key) -> &'static [&'static [&'static str]] {
+        const ALL: &[&[&str]] =
+            &[&["CLUSTER", "GETSLOTMIGRATIONS"], &["CLUSTER", "NODES"], &["CLUSTER", "SYNCSLOTS", "LEADER"]];
+        let may_know = self.nodes[node].features.is_none_or(|bits| bits & NAMED != 0);
+        if self.config.is_named && may_know && !is_weak(Rule::Inquiry) { ALL } else { &ALL[..2] }
     }
 
     /// The primary that now leads the shard of `peer`; `None` if the node was forgotten.
@@ -120,8 +129,8 @@ impl Cluster {
             Some(attempt) if attempt.asked != asked || t.now > attempt.deadline => inquiry.hang_up(t),
             None if t.now >= inquiry.next_attempt => {
                 let deadline = t.now + self.config.handshake_timeout_ms();
-                inquiry.attempt =
-                    Some(Attempt { link: self.open_link(t, primary), asked, deadline, replies: Vec::new() });
+                let (link, questions) = (self.open_link(t, primary), self.questions_for(primary));
+                inquiry.attempt = Some(Attempt { link, asked, deadline, questions, replies: Vec::new() });
             }
             _ => {}
         }
@@ -139,7 +148,7 @@ impl Cluster {
         match report {
             Report::Connected { link } if link == attempt.link.id => {
                 if !self.authenticate(t, &mut attempt.link) {
-                    self.send_questions(t, &attempt.link);
+                    attempt.send_questions(t);
                 }
                 return None;
             }
@@ -150,12 +159,12 @@ impl Cluster {
                         // After the last refusal, the replies to the questions say what is wrong.
                         if !is_refused || !self.authenticate(t, &mut attempt.link) {
                             attempt.link.awaits_login = false;
-                            self.send_questions(t, &attempt.link);
+                            attempt.send_questions(t);
                         }
                         return None;
                     }
                     attempt.replies.extend(replies.into_iter().filter(|reply| !reply.is_ok()));
-                    if attempt.replies.len() < self.questions().len() {
+                    if attempt.replies.len() < attempt.questions.len() {
                         return None;
                     }
                 }
@@ -163,10 +172,10 @@ impl Cluster {
             Report::Closed { link, .. } if link == attempt.link.id => {}
             _ => return None,
         }
-        let (asked, replies) = (attempt.asked, std::mem::take(&mut attempt.replies));
+        let (asked, count, replies) = (attempt.asked, attempt.questions.len(), std::mem::take(&mut attempt.replies));
         let is_late = t.now > attempt.deadline;
         inquiry.hang_up(t);
-        if let Some(error) = replies.iter().find_map(Value::as_error)
+        if let Some(error) = replies.iter().filter(|reply| !is_unknown_form(reply)).find_map(Value::as_error)
             && !std::mem::replace(&mut inquiry.has_warned, true)
         {
             t.warning(|| {
@@ -178,8 +187,8 @@ impl Cluster {
             });
         }
         let (jobs, nodes) = match &replies[..] {
-            [jobs, nodes] if self.questions().len() == 2 => (jobs, nodes),
-            [jobs, nodes, count, role] if is_from_leader(count, role) => (jobs, nodes),
+            [jobs, nodes] if count == 2 => (jobs, nodes),
+            [jobs, nodes, leads] if leads.as_int() == Some(1) || is_unknown_form(leads) => (jobs, nodes),
             _ => return None,
         };
         let primaries: Vec<Primary> = nodes.as_str()?.lines().filter_map(parse_primary).collect();

@@ -235,9 +235,9 @@ impl Net {
             (_, [b"AUTH", b"unknown", _]) => reply.raw(b"-WRONGPASS\r\n"),
             (_, [b"AUTH", ..]) => reply.ok(),
             (_, [b"SET", slot, value]) => self.nodes[at].server.apply(Entry::Write(number(slot) as u16, number(value))),
-            (_, [b"DBSIZE"]) if self.nodes[at].is_replaced => reply.raw(b"-MASTERDOWN\r\n"),
-            (_, [b"DBSIZE"]) => reply.raw(b":1\r\n"),
-            (_, [b"ROLE"]) => reply.raw(&command(&[if self.is_primary(at) { "master" } else { "slave" }])),
+            // The user has only the documented rights.
+            (_, [name, ..]) if *name != b"CLUSTER" => reply.raw(b"-NOPERM\r\n"),
+            (_, [_, _, b"LEADER"]) => reply.integer(i64::from(self.nodes[at].cluster.is_leader(self.clocks()))),
             (_, [_, b"NODES"]) => reply.bulk(self.nodes[at].text().as_bytes()),
             (_, [_, b"GETSLOTMIGRATIONS"]) => {
                 let jobs = self.nodes[at].cluster.slot_migrations(self.nodes[at].cluster.view());
