@@ -113,7 +113,11 @@ impl Cluster {
         if node != Some(self.nodes.primary_of(self.nodes.me)) {
             // It may go back to where it came from.
             self.slots.taken.remove(&slot);
-            self.forget_receipts(&[slot].into_iter().collect());
+            let slots = [slot].into_iter().collect();
+            match what {
+                SetSlot::Migrating(_) | SetSlot::Stable => self.redeem_receipts(&slots),
+                SetSlot::Importing(_) | SetSlot::Node(_) => self.forget_receipts(&slots),
+            }
         }
         if let (Ok(true), Some(owner)) = (self.check_no_migration(slot, what), node) {
             self.settle_export(t, slot, owner);

@@ -329,3 +329,22 @@ fn the_claim_of_the_former_primary_ends_a_reopened_import() {
         !net.is_primary(1) && [0, 1, 2, 4].into_iter().all(|at| net.owner(at, SLOT) == Some(4))
     });
 }
+
+#[test]
+fn a_replica_keeps_a_received_slot_when_its_next_move_begins() {
+    assert_needs(Rule::ReopenedImport, || {
+        let (mut net, slot) = (named(3, 1), Slot::new(SLOT).unwrap());
+        migrate(&mut net, 0, 1, JobState::FailoverGranted);
+        // The replicas get the end of the import in the stream, but never their primary's claim.
+        net.reject_bus(1);
+        net.until(TIMEOUT, "the release", |net| net.owner(0, SLOT) == Some(1));
+        let what = SetSlot::Migrating(net.id(2));
+        for at in [4, 7] {
+            assert_eq!(net.owner(at, SLOT), Some(0));
+            net.ask(at, |cluster, now, out| cluster.set_slot(now, slot, what, &Data::default(), true, out)).unwrap();
+        }
+        let leader = successor(&mut net, 1);
+        net.run(5 * TIMEOUT);
+        [0, 2, 4, 7].into_iter().all(|at| net.owner(at, SLOT) == Some(leader)) && net.write(leader, SLOT) == Some(2)
+    });
+}

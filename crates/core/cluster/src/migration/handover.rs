@@ -9,6 +9,7 @@
 use std::fmt;
 
 use newtypes::{Slot, SlotSet};
+use roster::weaken::{Rule, is_weak};
 
 use super::export::Export;
 use super::import::Import;
@@ -114,7 +115,7 @@ impl Handovers {
 impl Cluster {
     pub(super) fn remember_grant(&mut self, grant: Handover) {
         if self.migrations.handovers.grant(grant.name).is_none() {
-            self.forget_receipts(grant.ranges.slots());
+            self.redeem_receipts(grant.ranges.slots());
             self.forget_grants(|older| overlap(older.ranges.slots(), grant.ranges.slots()));
             self.migrations.handovers.grants.push(grant);
             self.todo.save_surely();
@@ -173,6 +174,20 @@ impl Cluster {
         let handover = Handover { name, peer: source, peer_epoch: self.epoch_of_peer(source), ranges };
         self.migrations.handovers.receipts.push(Receipt { handover, was_owner: false, expires: None });
         self.todo.save();
+    }
+
+    /// Forgets the receipts of slots that this shard still owns, but may pass on. A replica that has not heard its primary's claim on
+    /// the bus has no other record of them, so it first assigns them to its primary. Otherwise it would be elected without them.
+    pub(crate) fn redeem_receipts(&mut self, slots: &SlotSet) {
+        if let Some(primary) = self.my_primary().filter(|_| self.config.is_named && !is_weak(Rule::ReopenedImport)) {
+            for slot in slots.iter() {
+                if self.slots.owner(slot).is_some_and(|owner| self.was_received_from(slot, owner)) {
+                    self.slots.give(&mut self.nodes, slot, primary);
+                    self.todo.save_and_judge();
+                }
+            }
+        }
+        self.forget_receipts(slots);
     }
 
     /// A command or a newer migration has decided about these slots.
