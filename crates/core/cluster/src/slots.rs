@@ -18,7 +18,7 @@
 use crate::action::Action;
 use crate::cluster::Cluster;
 use crate::id::{Epoch, NodeId};
-use crate::node::{Key, Nodes};
+use crate::node::{Key, Node, Nodes};
 use crate::taken::Taken;
 use crate::turn::Turn;
 use newtypes::{LogLevel, Slot, SlotSet};
@@ -178,6 +178,8 @@ struct Claim {
     from_my_shard: usize,
     /// Slots that came from other shards, for the log.
     moved: Vec<(Slot, Key)>,
+    /// A replaced primary claims a slot of this node under a greater epoch.
+    is_contested: bool,
 }
 
 impl Cluster {
@@ -196,6 +198,10 @@ impl Cluster {
             } else {
                 self.unclaim_slot(t, claimant, epoch, slot);
             }
+        }
+        if claim.is_contested && self.is_current_primary(t) {
+            // Only a greater epoch makes the claimant give up the slot, and then follow its successor.
+            self.bump(t);
         }
         self.log_moves(t, claimant, &claim.moved);
         self.follow_the_slots(t, claimant, epoch, claimed, mine, claim);
@@ -260,6 +266,10 @@ impl Cluster {
             }
             return;
         }
+        if self.is_stale_claim(slot, claimant) {
+            claim.is_contested |= owner == Some(me);
+            return;
+        }
         let is_reopened = !is_granted && self.reopen_import(t, slot, claimant);
         if let Some(owner) = owner.filter(|_| !is_reopened) {
             if !free && !self.nodes.same_shard(owner, claimant) {
@@ -298,6 +308,24 @@ impl Cluster {
         }
         self.slots.give(&mut self.nodes, slot, claimant);
         self.todo.save_and_judge();
+    }
+
+    /// Whether a replaced primary claims a slot that another shard owns and is not giving to it. Its epoch proves nothing: if it took
+    /// that while its bus was down, the slot's new owner has not outbid it.
+    fn is_stale_claim(&self, slot: Slot, claimant: Key) -> bool {
+        let former = &self.nodes[claimant];
+        let is_successor = |(key, node): (Key, &Node)| {
+            let is_later = node.config_epoch > former.config_epoch
+                || node.config_epoch == former.config_epoch && former.slot_count == 0;
+            is_later && node.owns_slots() && self.nodes.same_shard(key, claimant)
+        };
+        self.config.is_named
+            && !self.slots.is_free(slot)
+            && self.slots.owner(slot).is_some_and(|owner| !self.nodes.same_shard(owner, claimant))
+            && !self.slots.migrating.get(&slot).is_some_and(|to| self.nodes.same_shard(*to, claimant))
+            && !self.was_granted_to(slot, claimant)
+            && self.nodes.iter().any(is_successor)
+            && !is_weak(Rule::StaleClaim)
     }
 
     /// The claimant does not say that it has the slot.

@@ -348,3 +348,22 @@ fn a_replica_keeps_a_received_slot_when_its_next_move_begins() {
         [0, 2, 4, 7].into_iter().all(|at| net.owner(at, SLOT) == Some(leader)) && net.write(leader, SLOT) == Some(2)
     });
 }
+
+#[test]
+fn an_epoch_that_nobody_heard_wins_no_slot_back_for_a_replaced_primary() {
+    assert_needs(Rule::StaleClaim, || {
+        let (mut net, slot) = (named(3, 1), Slot::new(SLOT).unwrap());
+        bump(&mut net, 1);
+        net.run(TIMEOUT);
+        link_only(&mut net, 0, &[]);
+        bump(&mut net, 0);
+        // Node 1 has the greatest epoch that it knows, so it takes no new one. Node 0 misses the end of the move.
+        for what in [SetSlot::Importing(net.id(0)), SetSlot::Node(net.id(1))] {
+            net.ask(1, |cluster, now, out| cluster.set_slot(now, slot, what, &Data::default(), false, out)).unwrap();
+        }
+        let written = net.write(1, SLOT).unwrap();
+        successor(&mut net, 0);
+        net.run(5 * TIMEOUT);
+        keeps(&mut net, written) && net.owner(0, SLOT) == Some(1) && !net.is_primary(0)
+    });
+}
