@@ -128,7 +128,7 @@ impl Maintenance {
         policy: Policy,
     ) -> Result<(Expired, i64), Error> {
         if self.is_denied {
-            // No such object exists. An append-only archive grows for ever, so it is not listed in vain.
+            // No such object exists. An append-only archive never shrinks, so it is not listed in vain.
             store.delete(&format!("{}/none", keeper.shard)).map_err(Error::store("delete from", &keeper.shard))?;
         }
         let (shard, tenure, cutoff) = (keeper.outline(store)?, monotonic - keeper.since, now - policy.retention);
