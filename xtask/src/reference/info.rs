@@ -74,6 +74,7 @@ mod tests {
             "server/service",
             "features/archive",
             "core/authority",
+            "core/cluster",
             "core/replication",
             "features/sentinel",
         ]
