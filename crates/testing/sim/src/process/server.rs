@@ -735,4 +735,11 @@ impl<'s> ServerProgram<'s> {
         client.out.bytes.clear();
         text
     }
+
+    /// The reply to `DEBUG DIGEST`. Asking ends a slow operation, behind which a Sentinel's `CLIENT KILL` may have been waiting.
+    pub fn digest(&mut self, u: &mut Universe) -> String {
+        let connection = |it: &mut Self| it.threads.of(LOCAL).peek(LOCAL).map(|client| client.id());
+        let (before, digest) = (connection(self), self.ask(&["DEBUG", "DIGEST"], u));
+        if connection(self) == before { digest } else { self.ask(&["DEBUG", "DIGEST"], u) }
+    }
 }

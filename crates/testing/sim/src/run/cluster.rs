@@ -576,7 +576,7 @@ impl World<'_> {
             let Some(server) = process.server_mut() else { continue };
             let Some(view) = view_of(server) else { continue };
             let Some(primary) = view.my_primary().map(|index| view.node(index).id) else { continue };
-            let digest = server.ask(&["DEBUG", "DIGEST"], &mut self.u);
+            let digest = server.digest(&mut self.u);
             if !digest.starts_with('+') {
                 return Err(format!("no digest: {digest}"));
             }

@@ -679,7 +679,7 @@ impl<'s> World<'s> {
         let mut digests = Vec::new();
         for n in 0..self.servers {
             let Some(server) = self.processes[n].server_mut() else { continue };
-            digests.push(server.ask(&["DEBUG", "DIGEST"], &mut self.u));
+            digests.push(server.digest(&mut self.u));
         }
         if digests.iter().any(|digest| *digest != digests[0]) {
             let ends = Vec::from_iter(self.processes[..self.servers].iter().map(|it| Some(it.server()?.position().1)));
