@@ -115,8 +115,10 @@ impl Cluster {
             self.slots.taken.remove(&slot);
             let slots = [slot].into_iter().collect();
             match what {
-                SetSlot::Migrating(_) | SetSlot::Stable => self.redeem_receipts(&slots),
-                SetSlot::Importing(_) | SetSlot::Node(_) => self.forget_receipts(&slots),
+                SetSlot::Migrating(_) => self.redeem_receipts(&slots),
+                // It does not show who owns the slot. After a failover, the receipt makes this node ask the source.
+                SetSlot::Stable if self.has_only_receipt(slot) => {}
+                _ => self.forget_receipts(&slots),
             }
         }
         if let (Ok(true), Some(owner)) = (self.check_no_migration(slot, what), node) {

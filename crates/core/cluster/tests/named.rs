@@ -330,23 +330,32 @@ fn the_claim_of_the_former_primary_ends_a_reopened_import() {
     });
 }
 
+/// Whether a replica of node 1 serves an imported slot after this command and a failover. The command may assign it to `owner`.
+fn serves_received_slot(what: impl Fn(&Net) -> SetSlot, owner: usize) -> bool {
+    let (mut net, slot) = (named(3, 1), Slot::new(SLOT).unwrap());
+    migrate(&mut net, 0, 1, JobState::FailoverGranted);
+    // The replicas get the end of the import in the stream, but never their primary's claim.
+    net.reject_bus(1);
+    net.until(TIMEOUT, "the release", |net| net.owner(0, SLOT) == Some(1));
+    let what = what(&net);
+    for at in [4, 7] {
+        assert_eq!(net.owner(at, SLOT), Some(0));
+        net.ask(at, |cluster, now, out| cluster.set_slot(now, slot, what, &Data::default(), true, out)).unwrap();
+        assert!([Some(0), Some(owner)].contains(&net.owner(at, SLOT)), "the command does not show the owner");
+    }
+    let leader = successor(&mut net, 1);
+    net.run(5 * TIMEOUT);
+    [0, 2, 4, 7].into_iter().all(|at| net.owner(at, SLOT) == Some(leader)) && net.write(leader, SLOT) == Some(2)
+}
+
 #[test]
 fn a_replica_keeps_a_received_slot_when_its_next_move_begins() {
-    assert_needs(Rule::ReopenedImport, || {
-        let (mut net, slot) = (named(3, 1), Slot::new(SLOT).unwrap());
-        migrate(&mut net, 0, 1, JobState::FailoverGranted);
-        // The replicas get the end of the import in the stream, but never their primary's claim.
-        net.reject_bus(1);
-        net.until(TIMEOUT, "the release", |net| net.owner(0, SLOT) == Some(1));
-        let what = SetSlot::Migrating(net.id(2));
-        for at in [4, 7] {
-            assert_eq!(net.owner(at, SLOT), Some(0));
-            net.ask(at, |cluster, now, out| cluster.set_slot(now, slot, what, &Data::default(), true, out)).unwrap();
-        }
-        let leader = successor(&mut net, 1);
-        net.run(5 * TIMEOUT);
-        [0, 2, 4, 7].into_iter().all(|at| net.owner(at, SLOT) == Some(leader)) && net.write(leader, SLOT) == Some(2)
-    });
+    assert_needs(Rule::ReopenedImport, || serves_received_slot(|net| SetSlot::Migrating(net.id(2)), 1));
+}
+
+#[test]
+fn a_repair_neither_ends_a_replicas_receipt_nor_assigns_the_slot() {
+    assert_needs(Rule::ReopenedImport, || serves_received_slot(|_| SetSlot::Stable, 0));
 }
 
 #[test]

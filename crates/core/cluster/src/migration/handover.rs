@@ -176,15 +176,22 @@ impl Cluster {
         self.todo.save();
     }
 
-    /// Forgets the receipts of slots that this shard still owns, but may pass on. A replica that has not heard its primary's claim on
-    /// the bus has no other record of them, so it first assigns them to its primary. Otherwise it would be elected without them.
+    /// Whether this replica knows of an imported slot only by its receipt, because it has not heard its primary's claim on the bus.
+    pub(crate) fn has_only_receipt(&self, slot: Slot) -> bool {
+        self.config.is_named
+            && self.nodes.myself().is_replica()
+            && self.slots.owner(slot).is_some_and(|owner| self.was_received_from(slot, owner))
+            && !is_weak(Rule::ReopenedImport)
+    }
+
+    /// Forgets the receipts of slots that the primary begins to move, and therefore owns. A replica with no other record of them
+    /// first assigns them to its primary. Otherwise it would be elected without them.
     pub(crate) fn redeem_receipts(&mut self, slots: &SlotSet) {
-        if let Some(primary) = self.my_primary().filter(|_| self.config.is_named && !is_weak(Rule::ReopenedImport)) {
-            for slot in slots.iter() {
-                if self.slots.owner(slot).is_some_and(|owner| self.was_received_from(slot, owner)) {
-                    self.slots.give(&mut self.nodes, slot, primary);
-                    self.todo.save_and_judge();
-                }
+        let primary = self.nodes.primary_of(self.nodes.me);
+        for slot in slots.iter() {
+            if self.has_only_receipt(slot) && primary != self.nodes.me {
+                self.slots.give(&mut self.nodes, slot, primary);
+                self.todo.save_and_judge();
             }
         }
         self.forget_receipts(slots);
