@@ -204,7 +204,8 @@ impl Cluster {
         if kind == Kind::Ping && self.update_address(t, sender, link, header) {
             self.todo.save_and_judge();
         }
-        if kind == Kind::Pong && self.nodes[sender].link == Some(link) {
+        let is_answer = kind == Kind::Pong && self.nodes[sender].link == Some(link);
+        if is_answer {
             if let Some(link) = self.links.get_mut(link) {
                 link.has_answered = true;
             }
@@ -239,6 +240,9 @@ impl Cluster {
                 t.verbose(|| text::old_slots(&self.called(sender), &self.called(owner)));
                 self.send_update(t, sender, owner);
             }
+        }
+        if is_answer && claims && self.config.is_named && self.has_settled_primary(sender) {
+            self.forget_receipts_before(self.nodes[sender].reached);
         }
         if header.config_epoch == self.nodes.myself().config_epoch {
             self.resolve_collision(t, sender);

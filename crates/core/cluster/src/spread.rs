@@ -148,6 +148,12 @@ impl Cluster {
         KNOWS_PLACEMENT | self.nodes.myself().placement | if is_settled { 0 } else { UNSETTLED }
     }
 
+    /// Whether this node replicates `primary`, whose last header showed no failover or slot migration.
+    pub(crate) fn has_settled_primary(&self, primary: Key) -> bool {
+        self.nodes.myself().replica_of == Some(primary)
+            && self.nodes[primary].placement & (KNOWS_PLACEMENT | UNSETTLED) == KNOWS_PLACEMENT
+    }
+
     /// [`Header::users`], where 0 stands for none.
     pub(crate) fn users_digest(&self) -> u16 {
         self.replication.users.max(1)

@@ -359,6 +359,38 @@ fn a_repair_neither_ends_a_replicas_receipt_nor_assigns_the_slot() {
 }
 
 #[test]
+fn a_candidate_whose_receipt_has_expired_learns_the_slot_from_the_voters() {
+    let mut net = named(3, 1);
+    net.kill(7);
+    net.run(3 * TIMEOUT);
+    migrate(&mut net, 0, 1, JobState::FailoverGranted);
+    net.cut_bus.insert((1, 4));
+    net.run(10 * TIMEOUT);
+    assert_eq!([net.owner(0, SLOT), net.owner(4, SLOT)], [Some(1), Some(0)]);
+    net.kill(1);
+    assert_eq!(successor(&mut net, 1), 4);
+    net.run(5 * TIMEOUT);
+    assert_eq!([0, 2, 4].map(|at| net.owner(at, SLOT)), [Some(4); 3]);
+    assert_eq!(net.write(4, SLOT), Some(2));
+}
+
+#[test]
+fn a_replica_that_missed_the_return_of_a_slot_drops_its_receipt() {
+    let mut net = named(3, 1);
+    let has_receipt = |net: &Net| String::from_utf8_lossy(&net.nodes[4].file).contains("slotsReceived");
+    migrate(&mut net, 0, 1, JobState::FailoverGranted);
+    net.until(TIMEOUT, "the receipt", has_receipt);
+    net.kill(4);
+    net.run(5 * TIMEOUT);
+    migrate(&mut net, 1, 0, JobState::Success);
+    net.run(5 * TIMEOUT);
+    net.restart(4, None);
+    net.diverge(4);
+    net.until(10 * TIMEOUT, "the end of the receipt", |net| !has_receipt(net));
+    assert!(keeps(&mut net, 1) && net.owner(4, SLOT) == Some(0));
+}
+
+#[test]
 fn an_epoch_that_nobody_heard_wins_no_slot_back_for_a_replaced_primary() {
     assert_needs(Rule::StaleClaim, || {
         let (mut net, slot) = (named(3, 1), Slot::new(SLOT).unwrap());

@@ -111,6 +111,8 @@ pub struct Net {
     set_back: i64,
     pub nodes: Vec<Sim>,
     pub cut: BTreeSet<(usize, usize)>,
+    /// Pairs whose bus packets are lost, while replication goes on.
+    pub cut_bus: BTreeSet<(usize, usize)>,
     /// The first node of each pair does not see what the second one offers.
     pub blind: Vec<(usize, usize)>,
     pub config: Config,
@@ -139,6 +141,7 @@ impl Net {
             set_back: 0,
             nodes: Vec::new(),
             cut: BTreeSet::new(),
+            cut_bus: BTreeSet::new(),
             blind: Vec::new(),
             config,
             nameless,
@@ -290,6 +293,7 @@ impl Net {
                 let count = bytes.len() as u64;
                 if let Some((to, other)) = self.wires.get(&(at, link)).copied()
                     && self.can_reach(at, to)
+                    && !self.cut_bus.contains(&(at.min(to), at.max(to)))
                 {
                     let delay = STEP + (self.nodes[at].distance - self.nodes[to].distance).abs();
                     self.sent += 1;

@@ -274,6 +274,11 @@ impl Net {
         }
     }
 
+    /// Makes a replica's next sync a full one.
+    pub fn diverge(&mut self, at: usize) {
+        self.nodes[at].server.journal.push(Entry::Write(0, u64::MAX));
+    }
+
     fn follow_journal(&mut self, at: usize) {
         let Some(from) = self.nodes[at].source.filter(|_| !self.nodes[at].server.lags) else { return };
         let journal = self.nodes[from].server.journal.clone();
