@@ -447,6 +447,16 @@ fn the_loss_of_all_volumes_needs_a_persons_consent() {
 }
 
 #[test]
+fn where_all_nodes_vote_a_zone_with_most_primaries_is_no_risk() {
+    let mut observed = stored("cluster").observed;
+    observed.members.iter_mut().for_each(|it| it.report.info.set("cluster_voting", "nodes"));
+    for (zones, risk) in [("abacbc", None), ("abacab", Some("the zone a runs at least half of the nodes"))] {
+        observed.members.iter_mut().zip(zones.chars()).for_each(|(member, zone)| member.pod.zone = zone.into());
+        assert_eq!(zones::critical_domain(&observed).as_deref(), risk);
+    }
+}
+
+#[test]
 fn primaries_are_spread_over_zones() {
     let mut model = stored("cluster");
     model.observed.members.iter_mut().zip("abacbc".chars()).for_each(|(member, zone)| member.pod.zone = zone.into());

@@ -69,13 +69,19 @@ pub fn spread_primaries(observed: &Observed) -> Option<Next> {
 
 /// A zone or node whose failure would stop a replicated deployment.
 pub fn critical_domain(observed: &Observed) -> Option<String> {
-    let (layout, members) = layout(observed, |_, _| true);
+    let (mut layout, members) = layout(observed, |_, _| true);
+    let nodes = members.concat();
+    let all_vote = nodes.iter().all(|it| it.report.info.is("cluster_voting", "nodes"));
+    if all_vote {
+        layout.voters = Voters::Nodes { all: nodes.len(), places: nodes.into_iter().map(place).collect() };
+    }
+    let voters = if all_vote { "nodes" } else { "primaries" };
     layout.losses().into_iter().find_map(|loss| {
         let whole = loss.shards.iter().map(|at| &members[*at]).find(|members| members.len() > 1);
         let what = match (whole, observed.topology) {
             (Some(members), _) => format!("all of {}", observed.names.set(members[0].group)),
             (None, Topology::Sentinel) => loss.missing_majority.map(|_| "most Sentinels".to_owned())?,
-            (None, _) => loss.missing_majority.map(|_| "at least half of the primaries".to_owned())?,
+            (None, _) => loss.missing_majority.map(|_| format!("at least half of the {voters}"))?,
         };
         Some(match loss.domain {
             Domain::Zone(zone) => format!("the zone {zone} runs {what}"),
