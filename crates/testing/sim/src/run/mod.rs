@@ -600,9 +600,9 @@ impl<'s> World<'s> {
 
     /// Returns false if a group has stopped, as it must, because its last complete copy is gone.
     fn converge(&mut self) -> Result<bool, String> {
-        // The servers must agree in time. Only the spreading of primaries may wait for the end of an operator's hold.
+        // The servers must agree in time. Only the spreading of primaries may wait for the end of a hold.
         let (began, mut has_agreed) = (self.u.now, false);
-        while self.u.now < self.heal_limit(if has_agreed { began.max(self.hold_end()) } else { began }) {
+        while self.u.now < self.heal_limit(if has_agreed { self.hold_end(began) } else { began }) {
             // Out of step with the servers' ticks, just after which a heartbeat is always on its way.
             self.step(self.u.now + SLICE + SLICE / 14)?;
             let why = self.roster_disagreement().or_else(|| self.disagreement());

@@ -17,10 +17,15 @@ fn fits(shards: &[Vec<usize>], room: &[usize]) -> bool {
 }
 
 impl World<'_> {
-    /// Until when an operator's last `CLUSTER FAILOVER` stops the spreading: 20 node timeouts, and at least a minute.
-    pub(super) fn hold_end(&self) -> Micros {
+    /// Until when the manual lets the spreading wait, if the faults ended at `healed_at`.
+    pub(super) fn hold_end(&self, healed_at: Micros) -> Micros {
+        let quiet = (2 * self.template.config.cluster.node_timeout).max(5000) * 1000;
         let ordered_at = self.cluster.as_ref().and_then(|watch| watch.bench.borrow().failover_at);
-        ordered_at.map_or(0, |at| at + (20 * self.template.config.cluster.node_timeout).max(60_000) * 1000)
+        let after_order = ordered_at.map_or(0, |at| at + (10 * quiet).max(60_000_000));
+        // A node that has failed twice is not promoted for a time that grows fourfold. It then asks again within four quiet periods.
+        let failures = self.processes[..self.servers].iter().map(|it| it.life.saturating_sub(1)).max().unwrap_or(0);
+        let backoff = if failures < 2 { 0 } else { (4u64.pow(failures.min(5) - 1) + 4) * quiet };
+        after_order.max(healed_at + backoff)
     }
 
     /// Names a zone that has half of the primaries, although failovers could leave none that has.
