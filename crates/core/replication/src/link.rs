@@ -356,6 +356,10 @@ impl Link {
     fn probe_answered(&mut self, line: &[u8], text: &str, out: &mut Vec<Action>) {
         let length = line.strip_prefix(b"$").and_then(resp::integer::parse).and_then(|n| usize::try_from(n).ok());
         match length {
+            // Any other error means that the primary lacks the probe or forbids it, on which a replica may act for good.
+            None if text.starts_with("-LOADING") || text.starts_with("-BUSY") => {
+                self.fail(format!("The primary cannot be verified yet: {text}"), out);
+            }
             Some(length) if length > MAX_PROBE_REPLY => self.fail(log_text::replica::unexpected_reply(text), out),
             Some(length) if length > 0 => {
                 self.replies.push(Some(Vec::new()));
@@ -578,6 +582,16 @@ mod tests {
         assert!(!out.iter().any(is_psync));
         link.proceed(&mut out);
         assert!(out.iter().any(is_psync));
+    }
+
+    #[test]
+    fn a_primary_that_cannot_answer_yet_is_not_judged() {
+        let settings = Settings { probes: vec![vec!["REPLCONF".into(), "durability".into()]], ..Settings::default() };
+        for error in ["-LOADING Redis is loading the dataset in memory", "-BUSY Redis is busy running a script"] {
+            let primary = format!("+PONG\r\n+OK\r\n+OK\r\n+OK\r\n{error}\r\n");
+            let actions = talk(settings.clone(), primary.as_bytes(), 1000);
+            assert!(matches!(&actions[..], [Action::Fail(why)] if why.contains(error)), "{actions:?}");
+        }
     }
 
     #[test]
