@@ -177,6 +177,16 @@ impl Picture {
         let nodes = &self.data().find(|server| !server.nodes.is_empty())?.nodes;
         Some(Cluster::new(nodes.clone()))
     }
+
+    /// The cluster nodes that any node marks FAIL or PFAIL. One that has failed itself is not asked, since it suspects all.
+    pub fn suspected_nodes(&self) -> Vec<&Node> {
+        let views = || self.data().filter(|server| !server.nodes.is_empty());
+        let failed = views().flat_map(|server| &server.nodes).filter(|node| node.has_flag("fail"));
+        let failed = Vec::from_iter(failed.map(|node| &node.id));
+        let witnesses = views().filter(|server| server.myself().is_none_or(|own| !failed.contains(&&own.id)));
+        let marked = witnesses.flat_map(|it| &it.nodes).filter(|node| node.has_flag("fail") || node.has_flag("fail?"));
+        BTreeMap::from_iter(marked.map(|node| (&node.id, node))).into_values().collect()
+    }
 }
 
 impl Server {

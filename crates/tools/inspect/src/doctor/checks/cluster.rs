@@ -107,8 +107,7 @@ pub const CHECKS: &[Check] = &[
 
 /// The nodes that are marked FAIL or PFAIL.
 pub fn failed_nodes(picture: &Picture) -> impl Iterator<Item = Address> {
-    let nodes = picture.data().find(|server| !server.nodes.is_empty()).into_iter().flat_map(|server| &server.nodes);
-    nodes.filter(|node| node.has_flag("fail") || node.has_flag("fail?")).map(|node| Address::tcp(&node.host, node.port))
+    picture.suspected_nodes().into_iter().map(|node| Address::tcp(&node.host, node.port))
 }
 
 fn lost_majority(picture: &Picture) -> Option<Case> {

@@ -119,6 +119,13 @@ fn recovery_needed(picture: &Picture, server: &Server) -> Option<Case> {
     {
         case = case.say(format!("Of those whose history is known, {} has the best copy.", names(&[known])));
     }
+    let is_named = server.is_member() || !server.info.text("cluster_name").is_empty();
+    let is_awaiting = up.iter().any(|it| it.info.is("durability_reason", "awaiting-members"));
+    let all = servers.len().max(3);
+    if is_named && is_awaiting && 2 * up.iter().filter(|it| has_roster(it)).count() > all {
+        case =
+            case.say("A majority runs, and resumes by itself ten seconds after its last start. Run doctor again then.");
+    }
     if !down.is_empty() {
         case = case.say(format!("First start {}, which may have more, and run doctor again.", names(&down)));
     }

@@ -214,12 +214,13 @@ impl<'p> Finder<'p> {
 
     fn cluster(&self) -> Option<Group<'p>> {
         let nodes = &self.picture.data().find(|server| !server.nodes.is_empty())?.nodes;
+        let suspected = BTreeSet::from_iter(self.picture.suspected_nodes().into_iter().map(|node| &node.id));
         let by_id: BTreeMap<_, _> =
             self.picture.data().filter_map(|it| Some((&it.myself()?.id, &it.address))).collect();
         let member = |node: &'p Node| {
             let announced = Address::tcp(&node.host, node.port);
             let address = by_id.get(&node.id).copied().unwrap_or(&announced);
-            let is_down = node.has_flag("fail") || node.has_flag("fail?") || !node.connected && self.is_silent(address);
+            let is_down = suspected.contains(&node.id) || !node.connected && self.is_silent(address);
             self.member(address, node.id.as_str(), is_down)
         };
         let members: Vec<Member<'p>> = nodes.iter().map(member).collect();

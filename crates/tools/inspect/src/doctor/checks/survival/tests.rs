@@ -390,6 +390,34 @@ fn half_of_the_primaries_in_one_zone_are_a_risk_only_while_replicas_do_not_vote(
 }
 
 #[test]
+fn two_zones_that_cannot_reach_each_other_do_not_survive_the_third() {
+    let picture = named("a/x b/y c/z | d/x e/y f/z | g/x h/y i/z", |servers| {
+        for (from, to) in (0..9).flat_map(|from| (0..9).map(move |to| (from, to))).filter(|(a, b)| a % 3 + b % 3 == 3) {
+            servers[from].nodes[to].flags.push("fail?".to_owned());
+        }
+    });
+    assert!(!crate::doctor::outlook(&picture).is_some_and(|it| it.contains("survives")));
+    assert!(examine(&picture).iter().any(|it| it.check.name == "nodes-failed"));
+}
+
+#[test]
+fn a_majority_that_awaits_a_missing_copy_is_told_to_wait_first() {
+    for (running, advises_waiting) in [(2, true), (1, false)] {
+        let picture = named("a/x b/y c/z | d/x e/y f/z | g/x h/y i/z", |servers| {
+            let state = "cluster_name:shop durability_mode:replicated durability_state:stalled durability_version:3 \
+                         durability_reason:awaiting-members master_link_status:down";
+            for (name, value) in state.split_whitespace().filter_map(|field| field.split_once(':')) {
+                servers[..3].iter_mut().for_each(|server| server.info.set(name, value));
+            }
+            servers[running..3].iter_mut().for_each(|server| server.info = Fields::default());
+        });
+        let found = examine(&picture).into_iter().find(|it| it.check.name == "recovery-needed").unwrap();
+        let is_waiting = |it: &Remedy| matches!(it, Remedy::Say(text) if text.contains("ten seconds"));
+        assert_eq!(found.cases[0].remedies.iter().any(is_waiting), advises_waiting);
+    }
+}
+
+#[test]
 fn a_zone_with_half_of_the_voting_nodes_is_a_risk_even_without_a_primary() {
     let picture = named("a/x b/z c/z | d/y e/z f/z | g/w h/z i/x", |_| {});
     check(&picture, "majority-at-risk", "zone z", &["would leave 4 of the voting nodes (9 in all, 5 needed)"]);
