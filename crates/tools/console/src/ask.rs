@@ -1,97 +1,46 @@
-//! Questions of the page to a server: each on a connection of its own, which ends with the answer.
+//! The commands of Prompt: each on a connection of its own, which ends with the reply.
 
-use client::{Address, Limits, Value};
+use client::{Address, Value};
+use command::traits::Traits;
 use command::{Flags, Group, Row};
 use discovery::Refusal;
-use inspect::group;
 use resp::{OwnedArgs, inline};
 use serde_json::{Value as Json, json};
 
 use crate::error::Error;
 use crate::json::legible;
-use crate::link::{LIMITS, Link};
-use crate::node::{Node, Role};
-use crate::owner;
+use crate::node::Role;
 use crate::permit::Permit;
 use crate::reach;
+use crate::target::{Target, connect_to_sentinel};
 use crate::watch::Watch;
 
 /// Letters of an answer that the page is given.
 const LONGEST: usize = 256 * 1024;
 
-/// Connects to the server at `place`, which must be one of those that are watched. What is looked at there does not count as used.
-pub fn connect(watch: &Watch, place: &str, database: i64) -> Result<Link, Error> {
-    connect_with(watch, place, database, LIMITS)
-}
-
-pub fn connect_with(watch: &Watch, place: &str, database: i64, limits: Limits) -> Result<Link, Error> {
-    let known =
-        |node: &Node| (node.server.address.clone(), matches!(node.role, Role::Replica(_)), node.server.is_in_cluster());
-    let Some((address, is_replica, is_cluster)) = watch.board().nodes.get(place).map(known) else {
-        return Err(Error::NotMonitored(place.to_owned()));
-    };
-    let mut client =
-        Link::open(&watch.access, address, limits).map_err(|why| Error::Unreachable(place.to_owned(), why))?;
-    let mut words = vec![vec!["CLIENT".to_owned(), "NO-TOUCH".to_owned(), "ON".to_owned()]];
-    if is_cluster && is_replica {
-        words.push(vec!["READONLY".to_owned()]);
-    }
-    if database != 0 {
-        words.push(vec!["SELECT".to_owned(), database.to_string()]);
-    }
-    let replies = client.pipeline(&words)?;
-    match replies.last().and_then(Value::as_error) {
-        Some(text) if database != 0 => Err(Error::Refused(text.to_vec())),
-        _ => Ok(client),
-    }
-}
-
-/// Connects for a `SENTINEL` command, which a group's member takes at its Sentinel port.
-pub fn connect_to_sentinel(watch: &Watch, place: &str) -> Result<Link, Error> {
-    let member = watch.board().nodes.get(place).and_then(|node| node.server.listed_address());
-    let Some(address) = member.and_then(|member| group::sentinel_of(&member)) else { return connect(watch, place, 0) };
-    Link::open(&watch.access, address.clone(), LIMITS).map_err(|why| Error::Unreachable(address.to_string(), why))
-}
-
-/// Primaries that can be asked, in their order.
-pub fn primaries(watch: &Watch) -> Vec<String> {
-    let board = watch.board();
-    let has_data = |node: &&Node| {
-        node.is_up() && node.is_primary() && (!board.slots.is_cluster() || board.slots.count(&node.place) > 0)
-    };
-    board.nodes.values().filter(has_data).map(|node| node.place.clone()).collect()
-}
-
-/// A command line from the prompt.
-pub struct Line<'a> {
-    pub text: &'a [u8],
-    /// Empty to route the command by its keys.
-    pub place: &'a str,
-    pub database: i64,
-    /// Whether to describe a destructive command instead of running it.
-    pub wants_confirmation: bool,
-}
-
-/// Runs a line from the prompt and answers with its reply as text.
-pub fn run(watch: &Watch, permit: &Permit, line: &Line<'_>) -> Result<Json, Error> {
-    let words = inline::split_owned(line.text).map_err(|_| Error::UnbalancedQuotes)?;
+/// Runs a line from the prompt and answers with its reply as text. With `wants_confirmation`, a destructive command is only described.
+pub fn run(target: &Target<'_>, permit: &Permit, line: &[u8], wants_confirmation: bool) -> Result<Json, Error> {
+    let words = inline::split_owned(line).map_err(|_| Error::UnbalancedQuotes)?;
     if words.is_empty() {
         return Err(Error::EmptyCommand);
     }
     permit.judge(&words)?;
-    let mut place = route(watch, permit, &words, line.place)?;
-    if let Some(effect) = permit.warning(&words).filter(|_| line.wants_confirmation) {
-        let row = permit.row(&words);
+    let (watch, row) = (target.watch, permit.row(&words));
+    // Administration must also work on a server that does not answer INFO.
+    let is_change = row.is_none_or(|row| row.has(Flags::WRITE) || row.is(Traits::RUNS_SCRIPT));
+    let target = &Target { is_change, ..*target };
+    let mut place = route(target, row, &words)?;
+    let mut link = match row.is_some_and(|row| row.has(Flags::ONLY_SENTINEL)) {
+        true => connect_to_sentinel(watch, &place)?,
+        false => target.connect(&place)?,
+    };
+    if let Some(effect) = permit.warning(&words).filter(|_| wants_confirmation) {
         let name = row.map_or_else(|| legible(&words[0]).0, |row| row.fullname.replace('|', " "));
         let reach = reach::describe(&watch.board(), &place, row, &keys(row, &words));
         let confirm = json!({ "command": name.to_uppercase(), "effect": effect, "reach": reach });
-        return Ok(json!({ "confirm": confirm, "node": place }));
+        return Ok(json!({ "confirm": confirm, "node": place, "history": link.history }));
     }
-    let send = |mut link: Link| link.client.call(&words);
-    let mut reply = send(match permit.row(&words).is_some_and(|row| row.has(Flags::ONLY_SENTINEL)) {
-        true => connect_to_sentinel(watch, &place)?,
-        false => connect(watch, &place, line.database)?,
-    })?;
+    let mut reply = link.client.call(&words)?;
     // The slot may have moved since the last poll.
     let refusal = reply.as_error().and_then(Refusal::parse);
     if let Some(Refusal::Moved(redirect) | Refusal::Ask(redirect)) = &refusal {
@@ -99,11 +48,11 @@ pub fn run(watch: &Watch, permit: &Permit, line: &Line<'_>) -> Result<Json, Erro
             Some(Address::Tcp { host, .. }) => redirect.address(host).to_string(),
             _ => redirect.address("").to_string(),
         };
-        let mut link = connect(watch, &other, line.database)?;
+        let mut link = target.connect(&other)?;
         if matches!(refusal, Some(Refusal::Ask(_))) {
             link.call(&["ASKING"])?;
         }
-        reply = send(link)?;
+        reply = link.client.call(&words)?;
         place = other;
     }
     let mut text = String::new();
@@ -112,7 +61,7 @@ pub fn run(watch: &Watch, permit: &Permit, line: &Line<'_>) -> Result<Json, Erro
     if is_cut {
         text.truncate(text.floor_char_boundary(LONGEST));
     }
-    let shards = shards(watch, permit.row(&words), &words);
+    let shards = shards(watch, row, &words);
     Ok(json!({ "text": text, "node": place, "error": reply.as_error().is_some(), "cut": is_cut, "shards": shards }))
 }
 
@@ -125,19 +74,16 @@ fn shards(watch: &Watch, row: Option<&Row>, words: &[Vec<u8>]) -> Option<usize> 
 }
 
 /// The node for a command: the chosen one, a Sentinel for `SENTINEL`, or the owner of its keys.
-fn route(watch: &Watch, permit: &Permit, words: &[Vec<u8>], chosen: &str) -> Result<String, Error> {
-    if !chosen.is_empty() {
-        return Ok(chosen.to_owned());
-    }
-    let row = permit.row(words);
-    if row.is_some_and(|row| row.has(Flags::ONLY_SENTINEL)) {
+fn route(target: &Target<'_>, row: Option<&Row>, words: &[Vec<u8>]) -> Result<String, Error> {
+    let watch = target.watch;
+    if target.node.is_empty() && row.is_some_and(|row| row.has(Flags::ONLY_SENTINEL)) {
         let (board, first) = (watch.board(), watch.access.server.address());
         let sentinels = board.nodes.values().filter(|node| node.is_up() && node.role == Role::Sentinel);
         if let Some(sentinel) = sentinels.min_by_key(|node| node.server.address != first) {
             return Ok(sentinel.place.clone());
         }
     }
-    owner::find(watch, keys(row, words).first().copied(), "")
+    target.owner(keys(row, words).first().copied())
 }
 
 fn keys<'a>(row: Option<&Row>, words: &'a [Vec<u8>]) -> Vec<&'a [u8]> {

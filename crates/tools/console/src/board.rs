@@ -45,13 +45,16 @@ pub struct News {
 pub struct Board {
     pub nodes: BTreeMap<String, Node>,
     aliases: BTreeMap<String, String>,
+    /// The address that the console was started with, and its node once that is no longer shown.
+    first: Option<Address>,
+    departed: Option<Node>,
     pub slots: Slots,
     slots_at: u64,
     pub colours: Colours,
     /// When a server became primary last.
     promoted: BTreeMap<String, u64>,
-    /// For each former primary, the replica that was promoted in its place.
-    pub successors: BTreeMap<String, String>,
+    /// For each former primary, the replica that was promoted in its place, and has not restarted as a primary.
+    successors: BTreeMap<String, String>,
     pub timeline: Timeline,
     /// Whether servers were found beyond the limit.
     pub is_partial: bool,
@@ -62,6 +65,7 @@ pub struct Board {
 impl Board {
     /// Follows a server from now on, unless it is known; whether it was new.
     pub fn follow(&mut self, now: u64, address: &Address) -> bool {
+        self.first.get_or_insert_with(|| address.clone());
         let place = self.place(address);
         if let Some(node) = self.nodes.get_mut(&place) {
             node.mentioned = now;
@@ -73,6 +77,11 @@ impl Board {
         }
         self.nodes.insert(place, Node::new(address.clone(), now));
         true
+    }
+
+    /// The server that the console was started with.
+    pub fn given(&self) -> Option<&Node> {
+        self.nodes.get(&self.place(self.first.as_ref()?)).or(self.departed.as_ref())
     }
 
     /// Where a server is asked that has this address.
@@ -124,6 +133,11 @@ impl Board {
         let take_over = self.note_changes(now, place, &server.info);
         let role = self.role(&server.info);
         let Some(node) = self.nodes.get_mut(place) else { return News::default() };
+        if role == Role::Primary {
+            // A replica that was promoted beside a running primary is a copy, and another process may have other data.
+            let is_new = node.server.info.text("run_id") != server.info.text("run_id");
+            self.successors.retain(|old, new| old != place && !(is_new && new == place));
+        }
         node.take(now, server);
         (node.role, node.mentioned, node.state) = (role, now, State::Up);
         if has_details {
@@ -212,7 +226,8 @@ impl Board {
         let is_known = self.nodes.values().any(Node::is_up);
         if is_gone && is_known {
             let before = describe(node, &self.slots);
-            self.nodes.remove(place);
+            let is_given = self.given().is_some_and(|given| given.place == place);
+            self.departed = self.nodes.remove(place).filter(|_| is_given).or(self.departed.take());
             self.is_partial = false;
             let after = "no other node lists it".to_owned();
             self.timeline.add(now, Weight::Note, place, format!("{place} was removed"), before, after);
@@ -270,7 +285,6 @@ impl Board {
                 let (old, primary) = (old.clone(), self.nodes.get(old));
                 let seen = primary.filter(|primary| !primary.is_up()).map(|primary| primary.seen);
                 self.promoted.insert(place.to_owned(), now);
-                self.successors.remove(place);
                 self.successors.insert(old.clone(), place.to_owned());
                 return Some(TakeOver { new: place.to_owned(), old, seen, before, ..TakeOver::default() });
             }
@@ -314,7 +328,7 @@ impl Board {
         }
         self.slots_at = now;
         let place = |node: &cluster_admin::Node| self.place_of(&node.host, node.port);
-        let mut slots = Slots::read(&self.nodes, place);
+        let mut slots = Slots::read(&self.nodes, self.given().map_or("", |node| &node.place), &self.slots, place);
         slots.bridge(&self.slots, now);
         for moved in slots.moved_since(&self.slots) {
             let promoted = self.promoted.get(&moved.to).is_some_and(|at| now.saturating_sub(*at) < AFTERMATH);

@@ -64,8 +64,13 @@ mod tests {
             }
             (node.place.clone(), node)
         };
-        let nodes = layout.iter().map(node).collect();
-        colours.update(&nodes, &Slots::read(&nodes, cluster_admin::Node::address));
+        let mut nodes: BTreeMap<_, _> = layout.iter().map(node).collect();
+        let lines = Vec::from_iter(nodes.values().flat_map(|node| node.server.nodes.clone()));
+        for node in nodes.values_mut() {
+            let others = lines.iter().filter(|line| line.address() != node.place);
+            node.server.nodes.extend(others.map(|line| cluster_admin::Node { flags: Vec::new(), ..line.clone() }));
+        }
+        colours.update(&nodes, &Slots::read(&nodes, "", &Slots::default(), cluster_admin::Node::address));
         layout.iter().map(|(port, _)| colours.of(&format!("h:{port}")).unwrap()).collect()
     }
 

@@ -2,17 +2,29 @@
 //!
 //! A change to a value names the type and the old content that the user saw. Both are checked under `WATCH`, so the change neither
 //! overwrites another client's write nor recreates a key that has expired. TTLs of keys and hash fields are kept.
+//! `WATCH` fails at a write to any field, so on a busy key a script does the same check and change.
 
 use client::Value;
 
-use crate::ask::connect;
 use crate::document;
 use crate::error::Error;
+use crate::json;
 use crate::link::Link;
-use crate::watch::Watch;
 
 /// How often a transaction is tried on a key that other clients keep writing.
 const ATTEMPTS: usize = 20;
+
+/// Its arguments are the type, the reply that the first command must get, and the commands, each after its number of words.
+/// The check may have no words. A reply has the prefix `=`, and nil is empty.
+const SCRIPT: &str = "local commands, at = {}, 3
+while ARGV[at] do commands[#commands + 1] = {unpack(ARGV, at + 1, at + ARGV[at])}; at = at + ARGV[at] + 1 end
+if redis.call('TYPE', KEYS[1]).ok ~= ARGV[1] then return 0 end
+if commands[1][1] then
+  local reply = redis.call(unpack(commands[1]))
+  if (reply and '=' .. reply or '') ~= ARGV[2] then return 0 end
+end
+for at = 2, #commands do redis.call(unpack(commands[at])) end
+return 1";
 
 /// One change to a key.
 pub struct Edit<'a> {
@@ -25,8 +37,9 @@ pub struct Edit<'a> {
     pub item: Vec<u8>,
     /// The new value, score, or TTL in seconds.
     pub value: Vec<u8>,
-    /// The value that the user saw.
+    /// The value that the user saw, or its digest. A removal with neither is not checked.
     pub old: Vec<u8>,
+    pub digest: &'a str,
 }
 
 type Command = Vec<Vec<u8>>;
@@ -34,10 +47,9 @@ type Command = Vec<Vec<u8>>;
 /// A command that reads the current content, and the reply that it must get; `None` is nil.
 type Check<'a> = (Command, Option<&'a [u8]>);
 
-pub fn apply(watch: &Watch, place: &str, database: i64, edit: &Edit<'_>) -> Result<(), Error> {
-    let link = &mut connect(watch, place, database)?;
+pub fn apply(link: &mut Link, edit: &Edit<'_>) -> Result<(), Error> {
     match edit.action {
-        "delete" => link.ask(&edit.command("UNLINK", &[])).map(drop),
+        "delete" if edit.kind.is_empty() => link.ask(&edit.command("UNLINK", &[])).map(drop),
         "persist" => link.ask(&edit.command("PERSIST", &[])).map(drop),
         "expire" => {
             // EXPIRE deletes the key if the TTL is not positive.
@@ -47,8 +59,8 @@ pub fn apply(watch: &Watch, place: &str, database: i64, edit: &Edit<'_>) -> Resu
             if is_set { Ok(()) } else { Err(Error::KeyChanged) }
         }
         _ => {
-            for _ in 0..ATTEMPTS {
-                if transact(link, edit)? {
+            for attempt in 1..=ATTEMPTS {
+                if transact(link, edit, attempt == ATTEMPTS)? {
                     return Ok(());
                 }
             }
@@ -58,20 +70,31 @@ pub fn apply(watch: &Watch, place: &str, database: i64, edit: &Edit<'_>) -> Resu
 }
 
 /// Returns false if another client wrote the key in the meantime.
-fn transact(link: &mut Link, edit: &Edit<'_>) -> Result<bool, Error> {
+fn transact(link: &mut Link, edit: &Edit<'_>, as_script: bool) -> Result<bool, Error> {
     let (check, mut commands) = edit.steps()?;
-    link.ask(&edit.command("WATCH", &[]))?;
+    // A user without transactions can still delete a key.
+    let is_watched = match link.ask(&edit.command("WATCH", &[])) {
+        Err(Error::Refused(text)) if edit.action == "delete" && text.starts_with(b"NOPERM") => false,
+        reply => reply.map(|_| true)?,
+    };
     let (kind, mismatch) =
         if edit.action == "create" { ("none", Error::KeyExists) } else { (edit.kind, Error::KeyChanged) };
     if link.ask(&edit.command("TYPE", &[]))?.as_str() != Some(kind) {
         return Err(mismatch);
     }
-    if let Some((read, expected)) = check {
-        let reply = link.ask(&read)?;
+    let mut seen = Vec::new();
+    if let Some((read, expected)) = &check {
+        let reply = link.ask(read)?;
         let json = (edit.kind == document::TYPE).then(|| document::text(&reply));
-        if json.as_ref().map(String::as_bytes).or(reply.as_bytes()) != expected {
+        let current = json.as_ref().map(String::as_bytes).or(reply.as_bytes());
+        let is_same = match current.filter(|_| expected.is_some() && !edit.digest.is_empty()) {
+            Some(bytes) => json::digest(bytes) == edit.digest,
+            None => current == *expected,
+        };
+        if !is_same {
             return Err(if expected.is_some() { Error::ValueChanged } else { Error::ElementExists });
         }
+        seen = reply.as_bytes().map_or(seen, |bytes| [b"=", bytes].concat());
     }
     if (edit.action, edit.kind) == ("set", "hash") {
         // HSET clears the field's TTL. A server without field TTLs answers with an error.
@@ -79,6 +102,16 @@ fn transact(link: &mut Link, edit: &Edit<'_>) -> Result<bool, Error> {
         if let Some(at) = reply.as_array().and_then(|times| times.first()?.as_int()).filter(|at| *at > 0) {
             commands.push(edit.command("HPEXPIREAT", &[at.to_string().as_bytes(), b"FIELDS", b"1", &edit.item]));
         }
+    }
+    if !is_watched {
+        return commands.iter().try_for_each(|command| link.ask(command).map(drop)).map(|()| true);
+    }
+    if as_script {
+        let mut words = vec![b"EVAL".to_vec(), SCRIPT.into(), b"1".to_vec(), edit.key.clone(), kind.into(), seen];
+        for command in [check.unwrap_or_default().0].into_iter().chain(commands) {
+            words.extend([command.len().to_string().into_bytes()].into_iter().chain(command));
+        }
+        return Ok(link.call(&words)?.as_int() == Some(1));
     }
     link.ask(&[b"MULTI".to_vec()])?;
     commands.iter().try_for_each(|command| link.ask(command).map(drop))?;
@@ -95,8 +128,12 @@ impl Edit<'_> {
         let (item, value) = (self.item.as_slice(), self.value.as_slice());
         let unchanged = |verb| Some((self.command(verb, &[item]), Some(self.old.as_slice())));
         let absent = |verb| Some((self.command(verb, &[item]), None));
+        let is_shown = !self.old.is_empty() || !self.digest.is_empty();
+        let as_shown = |verb| unchanged(verb).filter(|_| is_shown);
+        let whole = Some((self.command("GET", &[]), Some(&self.old[..])));
         let (check, verb, rest): (_, _, &[&[u8]]) = match (self.action, self.kind) {
-            ("set", "string") => (Some((self.command("GET", &[]), Some(&self.old[..]))), "SET", &[value, b"KEEPTTL"]),
+            ("delete", kind) => (whole.filter(|_| is_shown && kind == "string"), "UNLINK", &[]),
+            ("set", "string") => (whole, "SET", &[value, b"KEEPTTL"]),
             ("create", "string") => (None, "SET", &[value]),
             ("create", document::TYPE) => (None, "JSON.SET", &[b"$", value]),
             ("set", document::TYPE) => {
@@ -111,12 +148,12 @@ impl Edit<'_> {
             ("add" | "create", "set") => (None, "SADD", &[item]),
             ("add" | "create", "zset") => (absent("ZSCORE"), "ZADD", &[value, item]),
             ("add" | "create", "stream") => (None, "XADD", &[b"*", item, value]),
-            ("remove", "hash") => (None, "HDEL", &[item]),
+            ("remove", "hash") => (as_shown("HGET"), "HDEL", &[item]),
             ("remove", "set") => (None, "SREM", &[item]),
-            ("remove", "zset") => (None, "ZREM", &[item]),
+            ("remove", "zset") => (as_shown("ZSCORE"), "ZREM", &[item]),
             ("remove", "stream") => (None, "XDEL", &[item]),
             ("remove", "vectorset") => (None, "VREM", &[item]),
-            ("remove", "array") => (None, "ARDEL", &[item]),
+            ("remove", "array") => (as_shown("ARGET"), "ARDEL", &[item]),
             ("remove", "list") => {
                 // No command removes by index, so the element is first replaced by a unique one.
                 let marker = runtime::entropy::hex_id();

@@ -69,6 +69,20 @@ pub enum Error {
     PrimaryMissing(String),
     #[error("A primary or its slots have changed since the count began. Cancel, and count again.")]
     NodesChanged,
+    #[error("Slots are being migrated, so a scan can miss keys. Finish or fix the migration first.")]
+    Migrating,
+    #[error("The monitored servers hold several datasets. Choose one.")]
+    SeveralDatasets,
+    #[error("The chosen dataset no longer exists. Choose another.")]
+    DatasetGone,
+    #[error("{0} is no longer a part of this dataset. Search again.")]
+    OtherDataset(String),
+    #[error(
+        "{0} has restarted or replicated another server, and may have other data than was shown. Refresh or search again."
+    )]
+    OtherHistory(String),
+    #[error("{0} reports a change of servers, roles or slots. Try again in a moment.")]
+    Stale(String),
     #[error("A failover needs a group, Cluster or Sentinel, so that clients find the new primary.")]
     NoFailover,
     #[error("The failover was requested, but has not completed. {0}.")]

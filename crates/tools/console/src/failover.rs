@@ -6,10 +6,10 @@ use cluster_admin::failover::{Failover, Next, Requests};
 use discovery::Fields;
 use serde_json::{Value as Json, json};
 
-use crate::ask::connect_to_sentinel;
 use crate::board::Board;
 use crate::error::Error;
 use crate::node::{Node, Role};
+use crate::target::connect_to_sentinel;
 use crate::watch::Watch;
 
 /// How often the board is checked for the end of a failover.

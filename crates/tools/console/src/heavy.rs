@@ -11,12 +11,11 @@ use std::time::Duration;
 use client::Value;
 use serde_json::{Value as Json, json};
 
-use crate::ask::{connect, primaries};
 use crate::error::Error;
 use crate::json;
 use crate::keys::{Search, details, walk};
 use crate::link::Link;
-use crate::watch::Watch;
+use crate::target::Target;
 
 /// Keys that are told.
 const SHOWN: usize = 20;
@@ -31,12 +30,11 @@ const SECONDS: u64 = 5;
 const NAME: usize = 2048;
 
 /// The heaviest keys of the next page.
-pub fn largest(watch: &Watch, database: i64, after: &str) -> Result<Json, Error> {
-    let search = Search { after, database, ..Search::default() };
-    let (heaviest, after, looked) = ranked(watch, &search, &["MEMORY", "USAGE"])?;
+pub fn largest(target: &Target<'_>, search: &Search<'_>) -> Result<Json, Error> {
+    let (heaviest, after, looked) = ranked(target, search, &["MEMORY", "USAGE"])?;
     let mut keys = Vec::new();
     for (place, own) in by_place(heaviest) {
-        keys.extend(details(&mut connect(watch, &place, database)?, &place, own)?);
+        keys.extend(details(&mut target.connect(&place)?, own)?);
     }
     Ok(json!({ "keys": keys, "after": after, "looked": looked }))
 }
@@ -45,9 +43,9 @@ pub fn largest(watch: &Watch, database: i64, after: &str) -> Result<Json, Error>
 type Ranked = (i64, String, Vec<u8>);
 
 /// The keys of a page to which a question has the greatest numbers as its answer.
-fn ranked(watch: &Watch, search: &Search<'_>, ask: &[&str]) -> Result<(Vec<Ranked>, Option<String>, u64), Error> {
+fn ranked(target: &Target<'_>, search: &Search<'_>, ask: &[&str]) -> Result<(Vec<Ranked>, Option<String>, u64), Error> {
     let mut all: Vec<Ranked> = Vec::new();
-    let (after, looked) = walk(watch, search, AT_ONCE, |client, place, keys| {
+    let (after, looked) = walk(target, search, AT_ONCE, |client, keys| {
         let words = |key: &Vec<u8>| ask.iter().map(|word| word.as_bytes().to_vec()).chain([key.clone()]).collect();
         let words: Vec<Vec<Vec<u8>>> = keys.iter().map(words).collect();
         let replies = client.pipeline(&words)?;
@@ -55,7 +53,7 @@ fn ranked(watch: &Watch, search: &Search<'_>, ask: &[&str]) -> Result<(Vec<Ranke
             return Err(Error::Refused(text.to_vec()));
         }
         let numbers = keys.into_iter().zip(&replies);
-        all.extend(numbers.filter_map(|(key, reply)| Some((reply.as_int()?, place.to_owned(), key))));
+        all.extend(numbers.filter_map(|(key, reply)| Some((reply.as_int()?, client.place.clone(), key))));
         all.sort_by(|one, other| other.cmp(one));
         all.truncate(SHOWN);
         Ok(false)
@@ -69,12 +67,11 @@ fn by_place(ranked: Vec<Ranked>) -> BTreeMap<String, Vec<Vec<u8>>> {
     all
 }
 
-/// The keys that cost most in the next seconds, at one server, or at all primaries where `place` is empty.
-pub fn busiest(watch: &Watch, place: &str) -> Result<Json, Error> {
-    let places = if place.is_empty() { primaries(watch) } else { vec![place.to_owned()] };
+/// The keys that cost most in the next seconds, at the chosen server or at the dataset's primaries.
+pub fn busiest(target: &Target<'_>) -> Result<Json, Error> {
     let mut counting: Vec<(String, Link, bool)> = Vec::new();
-    for place in places {
-        let mut client = connect(watch, &place, 0)?;
+    for place in target.places()? {
+        let mut client = target.connect(&place)?;
         let duration = SECONDS.to_string();
         let begin = ["HOTKEYS", "START", "METRICS", "2", "CPU", "NET", "COUNT", "20", "DURATION", &duration];
         let refused = client.call(&begin)?.as_error().map(<[u8]>::to_vec);
@@ -83,15 +80,12 @@ pub fn busiest(watch: &Watch, place: &str) -> Result<Json, Error> {
             && Counted::read(&client.call(&["HOTKEYS", "GET"])?).is_none()
         {
             return if text.to_ascii_lowercase().windows(15).any(|part| part == b"unknown command") {
-                most_used(watch)
+                most_used(target)
             } else {
                 Err(Error::Refused(text.to_vec()))
             };
         }
         counting.push((place, client, refused.is_none()));
-    }
-    if counting.is_empty() {
-        return Err(Error::NoPrimary);
     }
     thread::sleep(Duration::from_secs(SECONDS) + Duration::from_millis(50));
     let mut rows: Vec<(String, Vec<u8>, Cost)> = Vec::new();
@@ -163,13 +157,13 @@ impl Counted {
 }
 
 /// The keys with the greatest counters of an LFU policy, among as many as can be looked at in a moment.
-fn most_used(watch: &Watch) -> Result<Json, Error> {
+fn most_used(target: &Target<'_>) -> Result<Json, Error> {
     let has_counters =
-        watch.board().nodes.values().any(|node| node.server.info.text("maxmemory_policy").contains("lfu"));
+        target.watch.board().nodes.values().any(|node| node.server.info.text("maxmemory_policy").contains("lfu"));
     if !has_counters {
         return Err(Error::NoHotKeys);
     }
-    let (used, after, looked) = ranked(watch, &Search::default(), &["OBJECT", "FREQ"])?;
+    let (used, after, looked) = ranked(target, &Search::default(), &["OBJECT", "FREQ"])?;
     let row = |(count, place, key): Ranked| json!({ "id": json::hex(&key), "key": json::bytes(&key, NAME), "node": place, "counter": count });
     let rows = Json::from_iter(used.into_iter().map(row));
     Ok(json!({ "keys": rows, "looked": looked, "all": after.is_none() }))

@@ -8,11 +8,10 @@ use std::time::{Duration, Instant};
 use client::Value;
 use serde_json::{Value as Json, json};
 
-use crate::ask::{connect, primaries};
 use crate::error::Error;
 use crate::json;
 use crate::link::Link;
-use crate::watch::Watch;
+use crate::target::Target;
 
 /// Keys of a page.
 pub const PAGE: usize = 100;
@@ -32,7 +31,6 @@ pub struct Search<'a> {
     pub kind: &'a str,
     /// Where the last page has ended: `<place> <cursor>`. Empty at the beginning.
     pub after: &'a str,
-    pub database: i64,
 }
 
 /// The reply to `TYPE` and a readable name, for each type of this program.
@@ -46,41 +44,38 @@ pub fn types() -> impl Iterator<Item = (&'static str, &'static str)> {
 }
 
 /// A page of keys.
-pub fn list(watch: &Watch, search: &Search<'_>) -> Result<Json, Error> {
+pub fn list(target: &Target<'_>, search: &Search<'_>) -> Result<Json, Error> {
     // Without a pattern nearly all that is looked at is found.
     let count = if search.pattern.is_empty() && search.kind.is_empty() { PAGE } else { 1000 };
     let mut found = Vec::new();
-    let (after, looked) = walk(watch, search, count, |client, place, keys| {
-        found.extend(details(client, place, keys)?);
+    let (after, looked) = walk(target, search, count, |client, keys| {
+        found.extend(details(client, keys)?);
         Ok(found.len() >= PAGE)
     })?;
     Ok(json!({ "keys": found, "after": after, "looked": looked }))
 }
 
-/// Goes on through the keys of all primaries, for a while or until `take` has enough; `count` of them at once. Tells where the next page
+/// Goes on through the keys of the dataset's primaries, for a while or until `take` has enough; `count` of them at once. Tells where the next page
 /// begins, and how many were looked at.
 pub fn walk(
-    watch: &Watch,
+    target: &Target<'_>,
     search: &Search<'_>,
     count: usize,
-    mut take: impl FnMut(&mut Link, &str, Vec<Vec<u8>>) -> Result<bool, Error>,
+    mut take: impl FnMut(&mut Link, Vec<Vec<u8>>) -> Result<bool, Error>,
 ) -> Result<(Option<String>, u64), Error> {
     let until = Instant::now() + WHILE;
-    let places = primaries(watch);
+    let places = target.places()?;
     let (start, mut cursor) = match search.after.split_once(' ') {
         Some((place, cursor)) => (place, cursor.to_owned()),
         None => ("", "0".to_owned()),
     };
-    if places.is_empty() {
-        return Err(Error::NoPrimary);
-    }
     if !start.is_empty() && !places.iter().any(|place| place == start) {
         return Err(Error::ScanInterrupted(start.to_owned()));
     }
     let pattern = pattern(search.pattern);
     let mut looked = 0_u64;
     for place in places.iter().skip_while(|place| !start.is_empty() && *place != start) {
-        let mut client = connect(watch, place, search.database)?;
+        let mut client = target.connect(place)?;
         loop {
             let mut words =
                 vec![b"SCAN".to_vec(), cursor.clone().into_bytes(), b"COUNT".to_vec(), count.to_string().into()];
@@ -92,7 +87,7 @@ pub fn walk(
             }
             let (next, keys) = page(client.ask(&words)?);
             looked += count as u64;
-            let is_enough = take(&mut client, place, keys)?;
+            let is_enough = take(&mut client, keys)?;
             cursor = next;
             let is_done = cursor == "0";
             if is_enough || Instant::now() >= until {
@@ -154,7 +149,7 @@ pub fn pattern(typed: &str) -> Vec<u8> {
 }
 
 /// What stands beside the names of keys in a list.
-pub fn details(client: &mut Link, place: &str, keys: Vec<Vec<u8>>) -> Result<Vec<Json>, Error> {
+pub fn details(client: &mut Link, keys: Vec<Vec<u8>>) -> Result<Vec<Json>, Error> {
     let questions = |key: &Vec<u8>| {
         let ask = |words: &[&str]| words.iter().map(|word| word.as_bytes().to_vec()).chain([key.clone()]).collect();
         [ask(&["TYPE"]), ask(&["PTTL"]), ask(&["MEMORY", "USAGE"]), ask(&["OBJECT", "ENCODING"])]
@@ -170,7 +165,8 @@ pub fn details(client: &mut Link, place: &str, keys: Vec<Vec<u8>>) -> Result<Vec
         json!({
             "id": json::hex(key),
             "key": json::bytes(key, CELL),
-            "node": place,
+            "node": client.place,
+            "history": client.history,
             "type": replies[0].as_str(),
             "ttl": replies[1].as_int().filter(|time| *time >= 0),
             "memory": replies[2].as_int(),

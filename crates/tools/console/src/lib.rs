@@ -23,7 +23,8 @@
 //!    (`permit.rs`).
 //! 3. User data is never interpreted: it travels as JSON strings and is rendered as text nodes. Decoding a value
 //!    runs nothing (`decode.rs`).
-//! 4. Only monitored servers can be queried, whatever address a request names.
+//! 4. Only monitored servers can be queried, whatever address a request names. A request reaches one dataset among them
+//!    (`dataset.rs`), and a change checks first that this is still what the user saw (`target.rs`).
 //! 5. While nothing changes, polling uses at most 0.1% of one server thread (`watch.rs`).
 //!
 //! History is limited to minutes; use `/metrics` and Prometheus for more.
@@ -36,6 +37,7 @@ mod ask;
 mod auth;
 mod board;
 mod colours;
+mod dataset;
 mod decode;
 mod destructive;
 mod document;
@@ -56,7 +58,6 @@ mod live;
 mod lobby;
 mod node;
 mod options;
-mod owner;
 mod pages;
 mod permit;
 mod plans;
@@ -66,6 +67,7 @@ mod series;
 mod sketch;
 mod slots;
 mod syntax;
+mod target;
 mod timeline;
 mod upkeep;
 mod value;

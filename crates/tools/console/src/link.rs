@@ -32,13 +32,18 @@ pub fn check_login(access: &Access) -> Result<(), Failure> {
 pub struct Link {
     /// For the user's commands, which count as load.
     pub client: Client,
+    pub place: String,
+    /// The server's replication ID at the last poll.
+    pub history: String,
     access: Access,
     address: Address,
 }
 
 impl Link {
-    pub fn open(access: &Access, address: Address, limits: Limits) -> Result<Link, Failure> {
-        Ok(Link { client: access.connect_with(&address, limits)?, access: access.clone(), address })
+    pub fn open(access: &Access, address: Address, limits: Limits) -> Result<Link, Error> {
+        let place = address.to_string();
+        let client = access.connect_with(&address, limits).map_err(|why| Error::Unreachable(place.clone(), why))?;
+        Ok(Link { client, place, history: String::new(), access: access.clone(), address })
     }
 
     pub fn call<S: AsRef<[u8]>>(&mut self, words: &[S]) -> Result<Value, Error> {

@@ -20,12 +20,12 @@ use resp::value::DecodeError;
 use serde_json::{Value as Json, json};
 use structures::glob;
 
-use crate::ask::{connect_with, primaries};
 use crate::error::Error;
+use crate::json;
 use crate::keys::{self, CELL};
 use crate::link::{self, Link};
+use crate::target::{Target, connect};
 use crate::watch::{Watch, now};
-use crate::{json, owner};
 
 const MAX_FEEDS: usize = 4;
 /// Lines that are kept between two polls.
@@ -49,8 +49,6 @@ pub struct Subject<'a> {
     pub channel: &'a str,
     /// A pattern or a part of a line, in any case.
     pub filter: &'a str,
-    /// Empty for the nodes that have the source.
-    pub place: &'a str,
 }
 
 /// The feeds of one console, by their IDs.
@@ -79,8 +77,8 @@ struct Line {
 }
 
 impl Feeds {
-    pub fn start(&self, watch: &Watch, subject: &Subject<'_>) -> Result<Json, Error> {
-        let Subject { source, channel, filter, place } = *subject;
+    pub fn start(&self, target: &Target<'_>, subject: &Subject<'_>) -> Result<Json, Error> {
+        let Subject { source, channel, filter } = *subject;
         let (command, duration) = match source {
             "commands" => (vec!["MONITOR"], MONITOR_TIME),
             "channels" | "shard" if channel.is_empty() => return Err(Error::Parameter("channel", "is required")),
@@ -90,15 +88,11 @@ impl Feeds {
             _ => return Err(Error::Parameter("source", "must be commands, channels or shard")),
         };
         // A published message reaches every node of a cluster, but commands and keyspace notifications are local.
-        let places = match place {
-            "" if source == "commands" || channel.starts_with("__key") => primaries(watch),
-            "" => vec![owner::find(watch, (source == "shard").then_some(channel.as_bytes()), "")?],
-            place => vec![place.to_owned()],
+        let places = match source == "commands" || channel.starts_with("__key") {
+            true => target.places()?,
+            false => vec![target.owner((source == "shard").then_some(channel.as_bytes()))?],
         };
-        if places.is_empty() {
-            return Err(Error::NoPrimary);
-        }
-        let open = |place: &String| Reader::open(watch, place, &command, filter);
+        let open = |place: &String| Reader::open(target.watch, place, &command, filter);
         let readers = places.iter().map(open).collect::<Result<Vec<_>, _>>()?;
         let (lines, deadline, polled) = (VecDeque::new(), Instant::now() + duration, Instant::now());
         let feed = Arc::new(Mutex::new(Feed { lines, received: 0, matched: 0, bytes: 0, deadline, polled, end: None }));
@@ -173,7 +167,7 @@ struct Reader {
 
 impl Reader {
     fn open(watch: &Watch, place: &str, command: &[&str], filter: &str) -> Result<Reader, Error> {
-        let mut link = connect_with(watch, place, 0, Limits { text: MAX_BYTES, ..link::LIMITS })?;
+        let mut link = connect(watch, place, 0, Limits { text: MAX_BYTES, ..link::LIMITS })?;
         let list = if command == ["MONITOR"] { link.call(&["CLIENT", "LIST"])? } else { Value::Null };
         let mut clients = inspect::facts::clients(list.as_str().unwrap_or_default());
         clients.retain(|client| client.text("name") == link::NAME || client.text("name").starts_with("sentinel-"));

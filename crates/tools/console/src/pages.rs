@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
 
-use crate::ask::{self, Line, connect};
+use crate::ask;
 use crate::edit::{self, Edit};
 use crate::error::Error;
 use crate::failover;
@@ -14,11 +14,11 @@ use crate::json;
 use crate::keys::{self, Search};
 use crate::link::Link;
 use crate::live::{Feeds, Subject};
-use crate::owner;
 use crate::permit::Permit;
 use crate::plans::{Plans, Wish};
 use crate::purge::Purge;
 use crate::syntax;
+use crate::target::Target;
 use crate::value::{self, Part};
 use crate::view;
 use crate::viewer::{self, Source};
@@ -34,6 +34,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/api.js", SCRIPT, include_str!("page/api.js")),
     ("/charts.js", SCRIPT, include_str!("page/charts.js")),
     ("/commands.js", SCRIPT, include_str!("page/commands.js")),
+    ("/dataset.js", SCRIPT, include_str!("page/dataset.js")),
     ("/dialog.js", SCRIPT, include_str!("page/dialog.js")),
     ("/document.js", SCRIPT, include_str!("page/document.js")),
     ("/draw.js", SCRIPT, include_str!("page/draw.js")),
@@ -92,13 +93,20 @@ pub fn answer(room: &Room, path: &str, request: &Request) -> Response {
         return response;
     }
     room.watch.look();
-    let reply = match (path, request.method.as_str()) {
-        ("/api/download", "GET") => match read_value(&room.watch, request, Ok, viewer::bytes) {
-            Ok(bytes) => return Response::new(200, "application/octet-stream", bytes),
-            Err(why) => Some(Err(why)),
-        },
-        _ => question(room, path, request),
+    let target = match target(&room.watch, request) {
+        Ok(target) => target,
+        Err(why) => return respond(Some(Err(why))),
     };
+    match (path, request.method.as_str()) {
+        ("/api/download", "GET") => match read_value(&target, request, Ok, viewer::bytes) {
+            Ok(bytes) => Response::new(200, "application/octet-stream", bytes),
+            Err(why) => respond(Some(Err(why))),
+        },
+        _ => respond(question(room, &target, path, request)),
+    }
+}
+
+fn respond(reply: Option<Result<Json, Error>>) -> Response {
     let (status, json) = match reply {
         Some(Ok(json)) => (200, json),
         Some(Err(why)) => (400, json!({ "error": why.to_string() })),
@@ -107,10 +115,9 @@ pub fn answer(room: &Room, path: &str, request: &Request) -> Response {
     Response::new(status, "application/json", json::to_string(json))
 }
 
-fn question(room: &Room, path: &str, request: &Request) -> Option<Result<Json, Error>> {
+fn question(room: &Room, target: &Target<'_>, path: &str, request: &Request) -> Option<Result<Json, Error>> {
     let Room { watch, permit, plans, feeds, .. } = room;
-    let database = || request.parameter("db").parse().unwrap_or(0);
-    let node = request.parameter("node");
+    let (node, change) = (target.node, &Target { is_change: true, ..*target });
     let wants_confirmation = request.parameter("confirm") == "ask";
     Some(match (path, request.method.as_str()) {
         ("/api/about", "GET") => Ok(about(room)),
@@ -119,22 +126,22 @@ fn question(room: &Room, path: &str, request: &Request) -> Option<Result<Json, E
             Ok(view::state(&board, now(), plans.show(&board)))
         }
         ("/api/now", "GET") => Ok(view::now(&watch.board(), node)),
-        ("/api/keys", "GET") => keys::list(watch, &search(request, database())),
-        ("/api/key", "GET") => read_key(watch, request, database()),
+        ("/api/keys", "GET") => keys::list(target, &search(request)),
+        ("/api/key", "GET") => read_key(target, request),
         ("/api/value", "GET") => {
             let (from, is_raw) = (request.parameter("from").parse().unwrap_or(0), request.parameter("format") == "raw");
             let show = |bytes: Vec<u8>| Ok(viewer::show(&bytes, from, is_raw));
-            read_value(watch, request, show, |link, source| viewer::read(link, source, from, is_raw))
+            read_value(target, request, show, |link, source| viewer::read(link, source, from, is_raw))
         }
-        ("/api/delete", "POST") => permit.insist().and_then(|()| delete_matching(watch, request)),
+        ("/api/delete", "POST") => permit.insist().and_then(|()| delete_matching(change, request)),
         ("/api/listen", "POST") => {
             let [source, channel, filter] = ["source", "channel", "filter"].map(|name| request.parameter(name));
-            feeds.start(watch, &Subject { source, channel, filter, place: node })
+            feeds.start(target, &Subject { source, channel, filter })
         }
         ("/api/feed", "POST") => feeds.poll(request.parameter("id"), request.parameter("stop") == "yes"),
-        ("/api/edit", "POST") => permit.insist().and_then(|()| edit_key(watch, request)),
-        ("/api/largest", "GET") => heavy::largest(watch, database(), request.parameter("after")),
-        ("/api/busiest", "POST") => heavy::busiest(watch, node),
+        ("/api/edit", "POST") => permit.insist().and_then(|()| edit_key(change, request)),
+        ("/api/largest", "GET") => heavy::largest(target, &search(request)),
+        ("/api/busiest", "POST") => heavy::busiest(target),
         ("/api/plan", "POST") => {
             let part = |name| request.parameter(name);
             let wish = Wish { kind: part("kind"), from: part("from"), to: part("to"), slots: part("slots") };
@@ -146,11 +153,7 @@ fn question(room: &Room, path: &str, request: &Request) -> Option<Result<Json, E
             Ok(Json::Null)
         }
         ("/api/promote", "POST") => permit.insist().and_then(|()| failover::run(watch, node, wants_confirmation)),
-        ("/api/run", "POST") => ask::run(
-            watch,
-            permit,
-            &Line { text: &request.body, place: node, database: database(), wants_confirmation },
-        ),
+        ("/api/run", "POST") => ask::run(target, permit, &request.body, wants_confirmation),
         _ => return None,
     })
 }
@@ -159,44 +162,33 @@ fn unhex(name: &'static str, text: &str) -> Result<Vec<u8>, Error> {
     json::unhex(text).ok_or(Error::Parameter(name, "must be hex-encoded"))
 }
 
-/// Runs `action` at the node that the request names, or else at the owner of the key.
-fn at_node<T>(
-    watch: &Watch,
-    request: &Request,
-    key: &[u8],
-    mut action: impl FnMut(&str) -> Result<T, Error>,
-) -> Result<T, Error> {
-    match request.parameter("node") {
-        "" => owner::run(watch, key, request.parameter("near"), action),
-        place => action(place),
-    }
+fn target<'a>(watch: &'a Watch, request: &'a Request) -> Result<Target<'a>, Error> {
+    let [dataset, node, near, history] = ["dataset", "node", "near", "history"].map(|name| request.parameter(name));
+    // A malformed number must not direct a change to database 0.
+    let database = match request.parameter("db") {
+        "" => 0,
+        text => text.parse().map_err(|_| Error::Parameter("db", "must be an integer"))?,
+    };
+    Ok(Target { watch, dataset, node, near, history, database, is_change: false })
 }
 
-/// A malformed number must not direct a change to database 0.
-fn exact_database(request: &Request) -> Result<i64, Error> {
-    match request.parameter("db") {
-        "" => Ok(0),
-        text => text.parse().map_err(|_| Error::Parameter("db", "must be an integer")),
-    }
-}
-
-fn search(request: &Request, database: i64) -> Search<'_> {
+fn search(request: &Request) -> Search<'_> {
     let [pattern, kind, after] = ["pattern", "type", "after"].map(|name| request.parameter(name));
-    Search { pattern, kind, after, database }
+    Search { pattern, kind, after }
 }
 
 fn part(request: &Request) -> Part<'_> {
     Part { after: request.parameter("after"), view: request.parameter("view"), filter: request.parameter("filter") }
 }
 
-fn read_key(watch: &Watch, request: &Request, database: i64) -> Result<Json, Error> {
+fn read_key(target: &Target<'_>, request: &Request) -> Result<Json, Error> {
     let key = unhex("key", request.parameter("key"))?;
-    at_node(watch, request, &key, |place| value::show(watch, place, database, &key, &part(request)))
+    target.run(&key, |link| value::show(link, &key, &part(request)))
 }
 
 /// Passes a short value that the request itself carries to `take`, and otherwise the location of the value to `read`.
 fn read_value<T>(
-    watch: &Watch,
+    target: &Target<'_>,
     request: &Request,
     take: impl FnOnce(Vec<u8>) -> Result<T, Error>,
     read: impl Fn(&mut Link, &Source<'_>) -> Result<T, Error>,
@@ -204,25 +196,24 @@ fn read_value<T>(
     if !request.parameter("bytes").is_empty() {
         return take(unhex("bytes", request.parameter("bytes"))?);
     }
-    let (key, database) = (&unhex("key", request.parameter("key"))?, exact_database(request)?);
+    let key = &unhex("key", request.parameter("key"))?;
     let source =
         Source { key, kind: request.parameter("type"), part: part(request), digest: request.parameter("digest") };
-    at_node(watch, request, key, |place| read(&mut connect(watch, place, database)?, &source))
+    target.run(key, |link| read(link, &source))
 }
 
 /// Counts the keys that match, or with a `key` in the form its elements. Only `confirm=yes` with the count's `scope` deletes them.
-fn delete_matching(watch: &Watch, request: &Request) -> Result<Json, Error> {
-    let search = search(request, exact_database(request)?);
+fn delete_matching(target: &Target<'_>, request: &Request) -> Result<Json, Error> {
+    let search = search(request);
     let mut purge = Purge::new(&search, request.parameter("scope"), request.parameter("confirm") == "yes")?;
     let Some((_, key)) = request.form().into_iter().find(|(name, _)| name == "key") else {
-        return purge.keys(watch);
+        return purge.keys(&Target { node: "", ..*target });
     };
     let key = unhex("key", &key)?;
-    at_node(watch, request, &key, |place| purge.elements(watch, place, &key))
+    target.run(&key, |link| purge.elements(target, link, &key))
 }
 
-fn edit_key(watch: &Watch, request: &Request) -> Result<Json, Error> {
-    let database = exact_database(request)?;
+fn edit_key(target: &Target<'_>, request: &Request) -> Result<Json, Error> {
     let form = request.form();
     let field = |name: &str| form.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str());
     let bytes = |name| unhex(name, field(name).unwrap_or_default());
@@ -234,10 +225,9 @@ fn edit_key(watch: &Watch, request: &Request) -> Result<Json, Error> {
         item: bytes("item")?,
         value: bytes("value")?,
         old: bytes("old")?,
+        digest: request.parameter("digest"),
     };
-    at_node(watch, request, &edit.key, |place| {
-        edit::apply(watch, place, database, &edit).map(|()| json!({ "node": place }))
-    })
+    target.run(&edit.key, |link| edit::apply(link, &edit).map(|()| json!({ "node": link.place })))
 }
 
 /// What does not change while the console runs.

@@ -5,16 +5,14 @@
 
 use std::time::Instant;
 
+use discovery::Node as ClusterNode;
 use serde_json::{Value as Json, json};
 
-use crate::ask::{connect, primaries};
-use crate::board::Board;
 use crate::error::Error;
 use crate::json;
 use crate::keys::{self, Search, WHILE};
 use crate::link::Link;
-use crate::node::Node;
-use crate::watch::Watch;
+use crate::target::{Target, identity};
 
 /// The `COUNT` of a scan.
 const AT_ONCE: usize = 1000;
@@ -45,19 +43,25 @@ impl<'a> Purge<'a> {
         Ok(Purge { search, scope: scope.to_owned(), is_confirmed, count: 0, examples: Vec::new() })
     }
 
-    pub fn keys(mut self, watch: &Watch) -> Result<Json, Error> {
-        self.keep_scope(whole_scope(watch)?)?;
-        // One command per key, because the keys of a cluster are in different slots.
-        let walked = keys::walk(watch, self.search, AT_ONCE, |link, _, names| {
+    pub fn keys(mut self, target: &Target<'_>) -> Result<Json, Error> {
+        self.keep_scope(whole_scope(target)?)?;
+        let walked = keys::walk(target, self.search, AT_ONCE, |link, names| {
+            check_slots(target, link)?;
+            self.keep_scope(whole_scope(target)?)?;
+            // One command per key, because the keys of a cluster are in different slots.
             self.take(link, &[b"UNLINK"], &names).map(|()| false)
         });
-        let after = walked.and_then(|(after, _)| self.keep_scope(whole_scope(watch)?).map(|()| after));
+        let after = walked.and_then(|(after, _)| {
+            target.check_sources(&target.dataset()?, "")?;
+            self.keep_scope(whole_scope(target)?).map(|()| after)
+        });
         Ok(self.reply(after))
     }
 
-    pub fn elements(&mut self, watch: &Watch, place: &str, key: &[u8]) -> Result<Json, Error> {
-        self.keep_scope(json::digest(process(&watch.board(), place).as_bytes()))?;
-        let after = self.scan(&mut connect(watch, place, self.search.database)?, key);
+    pub fn elements(&mut self, target: &Target<'_>, link: &mut Link, key: &[u8]) -> Result<Json, Error> {
+        let process = identity(&target.check(link)?);
+        self.keep_scope(json::digest(format!("{process} {}", link.history).as_bytes()))?;
+        let after = self.scan(link, key);
         Ok(self.reply(after))
     }
 
@@ -112,20 +116,29 @@ impl<'a> Purge<'a> {
     }
 }
 
-/// The scope of a scan through all primaries, none of which may be missing.
-fn whole_scope(watch: &Watch) -> Result<String, Error> {
-    let (places, board) = (primaries(watch), watch.board());
-    let slots = board.slots.stretches();
-    let is_needed = |node: &&Node| slots.is_empty() && node.is_primary() && board.successor(&node.place).is_none();
-    let owners = slots.iter().filter_map(|(.., owner)| *owner);
-    let mut needed = owners.chain(board.nodes.values().filter(is_needed).map(|node| &*node.place));
-    if let Some(missing) = needed.find(|place| !places.iter().any(|own| own == place)) {
-        return Err(Error::PrimaryMissing(missing.to_owned()));
+/// The scope of a scan through the dataset's primaries, none of which may be missing.
+fn whole_scope(target: &Target<'_>) -> Result<String, Error> {
+    let (dataset, board) = (target.dataset()?, target.watch.board());
+    if let Some(missing) = dataset.expected.iter().find(|place| !dataset.primaries.contains(place)) {
+        return Err(Error::PrimaryMissing(missing.clone()));
     }
-    let processes = Vec::from_iter(places.iter().map(|place| process(&board, place)));
-    Ok(json::digest(format!("{processes:?} {slots:?} {:?}", board.slots.moving).as_bytes()))
+    let servers = dataset.primaries.iter().filter_map(|place| board.nodes.get(place)).map(|node| &node.server);
+    let processes = Vec::from_iter(servers.map(|server| {
+        let slots = server.myself().map(|own| Vec::from_iter(own.slots.ranges()));
+        (identity(&server.info), server.info.text("master_replid"), slots)
+    }));
+    Ok(json::digest(format!("{} {processes:?}", dataset.id).as_bytes()))
 }
 
-fn process(board: &Board, place: &str) -> String {
-    format!("{place} {}", board.nodes.get(place).map_or("", |node| node.server.info.text("run_id")))
+/// Checks that a primary has kept its role and its slots since the last poll, and moves none of them.
+fn check_slots(target: &Target<'_>, link: &mut Link) -> Result<(), Error> {
+    target.check(link)?;
+    let polled = target.watch.board().nodes.get(&link.place).and_then(|node| node.server.myself().cloned());
+    let Some(polled) = polled else { return Ok(()) };
+    let nodes = ClusterNode::parse_valid(&link.ask(&["CLUSTER", "NODES"])?);
+    match nodes.iter().find(|node| node.has_flag("myself")) {
+        Some(own) if !own.migrating.is_empty() || !own.importing.is_empty() => Err(Error::Migrating),
+        Some(own) if own.slots == polled.slots => Ok(()),
+        _ => Err(Error::Stale(link.place.clone())),
+    }
 }

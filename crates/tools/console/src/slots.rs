@@ -3,9 +3,9 @@
 //! A node that answers speaks for itself; for one that does not, the others do. Where two claim a slot, the higher epoch wins, as
 //! among the nodes. So moves and failovers show in the moment in which they happen, not when gossip has spread.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use cluster_admin::Slot;
+use cluster_admin::{NodeId, Slot};
 
 use crate::node::Node;
 
@@ -17,6 +17,9 @@ const GRACE: u64 = 5000;
 /// The owners of all slots at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Slots {
+    /// A name for the cluster, which lasts while one of its nodes does, and the IDs of those nodes.
+    pub cluster: String,
+    members: BTreeSet<NodeId>,
     /// Places of those that have slots.
     pub names: Vec<String>,
     /// Indexes into `names`; empty where there is no cluster.
@@ -37,15 +40,27 @@ pub struct Moved {
 }
 
 impl Slots {
-    /// `place` tells where the node with an address is.
-    pub fn read(nodes: &BTreeMap<String, Node>, place: impl Fn(&cluster_admin::Node) -> String) -> Slots {
+    /// The slots of one cluster: that of the `given` node, or else the same as in `old`. A node of another one may have taken over an
+    /// address. `place` finds the node with an address.
+    pub fn read(
+        nodes: &BTreeMap<String, Node>,
+        given: &str,
+        old: &Slots,
+        place: impl Fn(&cluster_admin::Node) -> String,
+    ) -> Slots {
+        let knows_slots = |node: &&Node| node.is_up() && node.server.nodes.iter().any(|it| !it.slots.is_empty());
+        let anchor = nodes.values().filter(knows_slots).min_by_key(|node| (node.place != given, !old.has_node(node)));
+        let members = BTreeSet::from_iter(anchor.iter().flat_map(|node| &node.server.nodes).map(|it| it.id.clone()));
+        let new_name = members.first().filter(|_| members.is_disjoint(&old.members));
+        let cluster = new_name.map_or(old.cluster.clone(), NodeId::to_string);
+        let is_member = |node: &Node| node.server.myself().is_some_and(|own| members.contains(&own.id));
         let mut claims: Vec<(u64, String, &cluster_admin::Node)> = Vec::new();
         let mut ids = BTreeMap::new();
-        let speakers = || nodes.values().filter(|node| node.is_up() && !node.server.nodes.is_empty());
+        let speakers = || nodes.values().filter(|node| node.is_up() && is_member(node));
         for node in speakers() {
             for other in &node.server.nodes {
                 let own = if other.has_flag("myself") { node.place.clone() } else { place(other) };
-                let speaks_itself = nodes.get(&own).is_some_and(|own| own.is_up() && own.server.myself().is_some());
+                let speaks_itself = nodes.get(&own).is_some_and(|own| own.is_up() && is_member(own));
                 if other.has_flag("myself") || !speaks_itself {
                     ids.insert(other.id.as_str(), own.clone());
                     if !other.slots.is_empty() {
@@ -68,11 +83,15 @@ impl Slots {
         // Replicas tell of their primary's moves as if they were their own.
         for node in speakers().filter(|node| node.is_primary()) {
             let Some(own) = node.server.myself() else { continue };
-            let target = |id: &cluster_admin::NodeId| ids.get(id.as_str()).cloned().unwrap_or_default();
+            let target = |id: &NodeId| ids.get(id.as_str()).cloned().unwrap_or_default();
             let moving = |(slot, to): &(Slot, _)| (slot.index() as u16, node.place.clone(), target(to));
             slots.moving.extend(own.migrating.iter().map(moving));
         }
-        slots
+        Slots { cluster, members, ..slots }
+    }
+
+    pub fn has_node(&self, node: &Node) -> bool {
+        node.server.myself().is_some_and(|own| self.members.contains(&own.id))
     }
 
     /// Nodes are asked one after the other, so between two answers a slot that moves may seem to be nowhere. It stays where it was
@@ -169,7 +188,7 @@ mod tests {
     }
 
     fn read(nodes: &BTreeMap<String, Node>) -> Slots {
-        Slots::read(nodes, cluster_admin::Node::address)
+        Slots::read(nodes, "", &Slots::default(), cluster_admin::Node::address)
     }
 
     #[test]

@@ -7,7 +7,6 @@ use discovery::Fields;
 use serde_json::{Value as Json, json};
 use structures::glob;
 
-use crate::ask::connect;
 use crate::document;
 use crate::error::Error;
 use crate::json;
@@ -15,7 +14,6 @@ use crate::keys::{self, CELL, PAGE, WHILE, details, into_bytes, items};
 use crate::link::Link;
 use crate::series;
 use crate::sketch;
-use crate::watch::Watch;
 
 /// Bytes of a string per page, and the approximate bytes of elements per page for other types.
 const TEXT: usize = 16 * 1024;
@@ -43,13 +41,12 @@ pub struct Part<'a> {
 }
 
 /// A value, or a page of it.
-pub fn show(watch: &Watch, place: &str, database: i64, key: &[u8], part: &Part<'_>) -> Result<Json, Error> {
-    let mut client = connect(watch, place, database)?;
-    let about = details(&mut client, place, vec![key.to_vec()])?.into_iter().next();
+pub fn show(client: &mut Link, key: &[u8], part: &Part<'_>) -> Result<Json, Error> {
+    let about = details(client, vec![key.to_vec()])?.into_iter().next();
     let Some(about) = about else { return Err(Error::KeyGone) };
     // Without a type, TYPE was refused.
     let Some(kind) = about["type"].as_str() else { return client.ask(&[b"TYPE", key]).and(Err(Error::KeyGone)) };
-    let value = Reader::new(&mut client, key, about["memory"].as_u64().unwrap_or(0), part).read(kind)?;
+    let value = Reader::new(client, key, about["memory"].as_u64().unwrap_or(0), part).read(kind)?;
     Ok(json!({ "about": about, "value": value }))
 }
 
@@ -111,9 +108,7 @@ impl Cell {
     fn into_json(self) -> Json {
         let preview = |bytes: &Vec<u8>| {
             let mut cell = json::bytes(bytes, CELL);
-            if bytes.len() > CELL {
-                cell["digest"] = json::digest(bytes).into();
-            }
+            cell["digest"] = json::digest(bytes).into();
             cell
         };
         match self {
@@ -260,8 +255,11 @@ impl<'a> Reader<'a> {
             into_bytes(self.ask("GETRANGE", &[&from.to_string(), &from.saturating_add(TEXT as u64).to_string()])?);
         let text = &text[..json::boundary(&text, TEXT)];
         let hyperloglog = if self.view == "auto" && from == 0 { self.hyperloglog(text)? } else { Json::Null };
+        let digest = json::digest(text);
         let (after, text) = (next(from.saturating_add(text.len() as u64), count), json::bytes(text, TEXT));
-        Ok(json!({ "count": count, "text": text, "from": from, "after": after, "hyperloglog": hyperloglog }))
+        Ok(
+            json!({ "count": count, "text": text, "digest": digest, "from": from, "after": after, "hyperloglog": hyperloglog }),
+        )
     }
 
     fn list(&mut self, count: u64, page: u64) -> Result<Table, Error> {

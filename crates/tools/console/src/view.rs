@@ -9,6 +9,7 @@ use inspect::facts::{BUCKETS, Histogram, Slow, percentile};
 use serde_json::{Value as Json, json};
 
 use crate::board::Board;
+use crate::dataset::{self, Dataset};
 use crate::error::explain_failure;
 use crate::explain;
 use crate::finding::Finding;
@@ -41,6 +42,11 @@ pub fn state(board: &Board, now: u64, plan: Json) -> Json {
     let moving = slots.moving.iter().take(MOVING);
     let moving = moving.map(|(slot, from, to)| json!({ "slot": *slot, "from": from, "to": to }));
     let finding = |finding: Finding| json!({ "weight": finding.weight.name(), "nodes": Json::from_iter(finding.places), "text": finding.text, "help": finding.help });
+    let dataset = |it: Dataset| {
+        let missing = it.expected.len() - it.primaries.len();
+        json!({ "id": it.id, "name": it.name, "default": it.is_default, "cluster": it.is_cluster, "members": it.has_members,
+            "primaries": it.primaries, "missing": missing, "nodes": Json::from_iter(it.nodes) })
+    };
     let mut events: Vec<&Event> = board.timeline.events.iter().collect();
     events.sort_by_key(|event| std::cmp::Reverse((event.until, event.id)));
     json!({
@@ -49,6 +55,7 @@ pub fn state(board: &Board, now: u64, plan: Json) -> Json {
         "databases": verdict.and_then(|it| it.servers().find_map(|server| server.config.int("databases"))),
         "full": board.is_partial,
         "nodes": Json::from_iter(board.nodes.values().map(|node| server(board, node, now / 1000))),
+        "datasets": Json::from_iter(dataset::all(board).into_iter().map(dataset)),
         "slots": Json::from_iter(slots.stretches().into_iter().map(stretch)),
         "moving": Json::from_iter(moving),
         "migrations": Json::from_iter(board.timeline.migrations(now).map(|it| json!({ "from": &it.from, "to": &it.to }))),

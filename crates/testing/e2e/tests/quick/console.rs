@@ -143,6 +143,8 @@ fn an_edit_changes_only_what_the_user_saw() {
         (&writer, "action=delete", "key=6", "hex-encoded"),
         (&writer, "action=expire", "key=6b&value=30", "positive number"),
         (&writer, "action=set&type=string", "key=6b&old=62&value=62", "Another client has changed"),
+        (&writer, "action=delete&type=string", "key=6b&old=62", "Another client has changed"),
+        (&writer, "action=delete&type=hash", "key=6b", "another type"),
         (&writer, "action=add&type=hash", "key=62&item=61&value=61", "no longer exists"),
         (&writer, "action=remove&type=string", "key=6b", "not supported"),
     ] {
@@ -156,6 +158,8 @@ fn an_edit_changes_only_what_the_user_saw() {
         ("SADD k a", "action=add&type=set", "item=62", "SCARD k", 2),
         ("SADD k a b", "action=remove&type=set", "item=62", "SCARD k", 1),
         ("HSET k a 1 b 2", "action=remove&type=hash", "item=62", "HLEN k", 1),
+        ("HSET k a 1 b 2", "action=remove&type=hash", "item=62&old=31", "HLEN k", 2),
+        ("ZADD k 1 a 2 b", "action=remove&type=zset", "item=62&old=31", "ZCARD k", 2),
         ("ZADD k 1 a", "action=add&type=zset", "item=62&value=30", "ZRANK k b", 0),
         ("RPUSH k a", "action=set&type=list", "item=30&old=61&value=62", "LPOS k b", 0),
         ("RPUSH k b a", "action=remove&type=list", "item=30&old=61", "LLEN k", 2),
@@ -209,13 +213,8 @@ fn a_deletion_reaches_only_the_primaries_that_were_counted() {
     wait::until("the replica on the page", || sees(&replica, "replica"));
     let requests = [("pattern=a", ""), ("pattern=f&type=hash", "key=61")];
     let paths = requests.map(|(query, form)| (counted(&console, query, form), form));
-    replica.run("REPLICAOF NO ONE");
-    wait::until("the new primary on the page", || sees(&replica, "primary"));
-    let answer = console.send("POST", &paths[0].0, "");
-    assert!(answer.contains("changed since the count"), "{answer}");
-    assert_eq!([&server, &replica].map(|node| node.run("DBSIZE").integer()), [1, 1]);
-
     server.kill();
+    replica.run("REPLICAOF NO ONE");
     wait::until("the failover on the page", || count(r#""successor":""#) == 1);
     for (path, form) in paths {
         let answer = console.send("POST", &path, form);
@@ -227,14 +226,104 @@ fn a_deletion_reaches_only_the_primaries_that_were_counted() {
     assert_eq!(replica.run("DBSIZE").integer(), 1);
 }
 
+fn wait_for_role(console: &Console, node: &Server, role: &str) {
+    let text = format!(r#""place":"{}","role":"{role}""#, node.address());
+    wait::until(&text, || console.get("api/state").contains(&text));
+}
+
+fn sizes<const N: usize>(servers: [&Server; N]) -> [i64; N] {
+    servers.map(|server| server.run("DBSIZE").integer())
+}
+
+#[test]
+fn a_copy_and_its_source_are_separate_datasets() {
+    let source = Server::start(&[]);
+    source.run("MSET a 1 b 2");
+    let copy = Builder::ours().replica_of(&source);
+    copy.wait_for_sync();
+    let [of_source, of_copy] = [&source, &copy].map(|server| console_of(server, &["--write"]));
+    wait_for_role(&of_source, &copy, "replica");
+    wait_for_role(&of_copy, &source, "primary");
+    let path = counted(&of_copy, "pattern=*", "");
+    copy.run("REPLICAOF NO ONE");
+    // These do not wait for the next poll.
+    of_copy.send("POST", &path, "");
+    let answer = of_copy.send("POST", &format!("api/edit?action=delete&near={}", source.address()), "key=61");
+    assert!(answer.contains("no longer a part of this dataset"), "{answer}");
+    assert_eq!(sizes([&source, &copy]), [2, 2]);
+
+    wait_for_role(&of_source, &copy, "primary");
+    of_copy.send("POST", &counted(&of_copy, "pattern=a", ""), "");
+    of_source.send("POST", &counted(&of_source, "pattern=b", ""), "");
+    assert_eq!([&source, &copy].map(|server| server.run("RANDOMKEY").text()), ["a", "b"]);
+    assert_eq!(sizes([&source, &copy]), [1, 1]);
+}
+
+#[test]
+fn a_sentinel_with_two_names_needs_a_choice() {
+    let [shop, forum] = [(); 2].map(|()| Server::start(&[]));
+    let sentinel = Builder::ours().sentinel_of(&shop, 1);
+    sentinel.run(&format!("SENTINEL MONITOR forum 127.0.0.1 {} 1", forum.port()));
+    let console = console_of(&sentinel, &["--write"]);
+    for server in [&shop, &forum] {
+        server.run("SET a 1");
+        wait_for_role(&console, server, "primary");
+    }
+    for (path, body) in [("delete?pattern=*", ""), ("edit?action=delete", "key=61"), ("run", "FLUSHALL")] {
+        let answer = console.send("POST", &format!("api/{path}"), body);
+        assert!(answer.contains("several datasets"), "{path}: {answer}");
+    }
+    console.send("POST", &counted(&console, "pattern=*&dataset=sentinel:myprimary", ""), "");
+    assert_eq!(sizes([&shop, &forum]), [0, 1]);
+}
+
+#[test]
+fn a_change_is_refused_on_other_data_at_the_same_address() {
+    let mut server = Server::start(&["--save", ""]);
+    server.run("SET a 1");
+    let console = console_of(&server, &["--write"]);
+    let keys = console.get("api/keys");
+    let history = keys.split(r#""history":""#).nth(1).and_then(|rest| rest.split('"').next()).expect(&keys);
+    let path = counted(&console, "pattern=*", "");
+    server.kill_and_restart();
+    server.run("SET a 1");
+    console.send("POST", &path, "");
+    let answer = console.send("POST", &format!("api/edit?action=delete&history={history}"), "key=61");
+    assert!(answer.contains("may have other data"), "{answer}");
+    assert_eq!(sizes([&server]), [1]);
+}
+
+#[test]
+fn a_field_is_changed_while_other_fields_are_written() {
+    let server = Server::start(&[]);
+    server.run("HSET k a a");
+    let console = console_of(&server, &["--write"]);
+    std::thread::scope(|scope| {
+        let edits = scope.spawn(|| {
+            let edit = |action, form| console.send("POST", &format!("api/edit?action={action}&type=hash"), form);
+            [edit("set", "key=6b&item=61&old=61&value=62"), edit("remove", "key=6b&item=61&old=62")]
+        });
+        while !edits.is_finished() {
+            server.run("EVAL \"for i = 1, 2000 do redis.call('HINCRBY', 'k', 'n', 1) end\" 0");
+        }
+        edits.join().unwrap().iter().for_each(|answer| assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}"));
+    });
+    assert_eq!(server.run("HEXISTS k a").integer(), 0);
+}
+
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn nothing_is_deleted_by_pattern_while_a_shard_is_down() {
+fn nothing_is_deleted_by_pattern_while_a_slot_moves_or_a_shard_is_down() {
     let mut cluster = Builder::ours().cluster(3, 0);
     let console = console_of(&cluster.nodes[0], &["--write"]);
     let up = || console.get("api/state").matches(r#""state":"up""#).count();
     wait::until("all shards", || up() == 3);
     let path = counted(&console, "pattern=*", "");
+    // The key b is in slot 3300.
+    cluster.nodes[0].run("SET b 1");
+    cluster.nodes[0].run(&format!("CLUSTER SETSLOT 0 MIGRATING {}", cluster.nodes[1].cluster_id()));
+    let answer = console.send("POST", &path, "");
+    assert!(answer.contains("being migrated") && sizes([&cluster.nodes[0]]) == [1], "{answer}");
     cluster.nodes[2].kill();
     wait::until("the dead shard on the page", || up() == 2);
     for path in [&path, "api/delete?pattern=*"] {

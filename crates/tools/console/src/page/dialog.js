@@ -1,14 +1,15 @@
 // The modal dialog for confirmations and edits.
 
 import { known } from './api.js'
+import { dataset } from './dataset.js'
 import { h, show } from './draw.js'
 
-/** Names the node and the database of a key that is about to change. */
-export function target(place, database) {
+/** Names the dataset, its primary and the database of what is about to change. */
+export function target(database) {
   const sites = known.state?.nodes.some(node => node.site) ? '. The change is replicated to all active-active sites.' : ''
-  // The change goes to the node that has taken over from `place`, if there was a failover.
-  const node = known.state?.nodes.find(one => one.place === place)
-  return h('p', { class: 'target' }, 'Node: ', h('b', {}, node?.successor ?? node?.of ?? place), known.state?.cluster ? '' : `, database ${database}`, sites)
+  const { name, cluster, primaries } = dataset()
+  const nodes = name?.includes(primaries[0]) ? '' : ` (${primaries.join(', ') || 'no primary is reachable'})`
+  return h('p', { class: 'target' }, 'Dataset: ', h('b', {}, name), nodes, cluster && database === '0' ? '' : `, database ${database}`, sites)
 }
 
 /**

@@ -30,12 +30,15 @@ const asCell = value => typeof value === 'object' ? value : { text: String(value
 /** A truncated cell cannot be sent back. */
 const isComplete = cell => !asCell(cell).whole
 
-function send({ about, database }, action, cells = {}) {
+/** Where a change goes, and what the user saw there. */
+const origin = ({ about, dataset, database }) => ({ type: about.type, dataset, near: about.node, history: about.history ?? '', db: database })
+
+function send(shown, action, cells = {}, digest = '') {
   const encoded = Object.entries(cells).map(([name, cell]) => [name, hex(toBytes(asCell(cell)))])
-  return request('edit', { action, type: about.type, near: about.node, db: database }, new URLSearchParams([['key', about.id], ...encoded]))
+  return request('edit', { action, digest, ...origin(shown) }, new URLSearchParams([['key', shown.about.id], ...encoded]))
 }
 
-const context = ({ about, database }) => [h('p', {}, 'Key: ', h('span', { class: 'code' }, bytes(about.key))), target(about.node, database)]
+const context = ({ about, database }) => [h('p', {}, 'Key: ', h('span', { class: 'code' }, bytes(about.key))), target(database)]
 
 const open = (shown, options) => dialog({ ...options, content: [context(shown), options.content] })
 
@@ -68,7 +71,7 @@ export function json(shown) {
 }
 
 /** Creates a key with its value or first element. Resolves to the key, or to null if the user cancels. */
-export async function createKey(database) {
+export async function createKey(dataset, database) {
   const fields = type => ({ string: { value: 'Value' }, [JSON_TYPE]: { value: 'Document' } })[type] ?? TYPES[type]?.add
   const types = known.about.types.filter(({ name }) => fields(name))
   const select = h('select', { name: 'type' }, types.map(({ name }) => h('option', { value: name }, typeName(name))))
@@ -78,11 +81,11 @@ export async function createKey(database) {
   draw()
   let created = null
   await dialog({
-    title: known.state.cluster ? 'New key' : `New key in database ${database}`, action: 'Create',
-    content: [h('label', {}, 'Name', h('input', { name: 'key', required: true, autocomplete: 'off', spellcheck: 'false' })), h('label', {}, 'Type', select), inputs],
+    title: 'New key', action: 'Create',
+    content: [target(database), h('label', {}, 'Name', h('input', { name: 'key', required: true, autocomplete: 'off', spellcheck: 'false' })), h('label', {}, 'Type', select), inputs],
     run: async ({ key, type, item = '', value = '' }) => {
       const id = hex(toBytes({ text: key }))
-      const { node } = await send({ about: { id, type, node: '' }, database }, 'create', { item, value })
+      const { node } = await send({ about: { id, type, node: '' }, dataset, database }, 'create', { item, value })
       created = { id, key: { text: key }, node }
     }
   })
@@ -109,10 +112,10 @@ export function element(shown, row) {
 export function removal(shown, row) {
   const type = TYPES[shown.about.type]
   if (!type) return null
-  // An index alone does not identify a list element: other clients may have shifted the list.
-  const cells = { item: row[type.item], old: shown.about.type === 'list' ? row.value : '' }
-  if (!Object.values(cells).every(isComplete)) return null
-  return () => open(shown, { title: `Remove this ${type.noun}?`, action: 'Remove', destructive: true, content: naming(type, row), run: () => send(shown, 'remove', cells) })
+  if (!isComplete(row[type.item])) return null
+  // Another client may have changed the value, or shifted the list.
+  const run = () => send(shown, 'remove', { item: row[type.item], old: row.score ?? '' }, row.value?.digest)
+  return () => open(shown, { title: `Remove this ${type.noun}?`, action: 'Remove', destructive: true, content: naming(type, row), run })
 }
 
 export function expiry(shown) {
@@ -125,12 +128,14 @@ export function expiry(shown) {
 }
 
 /** Deletes the fields or members that match the panel's filter. Other types have no names to match. */
-export function matching({ about, database, filter }) {
+export function matching(shown) {
+  const { about, filter } = shown
   if (!filter || !['hash', 'set', 'zset'].includes(about.type)) return null
-  const query = { pattern: filter, type: about.type, near: about.node, db: database }
-  return () => purge(query, { key: about.id, noun: TYPES[about.type].noun, context: context({ about, database }) })
+  const query = { pattern: filter, ...origin(shown) }
+  return () => purge(query, { key: about.id, noun: TYPES[about.type].noun, context: context(shown) })
 }
 
 export function deleteKey(shown) {
-  return open(shown, { title: 'Delete this key?', action: 'Delete', destructive: true, content: h('p', {}, 'This cannot be undone.'), run: () => send(shown, 'delete') })
+  const [{ digest, after }] = shown.pages
+  return open(shown, { title: 'Delete this key?', action: 'Delete', destructive: true, content: h('p', {}, 'This cannot be undone.'), run: () => send(shown, 'delete', {}, after ? '' : digest) })
 }

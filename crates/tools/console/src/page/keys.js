@@ -1,6 +1,7 @@
 // The key browser: scans the keyspace and lists the keys found, as a prefix tree or a flat list.
 
 import { known, request, typeName } from './api.js'
+import { choose, dataset } from './dataset.js'
 import { target } from './dialog.js'
 import { $, bytes, h, show } from './draw.js'
 import * as edit from './edit.js'
@@ -19,7 +20,10 @@ let scan = null
 /** The selected database. */
 let database = '0'
 
-const primaries = () => known.state?.nodes.filter(node => node.role === 'primary' && node.state === 'up') ?? []
+/** What the list and the open key belong to; null before the first poll. */
+let shown = null
+
+const primaries = () => known.state?.nodes.filter(node => dataset().primaries.includes(node.place)) ?? []
 
 /** The keys in a database, over all primaries. */
 const keysIn = db => primaries().reduce((sum, node) => sum + (node.databases[db] ?? 0), 0)
@@ -67,8 +71,8 @@ function drawList() {
 
 /** Says how many shards a scan leaves out; null if none. */
 function skipped() {
-  const missing = new Set(known.state.slots.map(([, , owner]) => owner).filter(owner => owner !== null && !primaries().some(node => node.place === owner)))
-  return missing.size > 0 ? `${several(missing.size, 'shard')} could not be scanned` : null
+  const { missing, cluster } = dataset()
+  return cluster && missing > 0 ? `${several(missing, 'shard')} could not be scanned` : null
 }
 
 /** Scans until a batch of keys is loaded. A search for the largest keys runs to the end, at a quarter of full speed. */
@@ -96,14 +100,14 @@ async function proceed() {
 
 /** Opens the key whose name was typed, if there is one. Otherwise it scans. */
 async function search({ isLargest = false, opened = new Set(), mayBeName = false } = {}) {
-  const query = { pattern: $('pattern').value, type: $('type').value, db: database }
+  const query = { pattern: $('pattern').value, type: $('type').value, dataset: dataset().id, db: database }
   const own = scan = { query, isLargest, keys: new Map(), after: '', looked: 0, opened, extended: new Map() }
   show($('list').tBodies[0])
   show($('found'), 'Scanning…')
   $('more').hidden = $('purge').hidden = true
   const key = hex(toBytes({ text: query.pattern, escaped: /\\x[0-9a-f]{2}/i.test(query.pattern) }))
   // If the lookup fails for another reason than a missing key, the scan reports that.
-  const { about } = mayBeName && key ? await request('key', { db: query.db, key }).catch(() => ({})) : {}
+  const { about } = mayBeName && key ? await request('key', { dataset: query.dataset, db: query.db, key }).catch(() => ({})) : {}
   if (own !== scan) return
   if (!about || !['', about.type].includes(query.type)) return proceed()
   own.isExact = true
@@ -112,8 +116,9 @@ async function search({ isLargest = false, opened = new Set(), mayBeName = false
 }
 
 async function deleteMatching() {
-  const { query } = scan
-  const context = [query.type ? h('p', {}, `Type: ${typeName(query.type)}`) : null, target(primaries().map(node => node.place).join(', '), query.db)]
+  const [{ node, history }] = scan.keys.values()
+  const query = { ...scan.query, near: node, history }
+  const context = [query.type ? h('p', {}, `Type: ${typeName(query.type)}`) : null, target(query.db)]
   if (!await purge(query, { noun: 'key', context })) return
   reveal(null)
   search()
@@ -131,9 +136,8 @@ function update(id, database, about) {
 /** Opens a key, or with null closes it, by changing the URL: `#keys?db=0&key=NAME`, or `hex=` for a name that is not text. */
 export function reveal(key) {
   const name = key && (key.key.escaped || key.key.whole ? { hex: key.id } : { key: key.key.text })
-  // Sentinels may monitor several primaries, each with its own keys.
-  const node = key?.node && !known.state.cluster && primaries().length > 1 ? { node: key.node } : {}
-  const hash = key ? `#keys?${new URLSearchParams({ db: database, ...name, ...node })}`.replaceAll('%3A', ':') : '#keys'
+  const where = dataset().default ? {} : { dataset: dataset().id }
+  const hash = key ? `#keys?${new URLSearchParams({ db: database, ...name, ...where })}`.replaceAll('%3A', ':') : '#keys'
   if (hash !== location.hash) history.pushState(null, '', hash)
   value.close()
   dispatchEvent(new Event('hashchange'))
@@ -141,21 +145,48 @@ export function reveal(key) {
 
 /** Shows the key that the URL names. */
 export function enter() {
+  if (!known.state) return
   const url = new URLSearchParams(location.hash.slice('#keys'.length))
   const text = url.get('key') ?? url.get('hex')?.replace(/../g, '\\x$&')
   const id = url.get('hex') ?? hex(toBytes({ text: text ?? '' }))
   $('keys-link').hash = location.hash
+  if (text !== undefined) choose(url.get('dataset') ?? known.state.datasets.find(one => one.nodes.includes(url.get('node')))?.id ?? '')
+  if (dataset().id !== shown?.id) forget()
   if (/^\d+$/.test(url.get('db')) && url.get('db') !== database) {
     database = url.get('db')
     if (scan) search()
   }
   if (text === undefined) value.close()
-  else if (!value.isOpen(id, database)) value.open({ id, key: { text }, node: url.get('node') }, database, { onChange: update, onClose: () => reveal(null) })
+  else if (!value.isOpen(id, database)) value.open({ id, key: { text } }, { dataset: dataset().id, database, onChange: update, onClose: () => reveal(null) })
   drawList()
 }
 
+function forget() {
+  [shown, scan] = [dataset(), null]
+  show($('list').tBodies[0])
+  $('more').hidden = $('purge').hidden = true
+  value.close()
+}
+
+/** Drops what was read from another dataset. If a single server has another primary now, it lists the keys again. */
+export function follow() {
+  const now = dataset()
+  if (now.id === shown?.id) {
+    if (now.members || now.primaries.length === 0) return
+    if (now.primaries[0] !== shown.primaries[0]) scan = null
+    shown = now
+  } else if (shown?.primaries.length > 0 || shown?.default === false) {
+    forget()
+    $('keys-link').hash = '#keys'
+    if (!$('view-keys').hidden) history.replaceState(null, '', '#keys')
+  } else {
+    forget()
+    if (!$('view-keys').hidden) enter()
+  }
+}
+
 async function create() {
-  const key = await edit.createKey(database)
+  const key = await edit.createKey(dataset().id, database)
   if (!key) return
   search()
   reveal(key)
@@ -177,7 +208,7 @@ function drawDatabases(state) {
   const all = [...new Set([...Array(Math.min(state.databases ?? 16, 256)).keys(), ...used, database].map(Number))].sort((one, other) => one - other)
   show($('db'), all.map(db => h('option', { value: db }, keysIn(db) > 0 ? `${db} (${several(keysIn(db), 'key')})` : String(db))))
   if ($('db').value !== database) $('db').value = database
-  $('db-label').hidden = state.cluster && database === '0'
+  $('db-label').hidden = dataset().cluster && database === '0'
 }
 
 export function draw(state) {
@@ -186,7 +217,7 @@ export function draw(state) {
   // The first scan starts once every node has been polled, so that it covers all primaries.
   if (state.nodes.some(node => node.state === 'new')) show($('found'), 'Connecting…')
   else if (primaries().length > 0) search()
-  else show($('found'), 'No primary is reachable.')
+  else show($('found'), dataset().name || state.datasets.length === 0 ? 'No primary is reachable.' : 'Choose a dataset in the header.')
 }
 
 export function begin() {

@@ -1,13 +1,14 @@
 // The Live view: the commands that servers receive, or the messages of channels. The backend filters and bounds the feed.
 
 import { request } from './api.js'
+import { dataset, selectable } from './dataset.js'
 import { $, bytes, h, nodeOptions, short, show } from './draw.js'
 import { count, duration, entryTime } from './format.js'
 
 const ROWS = 500
 const POLL_MS = 500
 
-let [isRunning, shouldStop] = [false, false]
+let [isRunning, shouldStop, watched] = [false, false, '']
 
 function row({ at, node, origin, text }, hasNodes) {
   return h('li', {}, h('time', { class: 'faint' }, entryTime(String(at)).slice(-12)),
@@ -16,7 +17,8 @@ function row({ at, node, origin, text }, hasNodes) {
 
 async function watch() {
   const [source, channel, filter, node] = ['source', 'channel', 'live-filter', 'live-node'].map(id => $(id).value)
-  const { id, nodes, seconds } = await request('listen', { source, channel, filter, node }, '')
+  watched = dataset().id
+  const { id, nodes, seconds } = await request('listen', { dataset: watched, source, channel, filter, node }, '')
   $('feed').replaceChildren()
   for (;;) {
     const { lines, received, matched, end } = await request('feed', { id, stop: shouldStop ? 'yes' : '' }, '')
@@ -50,8 +52,13 @@ function describe() {
   show($('live-about'), isMonitor ? 'MONITOR slows a busy server, so the view stops by itself.' : 'Messages are shown from the start of the view, newest first.')
 }
 
+/** A view ends with the choice of another dataset. */
+export function follow() {
+  if (dataset().id !== watched) shouldStop = true
+}
+
 export function draw(state) {
-  nodeOptions($('live-node'), state.nodes.filter(node => node.role !== 'proxy'), 'automatic')
+  nodeOptions($('live-node'), selectable(state).filter(node => node.role !== 'proxy'), 'automatic')
 }
 
 export function begin() {

@@ -1,6 +1,7 @@
 // Switches between the views, polls the backend, and draws the header.
 
 import { known, request } from './api.js'
+import * as dataset from './dataset.js'
 import { $, h, learnNames, show, status } from './draw.js'
 import { several } from './format.js'
 import * as keys from './keys.js'
@@ -54,6 +55,9 @@ async function round() {
     learnNames(known.state.nodes.map(node => node.place))
     $('trouble').hidden = true
     summary(known.state)
+    dataset.draw(known.state)
+    keys.follow()
+    live.follow()
     await VIEWS[view()].draw(known.state)
   } catch (error) {
     $('trouble').hidden = false
@@ -73,7 +77,7 @@ async function begin() {
     $('trouble').hidden = false
     show($('trouble'), error.message)
   }
-  for (const part of Object.values(VIEWS)) part.begin?.()
+  for (const part of [dataset, ...Object.values(VIEWS)]) part.begin?.()
   $('leave').hidden = !known.about?.entrance
   $('leave').addEventListener('click', async () => {
     await request('leave', {}, '')

@@ -1,8 +1,9 @@
 // The Load view: charts, commands, hot keys, slow log and clients.
 
-import { refresh, request } from './api.js'
+import { known, refresh, request } from './api.js'
 import * as charts from './charts.js'
 import * as commands from './commands.js'
+import { choose, dataset } from './dataset.js'
 import { $, bytes, h, nodeOptions, short, show, table } from './draw.js'
 import { clock, count, duration, micros, percent, rate, several, size } from './format.js'
 import { health } from './health.js'
@@ -32,7 +33,7 @@ async function hotKeys() {
   $('count').disabled = true
   show($('busiest-about'), 'Sampling…')
   try {
-    const reply = await request('busiest', { node: chosen() }, '')
+    const reply = await request('busiest', chosen() ? { node: chosen() } : { dataset: dataset().id }, '')
     const about = reply.seconds ? `Ranked by CPU time over ${reply.seconds.toFixed(0)} seconds.`
       : `Ranked by LFU counter${reply.all ? '' : `, among about ${several(reply.looked, 'key')}`}.`
     show($('busiest-about'), reply.keys.length > 0 ? about : 'No key was accessed during the sample.')
@@ -71,6 +72,9 @@ export function begin() {
   $('count').addEventListener('click', hotKeys)
   $('busiest').addEventListener('click', event => {
     const button = event.target.closest('button.key')
-    if (button) reveal(JSON.parse(button.dataset.key))
+    if (!button) return
+    const key = JSON.parse(button.dataset.key)
+    if (!dataset().nodes.includes(key.node)) choose(known.state.datasets.find(one => one.nodes.includes(key.node))?.id ?? '')
+    reveal(key)
   })
 }

@@ -1,6 +1,7 @@
 // The Prompt view: runs one command at a time, and asks before a destructive one.
 
 import { known, request } from './api.js'
+import { dataset, selectable } from './dataset.js'
 import { dialog } from './dialog.js'
 import { $, h, nodeOptions, show } from './draw.js'
 
@@ -18,19 +19,19 @@ function hint() {
 
 /** Resolves to the reply, or to null if the user cancels. */
 async function send(line) {
-  const db = $('run-db').value || 0
-  const reply = await request('run', { node: $('run-node').value, db, confirm: 'ask' }, line)
+  const [db, { id, cluster }] = [$('run-db').value || 0, dataset()]
+  const reply = await request('run', { dataset: id, node: $('run-node').value, db, confirm: 'ask' }, line)
   if (!reply.confirm) return reply
   const { command, effect, reach } = reply.confirm
   const isConfirmed = await dialog({
     title: `Run ${command}?`, action: 'Run', destructive: true,
     content: [
       h('pre', {}, line), h('p', {}, `${command} ${effect}.`), h('p', { class: 'reach' }, reach.join(' ')),
-      h('p', { class: 'faint' }, `It is sent to ${reply.node}${known.state?.cluster ? '' : `, database ${db}`}.`)
+      h('p', { class: 'faint' }, `It is sent to ${reply.node}${cluster ? '' : `, database ${db}`}.`)
     ]
   })
   // The node is fixed now: the command must run where the dialog said.
-  return isConfirmed ? request('run', { node: reply.node, db }, line) : null
+  return isConfirmed ? request('run', { dataset: id, node: reply.node, near: reply.node, history: reply.history, db }, line) : null
 }
 
 async function run(event) {
@@ -57,8 +58,8 @@ async function run(event) {
 }
 
 export function draw(state) {
-  nodeOptions($('run-node'), state.nodes, 'automatic')
-  $('run-db-label').hidden = state.cluster
+  nodeOptions($('run-node'), selectable(state), 'automatic')
+  $('run-db-label').hidden = dataset().cluster
 }
 
 export function enter() {

@@ -39,13 +39,13 @@ const COLUMNS = {
 const column = name => COLUMNS[name] ?? [name[0].toUpperCase() + name.slice(1), 'code', data]
 
 /** The parameters by which the backend finds the key's current owner, also after a failover or a reshard. */
-const locate = own => ({ near: own.about?.node ?? own.key.node ?? '', db: own.database, key: own.key.id })
+const locate = own => ({ dataset: own.dataset, near: own.about?.node ?? own.key.node ?? '', db: own.database, key: own.key.id })
 
 /** A cell that opens in the viewer. A truncated one is read again, from the page that listed it. */
 function data(cell, page, name) {
   if (!cell?.text || (cell.whole && !cell.digest)) return bytes(cell)
   const own = current
-  const source = () => cell.digest ? { ...locate(own), ...page.part, type: own.about.type, digest: cell.digest } : { bytes: hex(toBytes(cell)) }
+  const source = () => cell.whole ? { ...locate(own), ...page.part, type: own.about.type, digest: cell.digest } : { bytes: hex(toBytes(cell)) }
   const view = () => dialog({ title: [bytes(own.about.key), name === undefined ? null : [' › ', bytes(name)]], content: viewer(source(), own.about.key.text) })
   return button(h('span', { title: 'Open in full' }, bytes(cell)), view, 'cell')
 }
@@ -170,8 +170,8 @@ async function load(own, after = '', filter = own.filter) {
 }
 
 /** Shows a key. `onChange(id, database, about)` is called whenever the panel learns something new about it, and `onClose` to close it. */
-export function open(key, database, { onChange, onClose }) {
-  current = { key, database, onChange, onClose, view: 'auto', filter: '' }
+export function open(key, { dataset, database, onChange, onClose }) {
+  current = { key, dataset, database, onChange, onClose, view: 'auto', filter: '' }
   $('value').classList.add('open')
   $('value').replaceChildren(heading(key.key), h('p', { class: 'faint' }, 'Loading…'))
   load(current)

@@ -78,6 +78,20 @@ fn a_sentinel_failover_is_started_from_the_page() {
 }
 
 #[test]
+fn one_of_several_datasets_is_chosen() {
+    let [shop, forum] = [(); 2].map(|()| Server::start(&[]));
+    let sentinel = Builder::ours().sentinel_of(&shop, 1);
+    sentinel.run(&format!("SENTINEL MONITOR forum 127.0.0.1 {} 1", forum.port()));
+    browse("datasets", &[&sentinel, &shop, &forum], &["--write"]);
+}
+
+#[test]
+fn the_page_stays_with_a_detached_copy() {
+    let source = Server::start(&[]);
+    browse("copy", &[&Builder::ours().online_replica_of(&source), &source], &["--write"]);
+}
+
+#[test]
 fn sites_are_shown_with_their_links() {
     browse("sites", &Sites::start(3, &[]).unwrap().servers.iter().collect::<Vec<_>>(), &[]);
 }

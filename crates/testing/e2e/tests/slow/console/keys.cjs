@@ -117,5 +117,8 @@ run(async ({ page, servers: [redis], click, sees, view, start }) => {
   await click('Scan this prefix')
   assert.equal(await page.inputValue('#pattern'), 'user:*')
   await click('Largest keys')
+  await sees('#list tbody tr:first-child', 'user:')
+  await page.fill('#pattern', '')
+  await click('Largest keys')
   await sees('#list tbody tr:first-child', 'orders')
 })
