@@ -1,6 +1,6 @@
 //! Which server has issued a cursor of `SCAN`, `HSCAN`, `SSCAN` or `ZSCAN`.
 //!
-//! The server cannot be encoded in the cursor: that has up to 48 bits, and some libraries keep it in a double.
+//! The server is not encoded in the cursor, because programs rely on cursors being as small as a server's.
 
 use std::collections::BTreeMap;
 
@@ -22,6 +22,11 @@ impl<const N: usize> Cursors<N> {
             self.older = std::mem::take(&mut self.newer);
         }
         self.newer.insert(cursor, (issuer, scans.saturating_add(1)));
+    }
+
+    /// Whether a scan is at this cursor of another server.
+    pub fn is_foreign(&self, cursor: u64, server: Instance) -> bool {
+        self.newer.get(&cursor).or_else(|| self.older.get(&cursor)).is_some_and(|(issuer, _)| *issuer != server)
     }
 
     pub fn take(&mut self, cursor: u64) -> Option<Instance> {

@@ -1,16 +1,20 @@
 //! Starts a scan again when its cursor reaches another server than the one that issued it.
 //!
 //! Servers order their keys differently, so continuing would omit keys. Starting again only repeats some, which a scan may.
+//!
+//! A cursor is known only by its value, so no server may issue a value at which a scan of another server is waiting. Such a page
+//! is read again with a larger `COUNT`, which ends it elsewhere.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use resp::error::proxy as errors;
+use resp::integer;
 
 use super::Router;
 use crate::client::Client;
-use crate::frame;
 use crate::slab::Key;
 use crate::topology::Instance;
+use crate::{frame, link};
 
 impl Router {
     /// Returns whether the reply stands. `position` is the index of the cursor among the arguments.
@@ -39,10 +43,26 @@ impl Router {
             });
             return false;
         }
-        if let Some(next) = next {
-            client.cursors.insert(next, server);
-            self.shared.cursors.lock().insert(next, server);
+        let Some(next) = next else { return true };
+        let mut cursors = self.shared.cursors.lock();
+        if cursors.is_foreign(next, server) || client.cursors.is_foreign(next, server) {
+            drop(cursors);
+            self.refuse(client, index, |part| {
+                part.set_request(with_larger_count(part.request()));
+                part.set_error(&errors::unavailable("its next cursor is that of another server; repeat the command"));
+            });
+            return false;
         }
+        cursors.insert(next, server);
+        client.cursors.insert(next, server);
         true
     }
+}
+
+/// The request with twice its `COUNT`. Servers take the last one.
+fn with_larger_count(request: &[u8]) -> Vec<u8> {
+    let words = Vec::from_iter(frame::words(request));
+    let given = words.windows(2).rfind(|pair| pair[0].eq_ignore_ascii_case(b"count"));
+    let count = given.and_then(|pair| integer::parse(pair[1])).unwrap_or(10).max(1).saturating_mul(2).to_string();
+    link::request(&[&words[..], &[b"COUNT", count.as_bytes()]].concat())
 }

@@ -179,6 +179,23 @@ fn every_scan_that_is_at_the_same_cursor_starts_again() {
 }
 
 #[test]
+fn no_cursor_is_issued_at_which_a_scan_of_another_server_is_waiting() {
+    let mut rig = Rig::cluster(&[]);
+    let [slow, other, pooled] = [(); 3].map(|()| rig.client());
+    rig.send(slow, &["SSCAN b 0"]);
+    rig.serve(1, &["SSCAN b 0"], "*2|$1|7|*0");
+    rig.set_primaries([4, 2, 3]);
+    rig.send(other, &["SSCAN b 0 MATCH x"]);
+    rig.serve(4, &["SSCAN b 0 MATCH x"], "*2|$1|7|*0");
+    rig.serve(4, &["SSCAN b 0 MATCH x COUNT 20"], "*2|$1|7|*0");
+    rig.serve(4, &["SSCAN b 0 MATCH x COUNT 20 COUNT 40"], "*2|$1|9|*0");
+    assert_eq!(rig.replies(other), "*2|$1|9|*0");
+    rig.send(pooled, &["SSCAN b 7"]);
+    rig.serve(4, &["SSCAN b 7"], "*2|$1|0|*0");
+    rig.expect(4, &["SSCAN b 0"]);
+}
+
+#[test]
 fn a_login_that_one_shard_cannot_judge_goes_to_the_next() {
     let mut rig = Rig::cluster(&[]);
     let client = rig.client();
