@@ -180,6 +180,8 @@ pub struct Client {
     pub skips_reply: bool,
     /// It sends no more requests and is closed after its last reply.
     pub is_closing: bool,
+    /// It has disconnected, or closed its sending side.
+    pub has_left: bool,
     /// It has disconnected, and the writes that it sent are still being forwarded.
     pub is_gone: bool,
 }
@@ -231,6 +233,7 @@ impl Client {
             replies_off: false,
             skips_reply: false,
             is_closing: false,
+            has_left: false,
             is_gone: false,
         }
     }

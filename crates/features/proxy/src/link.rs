@@ -139,6 +139,8 @@ pub struct Link {
     /// When the oldest pending request was queued, or last made progress.
     pub active_at: u64,
     pub is_touched: bool,
+    /// Its sending side is closed after the queued requests.
+    pub is_half_closed: bool,
     pub end: Option<End>,
 }
 
@@ -176,6 +178,7 @@ impl Link {
             spare: None,
             active_at: now,
             is_touched: false,
+            is_half_closed: false,
             end: None,
         };
         match &pool.profile.login {
@@ -256,6 +259,12 @@ impl Link {
 
     pub fn has_unsent(&self) -> bool {
         !self.out.is_empty()
+    }
+
+    /// Whether [`Link::output`] is the last that it sends.
+    #[inline]
+    pub fn ends_output(&self) -> bool {
+        self.is_half_closed && self.checks.is_empty()
     }
 
     /// The bytes that may leave now.

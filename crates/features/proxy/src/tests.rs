@@ -2,6 +2,7 @@
 
 mod backpressure;
 mod fan_out;
+mod half_closed;
 mod isolation;
 mod monitor;
 mod order;

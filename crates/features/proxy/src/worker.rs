@@ -24,7 +24,7 @@ use resp::error::client::MAX_CLIENTS;
 
 use self::connection::Connection;
 use crate::client::Client;
-use crate::link::End;
+use crate::link::{End, Link};
 use crate::pool::Profile;
 use crate::router::Router;
 use crate::shared::{ClientInfo, Peer, Shared};
@@ -36,6 +36,8 @@ use crate::stats::Stat;
 pub enum Verdict {
     Keep,
     CloseAfterOutput,
+    /// Close its sending side, and go on reading.
+    EndOutput,
     /// Close it now, and discard what the system has not sent yet.
     Abort,
     Close,
@@ -228,7 +230,7 @@ impl Worker {
 
     /// Adds the tokens that have output, another verdict, or want input again.
     pub fn take_touched(&mut self, into: &mut Vec<usize>) {
-        // A server must see that a blocked client has left before it gets a job for that client.
+        // A server must see that a blocked client has left before it gets a job for that client. See also `Router::half_close`.
         into.append(&mut self.ended);
         // Servers come first, so that they work while the clients are written to.
         for key in self.router.to_write.drain(..) {
@@ -283,6 +285,7 @@ impl Worker {
             Socket::Client(key) if self.connections.get(key).is_some_and(|connection| connection.is_finished) => {
                 Verdict::CloseAfterOutput
             }
+            Socket::Link(key) if self.router.links.get(key).is_some_and(Link::ends_output) => Verdict::EndOutput,
             Socket::Client(_) | Socket::Link(_) => Verdict::Keep,
             Socket::Ended(verdict) => verdict,
         }
@@ -292,7 +295,7 @@ impl Worker {
     pub fn input_ended(&mut self, token: usize) {
         if let Socket::Client(key) = self.socket(token)
             && let Some(connection) = self.connections.get_mut(key)
-            && !std::mem::replace(&mut connection.has_left, true)
+            && !std::mem::replace(&mut connection.client.has_left, true)
         {
             self.schedule(key);
         }

@@ -517,7 +517,7 @@ impl Core {
         match handler.verdict(token) {
             Verdict::CloseNow => return self.close(handler, token),
             Verdict::Abort => return self.abort(handler, token),
-            Verdict::Keep | Verdict::CloseAfterOutput | Verdict::LingerAfterOutput => {}
+            Verdict::Keep | Verdict::EndOutput | Verdict::CloseAfterOutput | Verdict::LingerAfterOutput => {}
         }
         let mut all_out = false;
         if !conn.full && conn.stream.has_unsent() {
@@ -552,7 +552,9 @@ impl Core {
             Verdict::Abort => return self.abort(handler, token),
             Verdict::CloseAfterOutput if all_out => return self.close(handler, token),
             Verdict::LingerAfterOutput if all_out => return self.linger(handler, token),
-            Verdict::CloseAfterOutput | Verdict::LingerAfterOutput => {}
+            Verdict::EndOutput if conn.eof => return self.close(handler, token),
+            Verdict::EndOutput if all_out => conn.stream.end_output(),
+            Verdict::EndOutput | Verdict::CloseAfterOutput | Verdict::LingerAfterOutput => {}
             Verdict::Keep => {
                 if unlikely(conn.eof) && wants_input && !conn.paused && (all_out || conn.full) {
                     return self.close(handler, token);

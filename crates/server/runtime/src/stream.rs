@@ -157,6 +157,11 @@ impl Stream {
         }
     }
 
+    /// Closes the sending side. A connection that is already broken shows that at its next read.
+    pub(crate) fn end_output(&self) {
+        let _ = SockRef::from(self).shutdown(std::net::Shutdown::Write);
+    }
+
     /// Ends both directions: a thread that is blocked in a read returns.
     pub fn hang_up(&self) {
         hang_up(self.as_raw_fd());

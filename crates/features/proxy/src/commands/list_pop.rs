@@ -7,7 +7,7 @@ use command::Row;
 use resp::{Args, Reply};
 
 use super::task::{Flow, Task, call, deadline, finish, start, words};
-use crate::client::Client;
+use crate::client::{Client, Outage};
 use crate::frame;
 use crate::link;
 use crate::part::{Form, Part, Target};
@@ -71,6 +71,10 @@ impl Pop {
         if router.now >= self.until || router.shared.is_stopping() {
             router.leave_lists(client);
             client.answer(Reply::null_array);
+            return None;
+        }
+        if client.has_left {
+            client.outage = Outage::Fatal;
             return None;
         }
         let awaited = self.keys.iter().take(MOST_WAITERS).filter_map(|key| router.await_list(client, key)).count();

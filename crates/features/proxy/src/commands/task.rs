@@ -15,7 +15,7 @@ pub struct Task {
     pub step: Step,
     /// The step runs no earlier, unless a list waiter wakes it.
     pub not_before: u64,
-    /// It may wait without limit, so it is abandoned when the client disconnects.
+    /// It may wait without limit, so it must not begin or go on waiting after its client has left.
     pub blocks: bool,
 }
 

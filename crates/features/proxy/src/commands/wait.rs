@@ -9,7 +9,7 @@ use resp::{Args, integer};
 
 use super::fan_out;
 use super::task::{Flow, Task, deadline, fail, finish, start, words};
-use crate::client::Client;
+use crate::client::{Client, Outage};
 use crate::frame;
 use crate::link::Purpose;
 use crate::part::{Part, State, Target, Via};
@@ -90,6 +90,10 @@ impl Wait {
         let is_satisfied = least.iter().zip(&self.wanted).all(|(count, wanted)| count >= wanted);
         if is_satisfied || self.until.is_none_or(|until| router.now >= until) || router.shared.is_stopping() {
             return answer(client, &least);
+        }
+        if client.has_left {
+            client.outage = Outage::Fatal;
+            return None;
         }
         self.slice(router, client)
     }

@@ -135,6 +135,15 @@ impl Router {
         }
     }
 
+    /// Retires a private link, and closes its sending side before other links are written to.
+    pub fn half_close(&mut self, key: Key) {
+        let Some(link) = self.links.get_mut(key).filter(|link| !link.is_half_closed) else { return };
+        (link.is_half_closed, link.node, link.active_at) = (true, None, self.now);
+        // The server now replies or closes at once, so the usual timeouts apply.
+        link.pending.iter_mut().for_each(|pending| pending.blocks_until = 0);
+        self.to_write.insert(0, key);
+    }
+
     /// Closes the link at the end of the turn, when its pending requests are retried or failed.
     pub fn close(&mut self, key: Key, end: End) {
         let Some(link) = self.links.get_mut(key).filter(|link| link.end.is_none()) else { return };
@@ -142,7 +151,7 @@ impl Router {
             link.pool.set_link(node, None);
         }
         // Until its pending parts are resolved, their clients must not send on another link.
-        self.epoch += u64::from(!link.pending.is_empty());
+        self.epoch += u64::from(!link.pending.is_empty() && !link.is_half_closed);
         link.end = Some(end);
         self.to_close.push(key);
     }

@@ -235,6 +235,11 @@ impl Router {
             Some(End::Failed(reason)) => reason,
             _ => "the connection was closed",
         };
+        if was_sent && link.is_half_closed {
+            // The command had to wait, so the server has dropped its client.
+            client.outage = Outage::Fatal;
+            return;
+        }
         if was_sent && writes {
             self.stats.add(Stat::Unknown, 1);
             client.has_lost_writes = true;

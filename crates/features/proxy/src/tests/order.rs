@@ -174,7 +174,7 @@ fn a_write_waits_briefly_for_a_subscription_to_notifications() {
 }
 
 #[test]
-fn the_link_of_a_blocked_client_that_has_left_is_closed_before_a_later_job_is_sent() {
+fn the_server_sees_that_a_blocked_client_has_left_before_a_later_job_is_sent() {
     let mut rig = Rig::cluster(&[]);
     let [worker, producer] = [(); 2].map(|()| rig.client());
     rig.send(worker, &["BLPOP b 0"]);
@@ -187,5 +187,5 @@ fn the_link_of_a_blocked_client_that_has_left_is_closed_before_a_later_job_is_se
     let mut written = Vec::new();
     rig.worker.take_touched(&mut written);
     assert_eq!(written[..2], [link, shared]);
-    assert_eq!(rig.worker.verdict(link), crate::Verdict::Close);
+    assert_eq!(rig.worker.verdict(link), crate::Verdict::EndOutput);
 }

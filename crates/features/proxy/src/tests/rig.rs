@@ -149,6 +149,13 @@ impl Rig {
         self.turn();
     }
 
+    /// Sends requests together with the end of the client's input, as `nc -N` does.
+    pub fn pipe(&mut self, client: usize, lines: &[&str]) {
+        self.feed(client, (lines.join("\r\n") + "\r\n").as_bytes());
+        self.worker.input_ended(client);
+        self.turn();
+    }
+
     pub fn feed(&mut self, token: usize, bytes: &[u8]) {
         self.worker.input(token).extend_from_slice(bytes);
         self.worker.received(token);
@@ -243,7 +250,7 @@ impl Rig {
         let bytes =
             self.worker.output(token).filter(|_| !socket.is_full).map(|output| output.copy_from(0)).unwrap_or_default();
         self.worker.sent(token, bytes.len());
-        if self.worker.verdict(token) != Verdict::Keep {
+        if !matches!(self.worker.verdict(token), Verdict::Keep | Verdict::EndOutput) {
             self.last_output.insert(token, [&socket.output[..], &bytes].concat());
             self.sockets.remove(&token);
             return self.worker.closed(token);

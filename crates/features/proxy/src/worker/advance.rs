@@ -66,7 +66,7 @@ impl Worker {
     pub(super) fn disconnected(&mut self, key: Key) {
         let Some(connection) = self.connections.get_mut(key) else { return };
         connection.token = None;
-        (connection.has_left, connection.client.is_gone) = (true, true);
+        (connection.client.has_left, connection.client.is_gone) = (true, true);
         if connection.is_idle() || connection.is_blocked() || connection.input.len() > 2 * READ_AHEAD {
             self.remove(key);
         } else if connection.client.outage == Outage::Held {

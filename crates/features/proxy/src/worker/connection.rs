@@ -8,8 +8,7 @@ use crate::client::{Access, Client, Outage, WINDOW_BYTES};
 use crate::commands::merge::merge;
 use crate::commands::task::{Flow, Task};
 use crate::commands::{self, session};
-use crate::link::End;
-use crate::part::{Delivery, Part};
+use crate::part::{Delivery, Form, Part, State};
 use crate::router::Router;
 use crate::settings::Settings;
 use crate::shared::Activity;
@@ -29,8 +28,6 @@ pub struct Connection {
     pub client: Client,
     /// `None` after the client has disconnected.
     pub token: Option<usize>,
-    /// The client has disconnected, or closed its sending side.
-    pub has_left: bool,
     pub input: Input,
     pub task: Option<Task>,
     /// The next request has waited for a preliminary task, such as the access check, and has not started yet.
@@ -58,7 +55,6 @@ impl Connection {
         Connection {
             client,
             token: Some(token),
-            has_left: false,
             input: Input::default(),
             task: None,
             is_deferred: false,
@@ -95,7 +91,7 @@ impl Connection {
 
     #[inline]
     pub fn owes_replies(&self) -> bool {
-        !self.is_idle() && !self.is_blocked()
+        !self.is_idle() && (self.client.has_left || !self.is_blocked())
     }
 
     #[inline]
@@ -133,8 +129,8 @@ impl Connection {
                 break;
             }
         }
-        if self.has_left && self.is_blocked() {
-            self.cancel(router);
+        if self.client.has_left && self.is_blocked() {
+            self.end_blocking(router);
             return true;
         }
         let client = &mut self.client;
@@ -149,16 +145,16 @@ impl Connection {
         ends_batch
     }
 
-    /// Ends the blocked command of a client that has left, by closing its links. Earlier replies are still sent.
+    /// Passes the end of the client's input on to the server that has its blocking command. The server replies if it can, and
+    /// otherwise closes the link. A command that waits in the proxy itself ends here.
     #[cold]
-    fn cancel(&mut self, router: &mut Router) {
-        (self.client.outage, self.client.is_closing) = (Outage::Fatal, true);
-        for &key in &self.client.links {
-            if let Some(link) = router.links.get_mut(key) {
-                link.pending.clear();
-            }
-            router.close(key, End::Unused);
+    fn end_blocking(&mut self, router: &mut Router) {
+        let client = &mut self.client;
+        if client.queue.is_empty() {
+            (client.outage, client.is_closing) = (Outage::Fatal, true);
         }
+        let blocked = client.queue.iter().filter(|it| it.state == State::Sent && matches!(it.form, Form::Blocking(_)));
+        blocked.filter_map(|part| part.link).for_each(|link| router.half_close(link));
     }
 
     /// Returns `false` if nothing more is to be sent for this client, and takes back what has not left yet.
@@ -166,7 +162,7 @@ impl Connection {
     fn survives_outage(&mut self, router: &mut Router) -> bool {
         let client = &mut self.client;
         if client.outage == Outage::Held {
-            if !self.has_left {
+            if !client.has_left {
                 // The queue is also empty before each step of a task, and between a preliminary task and its request.
                 if client.queue.is_empty() && self.task.is_none() && !self.is_deferred {
                     client.outage = Outage::None;

@@ -88,6 +88,7 @@ impl Connections for IoThread {
         match self.worker.verdict(token) {
             proxy::Verdict::Keep => Verdict::Keep,
             proxy::Verdict::CloseAfterOutput => Verdict::CloseAfterOutput,
+            proxy::Verdict::EndOutput => Verdict::EndOutput,
             proxy::Verdict::Close => Verdict::CloseNow,
             proxy::Verdict::Abort => Verdict::Abort,
         }

@@ -14,6 +14,8 @@ use super::inbox::{ConnInfo, Inbox};
 pub enum Verdict {
     /// It goes on.
     Keep,
+    /// It goes on, but its sending side is closed when its output has gone out.
+    EndOutput,
     /// It is closed when its output has gone out.
     CloseAfterOutput,
     /// The same, for a peer that keeps sending: its input is discarded until it closes too, so that no reset destroys the output.

@@ -34,6 +34,7 @@ const HABITS: &[Habit] = &[
     Habit { what: "workers of 8 that are served in the order in which they blocked", relied_on_by: "job queues, to share the load", measure: order::workers_in_turn, valkey: 8..=8 },
     Habit { what: "writes of 20 that run although their client has closed without reading", relied_on_by: "shell scripts that write to /dev/tcp", measure: order::writes_before_close, valkey: 20..=20 },
     Habit { what: "replies of 100 that a half-closed client receives", relied_on_by: "pipes into nc", measure: replies::after_half_close, valkey: 100..=100 },
+    Habit { what: "replies that a half-closed client receives for three pops, if two jobs wait", relied_on_by: "shell workers that pipe BLPOP into nc", measure: replies::pops_after_half_close, valkey: 2..=2 },
     Habit { what: "reads for a reply of a kilobyte", relied_on_by: "health checks that call recv once", measure: replies::reads_for_one_reply, valkey: 1..=1 },
     Habit { what: "values of HVALS that are not at their field's place in HKEYS", relied_on_by: "programs that zip the two", measure: replies::unpaired_values, valkey: 0..=0 },
     Habit { what: "elements of a small hash or integer set that are out of order", relied_on_by: "tests that compare HGETALL or SMEMBERS with a list", measure: replies::out_of_order, valkey: 0..=0 },

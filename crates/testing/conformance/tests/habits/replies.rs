@@ -24,6 +24,16 @@ pub fn after_half_close(subject: &Subject<'_>) -> u64 {
     std::iter::from_fn(|| client.receive().ok()).count() as u64
 }
 
+pub fn pops_after_half_close(subject: &Subject<'_>) -> u64 {
+    let mut client = subject.connect();
+    client.expect("RPUSH jobs a b", "(integer) 2");
+    subject.while_stopped(|| {
+        client.send_bytes(&b"BLPOP jobs 0\n".repeat(3)).unwrap();
+        client.reader().get_ref().shutdown(Shutdown::Write).unwrap();
+    });
+    std::iter::from_fn(|| client.receive().ok()).count() as u64
+}
+
 pub fn reads_for_one_reply(subject: &Subject<'_>) -> u64 {
     let (mut client, value) = (subject.connect(), "x".repeat(1000));
     client.call(&["SET", "page", &value]).unwrap();
