@@ -10,10 +10,10 @@ use std::sync::Arc;
 
 use acl::Users;
 use authority::{Authority, Situation};
-use command::context::{DefaultRule, Defaults, Env, FilterDefaults, Interceptor, SeriesDefaults};
-use config::Config;
+use command::context::{CursorMark, DefaultRule, Defaults, Env, FilterDefaults, Interceptor, SeriesDefaults};
 use config::directives::replication::Durability;
 use config::directives::snapshot::{RdbCompatibleWith, RdbVersionCheck};
+use config::{Config, Endpoint};
 use keyspace::{ShardMap, UnixMillis};
 use session::pubsub::Subscriber;
 use structures::hint::unlikely_some;
@@ -106,6 +106,8 @@ pub struct Control {
     pub users: Arc<Users>,
     /// Primary or replica.
     pub role: Role,
+    /// Whether scan cursors name the group's primary. It is fixed at the start, because a change would misread running scans.
+    pub marks_cursors: bool,
     /// Who owns which slot; `None` outside of a cluster.
     pub cluster: Option<Arc<::cluster::View>>,
     /// The slots that this node has gained last.
@@ -176,6 +178,7 @@ impl Control {
         let guard_ms = config.replication.sentinel_guard_ms;
         Control {
             overridden: BTreeMap::new(),
+            marks_cursors: config.group.list.is_some() && config.process.hash_seed.as_ref().is_none_or(Vec::is_empty),
             config,
             env,
             env_no_block,
@@ -227,6 +230,23 @@ impl Control {
     pub fn intercept(&mut self, interceptor: Option<Arc<dyn Interceptor>>) {
         for env in [&mut self.env, &mut self.env_no_block] {
             Arc::make_mut(env).interceptor.clone_from(&interceptor);
+        }
+    }
+
+    /// Marks scan cursors with the rank of the group's primary. Replicas use it too, so that a scan across them still ends.
+    pub(crate) fn update_cursor_mark(&mut self) {
+        if !self.marks_cursors {
+            return;
+        }
+        let name = |it: &Endpoint| (it.host.to_ascii_lowercase(), it.port);
+        let primary = match &self.role {
+            Role::Primary => self.config.member_address().map(name),
+            Role::Replica { host, port, .. } => Some((host.to_ascii_lowercase().into_bytes(), *port)),
+        };
+        let members = self.config.group.list.iter().flat_map(|list| &list.members);
+        let mark = CursorMark::of_rank(members.filter(|it| Some(name(it)) < primary).count());
+        for env in [&mut self.env, &mut self.env_no_block].into_iter().filter(|env| env.cursor_mark != mark) {
+            Arc::make_mut(env).cursor_mark = mark;
         }
     }
 

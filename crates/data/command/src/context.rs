@@ -21,6 +21,7 @@
 //!
 //! A handler that answers an error has changed nothing: it looks before it changes.
 
+mod cursor;
 mod defaults;
 mod extension;
 
@@ -33,6 +34,7 @@ use resp::reply::Reply;
 pub use structures::random::Random;
 use value::{Limits, SHARED_MIN, StringRef};
 
+pub use self::cursor::CursorMark;
 pub use self::defaults::{DefaultRule, Defaults, FilterDefaults, SeriesDefaults};
 pub use self::extension::{Gather, Readable, RepetitionLimit};
 use crate::effects::{Effects, Event, class};
@@ -113,6 +115,8 @@ pub struct Env {
     pub databases: u16,
     /// Whether hash slots restrict commands.
     pub cluster: bool,
+    /// What identifies the cursors of scans.
+    pub cursor_mark: CursorMark,
     /// Whether journal offsets are tracked per key. It pays when replies wait for a slow level, such as an fsync.
     pub offsets_by_key: bool,
     /// Whether the command comes from our primary or from the AOF: it is obeyed, not judged.
@@ -169,6 +173,7 @@ impl Default for Env {
             notify: 0,
             databases: 16,
             cluster: false,
+            cursor_mark: CursorMark::default(),
             offsets_by_key: false,
             obey: false,
             is_canonical: false,

@@ -12,7 +12,8 @@ use crate::keys::scan::{ScanOptions, Scanned, cursor};
 
 pub(super) fn hscan(ctx: &mut Context<'_, '_>) -> Done {
     let (key, moment) = (ctx.key(1), ctx.space.moment());
-    let cursor = cursor(ctx.args.at(2))?;
+    let mark = ctx.env.cursor_mark;
+    let cursor = cursor(ctx.args.at(2), mark)?;
     let Some(hash) = ctx.space.read::<Hash>(&key)? else {
         ctx.reply.array(2);
         ctx.reply.bulk(b"0");
@@ -35,7 +36,7 @@ pub(super) fn hscan(ctx: &mut Context<'_, '_>) -> Done {
         }
     });
     reply.array(2);
-    reply.bulk(&number::unsigned(next));
+    reply.bulk(&number::unsigned(mark.encode(next)));
     reply.array(shown);
     reply.append(fields);
     Ok(())

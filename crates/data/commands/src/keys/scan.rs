@@ -16,7 +16,7 @@
 //! has visited COUNT keys or ten times as many buckets. A key whose time has come is not answered; it is deleted, unless
 //! a filter hid it.
 
-use command::context::{Context, Done};
+use command::context::{Context, CursorMark, Done};
 use keyspace::{Db, OnExpired, ShardId, ShardMap, Space};
 use resp::args::Args;
 use resp::encode;
@@ -107,9 +107,9 @@ impl<'a> ScanOptions<'a> {
     }
 }
 
-/// A cursor as it is written on the wire.
-pub(crate) fn cursor(arg: &[u8]) -> Result<u64, Error> {
-    number::parse_u64(arg).ok_or(error::keys::INVALID_CURSOR)
+/// Reads a client's cursor.
+pub(crate) fn cursor(arg: &[u8], mark: CursorMark) -> Result<u64, Error> {
+    number::parse_u64(arg).map(|cursor| mark.decode(cursor)).ok_or(error::keys::INVALID_CURSOR)
 }
 
 /// Where a scan is.
@@ -199,16 +199,18 @@ impl<'a> Seen<'a> {
 pub struct Scan<'a> {
     seen: Seen<'a>,
     map: ShardMap,
+    mark: CursorMark,
     /// Where to go on; `None` behind the last key.
     place: Option<Place>,
     /// The only place in which the pattern's keys can be: the end of its slot. In a cluster, for a pattern with a hash tag.
     limit: Option<Place>,
+    is_done: bool,
 }
 
 impl<'a> Scan<'a> {
     /// Reads the arguments.
-    pub fn begin(args: &Args<'a>, map: ShardMap) -> Result<Self, Error> {
-        let cursor = cursor(args.at(1))?;
+    pub fn begin(args: &Args<'a>, map: ShardMap, mark: CursorMark) -> Result<Self, Error> {
+        let cursor = cursor(args.at(1), mark)?;
         let options = ScanOptions::parse(args, 2, Scanned::Keyspace)?;
         let (shard, position) = map.of_cursor(cursor);
         let mut place = Place { shard, position };
@@ -220,19 +222,24 @@ impl<'a> Scan<'a> {
             }
             limit = Some(Place { shard, position: map.position_behind_slot(slot) });
         }
-        Ok(Scan { seen: Seen::nothing(options), map, place: Some(place), limit })
+        Ok(Scan { seen: Seen::nothing(options), map, mark, place: Some(place), limit, is_done: false })
     }
 }
 
 impl Walk for Scan<'_> {
     fn shard(&self) -> Option<ShardId> {
-        self.place.filter(|_| !self.seen.is_enough()).map(|place| place.shard)
+        self.place.filter(|_| !self.is_done).map(|place| place.shard)
     }
 
     fn step(&mut self, space: &Space<'_>) {
         let Some(id) = self.shard() else { return };
         let Some(shard) = space.shard_ref(id) else { return };
         while let (Some(Place { position, .. }), true) = (self.place, self.shard() == Some(id)) {
+            // A full page still skips empty shards, or a scan would often end with an empty one.
+            self.is_done = self.seen.is_enough() && !shard.db(space.db).is_empty();
+            if self.is_done {
+                return;
+            }
             let next = self.seen.look(space, shard.db(space.db), position);
             self.place = match next {
                 0 if usize::from(id.0) + 1 == self.map.shards() => None,
@@ -253,12 +260,12 @@ impl Walk for Scan<'_> {
 
     fn answer(&self, reply: &mut Reply) {
         let cursor = self.place.map_or(0, |place| self.map.cursor(place.shard, place.position));
-        self.seen.answer(&number::unsigned(cursor), reply);
+        self.seen.answer(&number::unsigned(self.mark.encode(cursor)), reply);
     }
 }
 
 pub(super) fn scan(ctx: &mut Context<'_, '_>) -> Done {
-    let mut walk = Scan::begin(&ctx.args, ctx.space.map())?;
+    let mut walk = Scan::begin(&ctx.args, ctx.space.map(), ctx.env.cursor_mark)?;
     while walk.shard().is_some_and(|id| ctx.space.shard_ref(id).is_some()) {
         walk.step(ctx.space);
     }
@@ -368,6 +375,13 @@ mod tests {
     }
 
     #[test]
+    fn a_full_page_is_the_last_if_only_empty_shards_follow() {
+        let mut s = Keyspace::with_shards(64);
+        fill(&mut s, "key:", 3);
+        assert!(s.run("SCAN 0 COUNT 3").starts_with("[\"0\" "));
+    }
+
+    #[test]
     fn expired_keys_are_not_answered_and_go_unless_a_filter_hid_them() {
         let mut s = Keyspace::new();
         let names = fill(&mut s, "key:", 100);
@@ -387,7 +401,7 @@ mod tests {
         let mut s = Keyspace::with_shards(4);
         let names = fill(&mut s, "key:", 50);
         let args = resp::args::OwnedArgs::from_slices(&["SCAN", "0", "COUNT", "1000"]);
-        let mut walk = Scan::begin(&args.as_args(), s.map).expect("the arguments are right");
+        let mut walk = Scan::begin(&args.as_args(), s.map, CursorMark::default()).expect("the arguments are right");
         for shard in 0..4 {
             assert_eq!(walk.shard(), Some(ShardId(shard)));
             s.look(|space| walk.step(space));

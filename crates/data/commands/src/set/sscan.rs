@@ -12,7 +12,8 @@ use crate::keys::scan::{ScanOptions, Scanned, cursor};
 
 pub(super) fn sscan(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(1);
-    let cursor = cursor(ctx.args.at(2))?;
+    let mark = ctx.env.cursor_mark;
+    let cursor = cursor(ctx.args.at(2), mark)?;
     let Some(set) = ctx.space.read::<Set>(&key)? else {
         ctx.reply.array(2);
         ctx.reply.bulk(b"0");
@@ -31,7 +32,7 @@ pub(super) fn sscan(ctx: &mut Context<'_, '_>) -> Done {
         }
     });
     reply.array(2);
-    reply.bulk(&number::unsigned(next));
+    reply.bulk(&number::unsigned(mark.encode(next)));
     reply.array(count);
     reply.append(members);
     Ok(())

@@ -15,7 +15,8 @@ use crate::keys::scan::{ScanOptions, Scanned, cursor};
 
 pub(super) fn zscan(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(1);
-    let cursor = cursor(ctx.args.at(2))?;
+    let mark = ctx.env.cursor_mark;
+    let cursor = cursor(ctx.args.at(2), mark)?;
     let Some(zset) = ctx.space.read::<Zset>(&key)? else {
         ctx.reply.array(2);
         ctx.reply.bulk(b"0");
@@ -38,7 +39,7 @@ pub(super) fn zscan(ctx: &mut Context<'_, '_>) -> Done {
         }
     });
     reply.array(2);
-    reply.bulk(&number::unsigned(next));
+    reply.bulk(&number::unsigned(mark.encode(next)));
     reply.array(shown);
     reply.append(members);
     Ok(())

@@ -1,5 +1,6 @@
 //! The group port: every member answers there as the primary.
 
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind, Read};
 use std::net::{Shutdown, TcpListener, TcpStream};
 
@@ -58,6 +59,39 @@ fn every_member_answers_as_the_primary_until_the_leader_changes() {
     clients.iter_mut().for_each(assert_closed);
     for (member, count) in group.servers.iter().zip(4..) {
         connect(member).expect("INCR count", &format!("(integer) {count}"));
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_scan_that_continues_after_a_failover_omits_nothing() {
+    let group = Builder::ours().members(3);
+    let (member, names) = (&group.servers[group.settle()], BTreeSet::from_iter((0..2000).map(|n| format!("k{n}"))));
+    let (pairs, members) = (names.iter().flat_map(|name| ["1", name]), names.iter().map(String::as_str));
+    for command in [vec!["SADD", "k0"], vec!["ZADD", "k1"], vec!["HSET", "k2"], vec!["MSET"]] {
+        let rest: Vec<&str> = match command[0] {
+            "SADD" => members.clone().collect(),
+            "ZADD" => pairs.clone().collect(),
+            "HSET" => pairs.clone().rev().collect(),
+            _ => members.clone().filter(|name| name.len() > 2 || *name > "k2").flat_map(|name| [name, "1"]).collect(),
+        };
+        assert!(!connect(member).call(&[command, rest].concat()).unwrap().is_error());
+    }
+    let page = |command: &str, (cursor, found): &mut (String, BTreeSet<String>)| {
+        let reply = connect(member).run(&format!("{command} {cursor} COUNT 1000"));
+        found.extend(reply.items()[1].items().iter().map(|it| it.text()).filter(|name| name != "1"));
+        *cursor = reply.items()[0].text();
+    };
+    let mut scans = ["SCAN", "SSCAN k0", "ZSCAN k1", "HSCAN k2"].map(|it| (it, ("0".to_owned(), BTreeSet::new())));
+    scans.iter_mut().for_each(|(command, scan)| page(command, scan));
+    group.fail_over(0);
+    group.settle();
+    for (command, mut scan) in scans {
+        assert_ne!(scan.0, "0");
+        while scan.0 != "0" {
+            page(command, &mut scan);
+        }
+        assert_eq!(names.difference(&scan.1).count(), 0, "{command} omits names");
     }
 }
 

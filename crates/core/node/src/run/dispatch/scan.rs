@@ -79,7 +79,7 @@ impl Executor<'_> {
             "clusterscan" => self
                 .begin_cluster_scan(control, &ready.args)
                 .map(|mut walk| self.walk(client, control, ready, &mut walk)),
-            _ => Scan::begin(&ready.args, self.server.engine.map)
+            _ => Scan::begin(&ready.args, self.server.engine.map, control.env.cursor_mark)
                 .map(|mut walk| self.walk(client, control, ready, &mut walk)),
         };
         let (outcome, failed) = match begun {

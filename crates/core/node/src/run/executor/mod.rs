@@ -221,6 +221,7 @@ impl<'s> Executor<'s> {
         let mut control = Control::clone(&before);
         change(&mut control);
         control.update_authority();
+        control.update_cursor_mark();
         let eased = control.pause < before.pause || control.authority != before.authority;
         let has_group = before.config.group.list.is_some() || control.config.group.list.is_some();
         let global = self.lease.global().expect("a control value is published by a unit that is alone");
