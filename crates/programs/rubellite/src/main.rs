@@ -60,7 +60,10 @@ fn dispatch(args: &[OsString]) -> ExitCode {
             stand_in::main(words.get(1).map_or("", |title| title));
             ExitCode::SUCCESS
         }
-        ["help", name, ..] | [name, ..] => fail(&format!("Unknown program {name:?}.\n\n{}", usage::overview()), 1),
+        ["help", name, ..] | [name, ..] => match arguments::similar(name, programs::all().map(|it| it.name)) {
+            Some(meant) => fail(&format!("Unknown program {name:?}. Did you mean `rubellite {meant}`?\n"), 1),
+            None => fail(&format!("Unknown program {name:?}.\n\n{}", usage::overview()), 1),
+        },
     }
 }
 
@@ -118,7 +121,15 @@ fn choose(args: &[OsString]) -> Option<(&'static Program, Vec<OsString>)> {
         return Some((program, args.to_vec()));
     }
     let program = programs::find(args.get(1)?.to_str()?)?;
-    Some((program, [&[called.into()], &args[2..]].concat()))
+    let mut args = [&[called.into()], &args[2..]].concat();
+    // The other tools take `HOST:PORT` too, and no command has such a name.
+    if matches!(program.name, "cli" | "benchmark")
+        && let Some(server) = args.get(1).and_then(|word| targets::endpoint(word))
+    {
+        let host = String::from_utf8_lossy(&server.host).into_owned();
+        args.splice(1..2, ["-h", &host, "-p", &server.port.to_string()].map(OsString::from));
+    }
+    Some((program, args))
 }
 
 #[cfg(test)]
@@ -140,6 +151,9 @@ mod tests {
         check("bin/valkey-server x.conf", Some("server"), "bin/valkey-server x.conf");
         check("redis-check-aof --fix a", Some("check-aof"), "redis-check-aof --fix a");
         check("target/release/rubellite cli get server", Some("cli"), "rubellite get server");
+        check("rubellite cli db1:7000 get a:1", Some("cli"), "rubellite -h db1 -p 7000 get a:1");
+        check("rubellite benchmark [::1]:7000", Some("benchmark"), "rubellite -h ::1 -p 7000");
+        check("redis-cli db1:7000", Some("cli"), "redis-cli db1:7000");
         check("rubellite up primary-replica", Some("up"), "rubellite primary-replica");
         check("valkey-benchmark -q", Some("benchmark"), "valkey-benchmark -q");
         check("anything sentinel s.conf", Some("sentinel"), "anything s.conf");

@@ -1,5 +1,8 @@
 //! `status` and `restore` each work on two kinds of target. This chooses the kind from the command line.
 
+use std::ffi::OsStr;
+use std::path::Path;
+
 use arguments::login::{LOGIN, SERVER, TLS};
 use arguments::profile::Profile;
 use arguments::{Arguments, Failure, Grammar};
@@ -33,13 +36,17 @@ The options for the login and TLS apply to that deployment, or to the server of 
     usage_code: 1,
 };
 
+/// Reads `HOST:PORT`.
+pub fn endpoint(word: &OsStr) -> Option<config::Endpoint> {
+    word.to_str().filter(|word| !word.contains('/') && !word.starts_with('-')).and_then(config::Endpoint::parse)
+}
+
 /// An archive, or else a whole deployment.
 pub fn restore(arguments: Arguments, backups: Backups) -> Result<(), Failure> {
     let task_flag = arguments.unread(TASK_FLAGS).or(arguments.unread(SHARD_FLAGS));
-    let is_server = |word: &str| config::Endpoint::parse(word).is_some() && !word.contains('/');
     let is_task = match Vec::from_iter(&arguments.operands)[..] {
         [] => task_flag.is_some() || arguments.server.is_named || Profile::is_set(),
-        [word] => word.to_str().is_some_and(is_server),
+        [word] => endpoint(word).is_some(),
         _ => false,
     };
     // The first of these flags is `--to-time`.
@@ -53,11 +60,18 @@ pub fn restore(arguments: Arguments, backups: Backups) -> Result<(), Failure> {
     }
 }
 
-/// The directory of `up`, unless the command line or a profile names servers.
+/// The directory of `up`, unless the command line or a profile names servers. Without either, the local server.
 pub fn status(mut arguments: Arguments) -> Result<(), Failure> {
+    if let [word] = &Vec::from_iter(&arguments.operands)[..]
+        && arguments::bytes(word).contains(&b'/')
+        && Path::new(word).is_dir()
+    {
+        return topology::status_of(Path::new(word));
+    }
+    let has_topology = Path::new(operate::upgrade::directory::DEFAULT).exists();
     match (arguments.unread(operate::STATUS.flags[0]).is_some(), arguments.take_server()?) {
         (true, true) => Err(Failure::Usage("give a directory or a server, not both".to_owned())),
-        (false, is_named) if is_named || Profile::is_set() => operate::status_main(arguments),
+        (false, is_named) if is_named || Profile::is_set() || !has_topology => operate::status_main(arguments),
         _ => topology::status_main(arguments),
     }
 }

@@ -67,10 +67,25 @@ impl From<String> for Failure {
     }
 }
 
+/// The name that `written` probably stands for: one that is a typing error away, or that has a further word in front.
+pub fn similar<'n>(written: &str, names: impl Iterator<Item = &'n str>) -> Option<&'n str> {
+    let is_last_word = |name: &str| written.strip_prefix('-').is_some_and(|it| it.len() > 2 && name.ends_with(it));
+    let scored = names.map(|name| (strsim::osa_distance(written, name), name));
+    scored.filter(|(errors, name)| *errors <= (name.len() / 4).min(2) || is_last_word(name)).min().map(|(_, name)| name)
+}
+
 impl Grammar {
     /// The base of a declaration: no flags and no operands.
     pub const EMPTY: Grammar =
         Grammar { usage: "", flags: &[], notes: "", operands: (0, "only options"), usage_code: 1 };
+
+    fn unknown(&self, name: &str) -> String {
+        let names = self.flags.iter().copied().flatten().flat_map(|flag| flag.names.iter().copied());
+        match similar(name, names) {
+            Some(meant) => format!("unknown option {name:?}; did you mean {meant}?"),
+            None => format!("unknown option {name:?}; see --help"),
+        }
+    }
 
     /// Reads the words after the tool's name. The error is one line.
     pub fn parse(&'static self, words: &[OsString]) -> Result<Parsed, String> {
@@ -90,7 +105,7 @@ impl Grammar {
                 ("--help", _) | ("-h", None) => return Ok(Parsed::Help),
                 ("-h", _) if attached.is_none() && words.is_empty() => return Ok(Parsed::Help),
                 ("--version", _) => return Ok(Parsed::Version),
-                (_, flag) => flag.ok_or_else(|| format!("unknown option {name:?}; see --help"))?,
+                (_, flag) => flag.ok_or_else(|| self.unknown(&name))?,
             };
             attached.into_iter().for_each(|value| words.push_front(value.to_owned()));
             let taken = match (&flag.action, words.make_contiguous()) {
@@ -175,6 +190,7 @@ mod tests {
     fn an_error_is_one_line_without_the_value_of_an_unknown_flag() {
         for (line, expected) in [
             ("--password=secret", "unknown option \"--password\"; see --help"),
+            ("--cuont=1", "unknown option \"--cuont\"; did you mean --count?"),
             ("--count", "--count needs a value"),
             ("--user", "--user needs a value"),
             ("--pair a", "--pair needs <a> <b>"),

@@ -34,7 +34,7 @@ pub mod version;
 use std::ffi::OsString;
 
 pub use flag::{Action, Ended, Flag, Table, path};
-pub use grammar::{Failure, Grammar, Parsed};
+pub use grammar::{Failure, Grammar, Parsed, similar};
 pub use help::wrap;
 pub use invocation::invocation;
 pub use server::{Login, Server, tls};

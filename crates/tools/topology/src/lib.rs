@@ -69,7 +69,12 @@ pub fn up_main(arguments: Arguments) -> Result<(), Failure> {
 
 /// Runs `rubellite status`.
 pub fn status_main(mut arguments: Arguments) -> Result<(), Failure> {
-    status::run(&options::folder(&mut arguments)?).map_err(Failure::of)
+    status_of(&options::folder(&mut arguments)?)
+}
+
+/// The same for this directory.
+pub fn status_of(directory: &std::path::Path) -> Result<(), Failure> {
+    status::run(directory).map_err(Failure::of)
 }
 
 /// Runs `rubellite down`.

@@ -118,6 +118,9 @@ fn every_program_has_help_and_refuses_an_unknown_flag() {
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0, "{program} has left a file");
     }
     assert_eq!(run("version").success(), printed("rubellite --version"));
+    assert!(run("stauts").stderr.contains("Did you mean `rubellite status`?"));
+    assert!(run("up group --port 7000").stderr.contains("did you mean --base-port?"));
+    assert!(run("status ./").stderr.contains("there is no topology in"));
     assert!(run("help nonsense").stderr.starts_with("Unknown program \"nonsense\""));
     for program in ["server", "sentinel", "proxy"] {
         assert!(run(&format!("{program} missing.conf --help")).success().starts_with("Usage: "), "{program}");

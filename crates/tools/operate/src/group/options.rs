@@ -153,7 +153,8 @@ pub const STATUS: Grammar = Grammar {
 Usage: rubellite status [HOST:PORT] [options]
        rubellite status [--dir <directory>]
 
-Shows the role and state of each server. Without HOST:PORT it shows the deployment of RUBELLITE_CONFIG, or else that of `rubellite up`.
+Shows the role and state of each server. Without HOST:PORT it shows the deployment of RUBELLITE_CONFIG, else that of `rubellite up`,
+else the local server.
 ",
     flags: &[
         &[flag!("--dir", "<directory>", "The directory given to `up` (default ./rubellite-topology).")],
