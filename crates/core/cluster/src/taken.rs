@@ -81,17 +81,26 @@ impl Cluster {
         let mut taken = std::mem::take(&mut self.slots.taken);
         taken.retain(|slot, taken| {
             let is_giver = self.is_giver(taken, claimant);
-            if may_bid && is_giver && claimed.contains(*slot) {
+            let is_left_behind = self.is_left_behind(*slot);
+            if may_bid && is_giver && claimed.contains(*slot) && !is_left_behind {
                 (bids, taken.bids) = (true, taken.bids + 1);
             }
             let has_let_go =
                 is_giver && itself && !claimed.contains(*slot) || self.nodes.same_shard(taken.from, primary);
-            self.slots.owner(*slot) == Some(primary) && taken.bids < BIDS && !(has_let_go && t.now > taken.until)
+            (self.slots.owner(*slot) == Some(primary) || is_left_behind)
+                && taken.bids < BIDS
+                && !(has_let_go && t.now > taken.until)
         });
         self.slots.taken = taken;
         if bids {
             self.bump(t);
         }
+    }
+
+    /// Whether the slot belongs to a replaced primary of this shard, whose successor was elected without it.
+    fn is_left_behind(&self, slot: Slot) -> bool {
+        let (me, primary) = (self.nodes.me, self.nodes.primary_of(self.nodes.me));
+        self.config.is_named && self.slots.owner(slot).is_some_and(|it| it != primary && self.nodes.same_shard(it, me))
     }
 
     /// Whether this primary ignores a giver's claim because its bid only waits for the read lease, which a late replica can delay.
@@ -103,10 +112,10 @@ impl Cluster {
             && !self.may_be_replaced(now)
     }
 
-    /// A claim has won a slot. True if this is a replica, and the slot goes back to its giver: then it is imported again.
+    /// A claim has won a slot. True if it goes back to its giver, and this node could not outbid that: then it is imported again.
     pub(crate) fn reopen_import(&mut self, t: &mut Turn<'_>, slot: Slot, claimant: Key) -> bool {
         let is_giver = self.slots.taken.get(&slot).is_some_and(|taken| self.is_giver(taken, claimant));
-        if !is_giver || self.nodes.myself().is_primary() {
+        if !is_giver || self.nodes.myself().is_primary() && !self.is_left_behind(slot) {
             return false;
         }
         t.notice(|| format!("Slot {slot} is still claimed by node {}: its import continues.", self.called(claimant)));
