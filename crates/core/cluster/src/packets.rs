@@ -242,7 +242,7 @@ impl Cluster {
             }
         }
         if is_answer && claims && self.config.is_named && self.has_settled_primary(sender) {
-            self.forget_receipts_before(self.nodes[sender].reached);
+            self.forget_handovers_before(self.nodes[sender].reached);
         }
         if header.config_epoch == self.nodes.myself().config_epoch {
             self.resolve_collision(t, sender);

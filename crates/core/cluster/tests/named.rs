@@ -330,6 +330,34 @@ fn the_claim_of_the_former_primary_ends_a_reopened_import() {
     });
 }
 
+#[test]
+fn an_import_that_only_a_replaced_primary_had_ended_continues_at_the_givers_claim() {
+    for is_promoted in [false, true] {
+        let (mut net, slot) = (named(3, 1), Slot::new(SLOT).unwrap());
+        let (from, to) = (SetSlot::Importing(net.id(0)), SetSlot::Node(net.id(1)));
+        bump(&mut net, 1);
+        net.run(TIMEOUT);
+        // Node 4 misses the end of the import, and is elected without the slot.
+        net.nodes[4].offset += 1;
+        for (at, what) in [(4, from), (7, from), (7, to)] {
+            net.ask(at, |cluster, now, out| cluster.set_slot(now, slot, what, &Data::default(), true, out)).unwrap();
+        }
+        net.kill(1);
+        assert_eq!(successor(&mut net, 1), 4);
+        net.run(TIMEOUT);
+        if is_promoted {
+            net.kill(4);
+            net.until(10 * TIMEOUT, "the second failover", |net| net.is_primary(7));
+        }
+        assert_eq!(net.owner(7, SLOT), Some(1));
+        bump(&mut net, 0);
+        net.run(TIMEOUT);
+        let open =
+            Vec::from_iter(net.nodes[7].cluster.view().open_slots().map(|(slot, leaves, id)| (slot, leaves, *id)));
+        assert_eq!((net.owner(7, SLOT), open), (Some(0), vec![(slot, false, net.id(0))]));
+    }
+}
+
 /// Whether a replica of node 1 serves an imported slot after this command and a failover. The command may assign it to `owner`.
 fn serves_received_slot(what: impl Fn(&Net) -> SetSlot, owner: usize) -> bool {
     let (mut net, slot) = (named(3, 1), Slot::new(SLOT).unwrap());
@@ -388,6 +416,22 @@ fn a_replica_that_missed_the_return_of_a_slot_drops_its_receipt() {
     net.diverge(4);
     net.until(10 * TIMEOUT, "the end of the receipt", |net| !has_receipt(net));
     assert!(keeps(&mut net, 1) && net.owner(4, SLOT) == Some(0));
+}
+
+#[test]
+fn a_replica_that_never_saw_a_granted_slot_leave_drops_the_grant() {
+    let mut net = named(3, 1);
+    let has_grant = |net: &Net| String::from_utf8_lossy(&net.nodes[3].file).contains("slotsGranted");
+    migrate(&mut net, 0, 1, JobState::FailoverGranted);
+    net.until(TIMEOUT, "the grant", has_grant);
+    net.kill(3);
+    net.run(5 * TIMEOUT);
+    migrate(&mut net, 1, 0, JobState::Success);
+    net.run(5 * TIMEOUT);
+    net.restart(3, None);
+    net.diverge(3);
+    net.until(10 * TIMEOUT, "the end of the grant", |net| !has_grant(net));
+    assert!(keeps(&mut net, 1) && net.owner(3, SLOT) == Some(0));
 }
 
 #[test]

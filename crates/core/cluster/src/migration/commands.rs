@@ -117,7 +117,7 @@ impl Cluster {
                 cluster.for_each_job(t, |cluster, t, job, side| match side {
                     Side::Import(import) if job.name == name => {
                         if let Some(source) = import.source.filter(|_| success) {
-                            cluster.remember_receipt(t.now, name, source, job.ranges.clone());
+                            cluster.remember_receipt(name, source, job.ranges.clone());
                         }
                         import.disconnect(t);
                         job.finish(t, if success { JobState::Success } else { JobState::Failed }, &message);

@@ -58,8 +58,6 @@ impl fmt::Display for Handover {
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Receipt {
     handover: Handover,
-    /// When this node learned of it; 0 if that was before its start.
-    since: i64,
     /// This node has owned the slots as a primary.
     was_owner: bool,
     /// Set when the source is first heard without the slots.
@@ -71,6 +69,8 @@ pub(crate) struct Handovers {
     grants: Vec<Handover>,
     receipts: Vec<Receipt>,
     exported: Option<SlotRanges>,
+    /// When the newest grant or receipt was added; 0 if that was before the start.
+    added_at: i64,
 }
 
 impl Handovers {
@@ -92,7 +92,7 @@ impl Handovers {
         if name == GRANTED.as_bytes() {
             self.grants.push(handover()?);
         } else if name == RECEIVED.as_bytes() {
-            self.receipts.push(Receipt { handover: handover()?, since: 0, was_owner: false, expires: None });
+            self.receipts.push(Receipt { handover: handover()?, was_owner: false, expires: None });
         } else if name == EXPORTED.as_bytes() {
             self.exported = Some(SlotRanges::parse(std::str::from_utf8(value).ok()?)?);
         }
@@ -120,6 +120,7 @@ impl Cluster {
             self.redeem_receipts(grant.ranges.slots());
             self.forget_grants(|older| overlap(older.ranges.slots(), grant.ranges.slots()));
             self.migrations.handovers.grants.push(grant);
+            self.migrations.handovers.added_at = self.last_turn;
             self.todo.save_surely();
         }
     }
@@ -170,11 +171,12 @@ impl Cluster {
         }
     }
 
-    pub(super) fn remember_receipt(&mut self, now: i64, name: JobName, source: NodeId, ranges: SlotRanges) {
+    pub(super) fn remember_receipt(&mut self, name: JobName, source: NodeId, ranges: SlotRanges) {
         self.forget_receipts(ranges.slots());
         self.forget_grants(|older| overlap(older.ranges.slots(), ranges.slots()));
         let handover = Handover { name, peer: source, peer_epoch: self.epoch_of_peer(source), ranges };
-        self.migrations.handovers.receipts.push(Receipt { handover, since: now, was_owner: false, expires: None });
+        self.migrations.handovers.receipts.push(Receipt { handover, was_owner: false, expires: None });
+        self.migrations.handovers.added_at = self.last_turn;
         self.todo.save();
     }
 
@@ -199,11 +201,12 @@ impl Cluster {
         self.forget_receipts(slots);
     }
 
-    /// This replica's primary had no migration and no receipt when it answered a ping sent at `asked_at`. So older receipts are
-    /// over, even if a full sync has skipped the records that ended them.
-    pub(crate) fn forget_receipts_before(&mut self, asked_at: i64) {
-        let receipts = &mut self.migrations.handovers.receipts;
-        if receipts.extract_if(.., |receipt| receipt.since < asked_at).count() > 0 {
+    /// This replica's primary had no migration, grant or receipt when it answered a ping sent at `asked_at`. So older ones are
+    /// over, even if this node has missed what ended them.
+    pub(crate) fn forget_handovers_before(&mut self, asked_at: i64) {
+        let handovers = &mut self.migrations.handovers;
+        if !handovers.is_empty() && handovers.added_at < asked_at {
+            (handovers.grants, handovers.receipts) = Default::default();
             self.todo.save();
         }
     }

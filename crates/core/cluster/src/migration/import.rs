@@ -291,7 +291,7 @@ impl Cluster {
 
     fn complete_import(&mut self, t: &mut Turn<'_>, job: &mut Common, import: &mut Import) {
         if let Some(source) = import.source {
-            self.remember_receipt(t.now, job.name, source, job.ranges.clone());
+            self.remember_receipt(job.name, source, job.ranges.clone());
         }
         t.task(Task::Propagate(Record::Finish { name: job.name, success: true, message: String::new() }));
         import.disconnect(t);
