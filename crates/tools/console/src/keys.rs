@@ -11,6 +11,7 @@ use serde_json::{Value as Json, json};
 use crate::error::Error;
 use crate::json;
 use crate::link::Link;
+use crate::pattern::Pattern;
 use crate::target::Target;
 
 /// Keys of a page.
@@ -72,7 +73,7 @@ pub fn walk(
     if !start.is_empty() && !places.iter().any(|place| place == start) {
         return Err(Error::ScanInterrupted(start.to_owned()));
     }
-    let pattern = pattern(search.pattern);
+    let pattern = Pattern::new(search.pattern);
     let mut looked = 0_u64;
     for place in places.iter().skip_while(|place| !start.is_empty() && *place != start) {
         let mut client = target.connect(place)?;
@@ -80,12 +81,13 @@ pub fn walk(
             let mut words =
                 vec![b"SCAN".to_vec(), cursor.clone().into_bytes(), b"COUNT".to_vec(), count.to_string().into()];
             if !pattern.is_empty() {
-                words.extend([b"MATCH".to_vec(), pattern.clone()]);
+                words.extend([b"MATCH".to_vec(), pattern.glob.clone()]);
             }
             if !search.kind.is_empty() {
                 words.extend([b"TYPE".to_vec(), search.kind.into()]);
             }
-            let (next, keys) = page(client.ask(&words)?);
+            let (next, mut keys) = page(client.ask(&words)?);
+            keys.retain(|key| pattern.keeps(key));
             looked += count as u64;
             let is_enough = take(&mut client, keys)?;
             cursor = next;
@@ -123,31 +125,6 @@ pub fn into_bytes(reply: Value) -> Vec<u8> {
     if let Value::Bulk(bytes) = reply { bytes } else { reply.as_bytes().unwrap_or_default().to_vec() }
 }
 
-/// A pattern from the user's text: a part of a name becomes `*part*`, and `\x00` stands for a byte.
-pub fn pattern(typed: &str) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut rest = typed.as_bytes();
-    while let Some((&byte, after)) = rest.split_first() {
-        let hex = after.strip_prefix(b"x").and_then(|after| after.get(..2));
-        let hex = hex.filter(|_| byte == b'\\').and_then(|pair| json::unhex(std::str::from_utf8(pair).ok()?));
-        match hex {
-            Some(byte) => {
-                bytes.push(b'\\');
-                bytes.extend(byte);
-                rest = &after[3..];
-            }
-            None => {
-                bytes.push(byte);
-                rest = after;
-            }
-        }
-    }
-    if bytes.is_empty() || typed.contains(['*', '?', '[']) {
-        return bytes;
-    }
-    [b"*", bytes.as_slice(), b"*"].concat()
-}
-
 /// What stands beside the names of keys in a list.
 pub fn details(client: &mut Link, keys: Vec<Vec<u8>>) -> Result<Vec<Json>, Error> {
     let questions = |key: &Vec<u8>| {
@@ -176,23 +153,4 @@ pub fn details(client: &mut Link, keys: Vec<Vec<u8>>) -> Result<Vec<Json>, Error
     // A key that is gone meanwhile has no type.
     let is_there = |(_, replies): &(&Vec<u8>, &[Value])| replies[0].as_str() != Some("none");
     Ok(keys.iter().zip(replies.chunks_exact(4)).filter(is_there).map(tell).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_is_typed_becomes_a_pattern() {
-        for (typed, expect) in [
-            ("", &b""[..]),
-            ("user", b"*user*"),
-            ("user:*", b"user:*"),
-            (r"a\x00b", b"*a\\\x00b*"),
-            (r"\x2a?", b"\\*?"),
-            (r"a\xz", b"*a\\xz*"),
-        ] {
-            assert_eq!(pattern(typed), expect, "{typed}");
-        }
-    }
 }

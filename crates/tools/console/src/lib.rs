@@ -59,6 +59,7 @@ mod lobby;
 mod node;
 mod options;
 mod pages;
+mod pattern;
 mod permit;
 mod plans;
 mod purge;

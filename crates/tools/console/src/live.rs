@@ -22,8 +22,9 @@ use structures::glob;
 
 use crate::error::Error;
 use crate::json;
-use crate::keys::{self, CELL};
+use crate::keys::CELL;
 use crate::link::{self, Link};
+use crate::pattern::Pattern;
 use crate::target::{Target, connect};
 use crate::watch::{Watch, now};
 
@@ -157,7 +158,7 @@ impl Feed {
 struct Reader {
     link: Link,
     place: Arc<str>,
-    filter: Vec<u8>,
+    filter: Pattern,
     /// The addresses of the console's polling connections and of Sentinels, whose commands are left out.
     hidden: Vec<String>,
     /// The origin that last took the console's name. The checks reconnect each time, and send one `INFO`.
@@ -177,7 +178,7 @@ impl Reader {
         Ok(Reader {
             link,
             place: place.into(),
-            filter: keys::pattern(filter),
+            filter: Pattern::new(filter),
             hidden,
             newest: Vec::new(),
             shows_hello: command.contains(&HELLO),
@@ -216,8 +217,12 @@ impl Reader {
             || self.hidden.iter().any(|address| origin.ends_with(address.as_bytes()))
             || text == br#""INFO" "group""#
             || origin == HELLO.as_bytes() && !self.shows_hello;
-        let matches = |part| self.filter.is_empty() || glob::matches_nocase(&self.filter, part);
-        let is_match = !is_hidden && (matches(text) || matches(origin));
+        let matches = |part: &[u8]| self.filter.matches_by(glob::matches_nocase, part);
+        // The line of a command has its backslashes and quotes escaped.
+        let is_quoted = value.as_array().is_none() && text.contains(&b'\\');
+        let in_words =
+            || is_quoted && inline::split_owned(text).is_ok_and(|words| words.iter().any(|word| matches(word)));
+        let is_match = !is_hidden && (matches(text) || matches(origin) || in_words());
         let mut feed = lock(feed);
         feed.bytes += origin.len() + text.len();
         feed.received += u64::from(!is_hidden);

@@ -12,6 +12,7 @@ use crate::error::Error;
 use crate::json;
 use crate::keys::{self, Search, WHILE};
 use crate::link::Link;
+use crate::pattern::Pattern;
 use crate::target::{Target, identity};
 
 /// The `COUNT` of a scan.
@@ -74,13 +75,18 @@ impl<'a> Purge<'a> {
             "zset" => (b"ZSCAN", b"ZREM", 2),
             _ => return Err(Error::UnsupportedEdit { action: "delete matching".to_owned(), kind: kind.to_owned() }),
         };
-        let (until, pattern, count) = (Instant::now() + WHILE, keys::pattern(pattern), AT_ONCE.to_string());
+        let (until, pattern, count) = (Instant::now() + WHILE, Pattern::new(pattern), AT_ONCE.to_string());
         let mut cursor = if after.is_empty() { "0" } else { after }.to_owned();
         loop {
-            let reply = link.ask(&[scan, key, cursor.as_bytes(), b"MATCH", &pattern, b"COUNT", count.as_bytes()])?;
+            let reply =
+                link.ask(&[scan, key, cursor.as_bytes(), b"MATCH", &pattern.glob, b"COUNT", count.as_bytes()])?;
             let items;
             (cursor, items) = keys::page(reply);
-            self.take(link, &[remove, key], &Vec::from_iter(items.into_iter().step_by(step)))?;
+            self.take(
+                link,
+                &[remove, key],
+                &Vec::from_iter(items.into_iter().step_by(step).filter(|name| pattern.keeps(name))),
+            )?;
             if cursor == "0" || Instant::now() >= until {
                 return Ok((cursor != "0").then_some(cursor));
             }
@@ -110,7 +116,11 @@ impl<'a> Purge<'a> {
     /// A failure ends the scan, but the count of what was deleted before it must still reach the page.
     fn reply(&self, after: Result<Option<String>, Error>) -> Json {
         let Purge { search, scope, count, examples, .. } = self;
-        let pattern = json::legible(&keys::pattern(search.pattern)).0;
+        let pattern = if search.pattern.contains(['*', '?', '[']) {
+            search.pattern.to_owned()
+        } else {
+            format!("*{}*", search.pattern)
+        };
         let (failure, after) = (after.as_ref().err().map(Error::to_string), after.ok().flatten());
         json!({ "pattern": pattern, "scope": scope, "count": count, "examples": examples, "failure": failure, "after": after })
     }

@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 use client::Value;
 use discovery::Fields;
 use serde_json::{Value as Json, json};
-use structures::glob;
 
 use crate::document;
 use crate::error::Error;
 use crate::json;
 use crate::keys::{self, CELL, PAGE, WHILE, details, into_bytes, items};
 use crate::link::Link;
+use crate::pattern::Pattern;
 use crate::series;
 use crate::sketch;
 
@@ -73,7 +73,7 @@ struct Reader<'a> {
     memory: u64,
     after: String,
     view: &'a str,
-    filter: Vec<u8>,
+    filter: Pattern,
 }
 
 enum Cell {
@@ -97,11 +97,11 @@ impl Cell {
         }
     }
 
-    fn matches(&self, pattern: &[u8]) -> bool {
+    fn matches(&self, pattern: &Pattern) -> bool {
         match self {
             Cell::Label(_) => false,
-            Cell::Data(bytes) => glob::matches(pattern, bytes),
-            Cell::Pairs(all) => all.iter().any(|bytes| glob::matches(pattern, bytes)),
+            Cell::Data(bytes) => pattern.matches(bytes),
+            Cell::Pairs(all) => all.iter().any(|bytes| pattern.matches(bytes)),
         }
     }
 
@@ -130,14 +130,7 @@ type Table = (&'static [&'static str], Vec<Vec<Cell>>, Option<String>);
 
 impl<'a> Reader<'a> {
     fn new(client: &'a mut Link, key: &'a [u8], memory: u64, part: &Part<'a>) -> Reader<'a> {
-        Reader {
-            client,
-            key,
-            memory,
-            after: part.after.to_owned(),
-            view: part.view,
-            filter: keys::pattern(part.filter),
-        }
+        Reader { client, key, memory, after: part.after.to_owned(), view: part.view, filter: Pattern::new(part.filter) }
     }
 
     fn read(&mut self, kind: &str) -> Result<Json, Error> {
@@ -309,8 +302,10 @@ impl<'a> Reader<'a> {
             _ => b"SSCAN",
         };
         let (cursor, count) = (if self.after.is_empty() { "0" } else { &self.after }, page.to_string());
-        let words = [verb, self.key, cursor.as_bytes(), b"COUNT", count.as_bytes(), b"MATCH", &self.filter];
+        let words = [verb, self.key, cursor.as_bytes(), b"COUNT", count.as_bytes(), b"MATCH", &self.filter.glob];
         let (cursor, items) = keys::page(self.client.ask(if self.filter.is_empty() { &words[..5] } else { &words })?);
+        let elements = items.chunks(if kind == "set" { 1 } else { 2 }).filter(|element| self.filter.keeps(&element[0]));
+        let items = Vec::from_iter(elements.flatten().cloned());
         let after = Some(cursor).filter(|cursor| cursor != "0");
         if kind == "set" {
             return Ok((&["member"], items.into_iter().map(|item| vec![Cell::Data(item)]).collect(), after));

@@ -2,6 +2,7 @@
 
 use e2e::ports::claim;
 use e2e::{Builder, Reply, Server, wait};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::support::console::{Console, exchange, invitation, is_ours, program};
 
@@ -298,16 +299,21 @@ fn a_field_is_changed_while_other_fields_are_written() {
     let server = Server::start(&[]);
     server.run("HSET k a a");
     let console = console_of(&server, &["--write"]);
-    std::thread::scope(|scope| {
-        let edits = scope.spawn(|| {
-            let edit = |action, form| console.send("POST", &format!("api/edit?action={action}&type=hash"), form);
-            [edit("set", "key=6b&item=61&old=61&value=62"), edit("remove", "key=6b&item=61&old=62")]
-        });
-        while !edits.is_finished() {
-            server.run("EVAL \"for i = 1, 2000 do redis.call('HINCRBY', 'k', 'n', 1) end\" 0");
+    let is_done = AtomicBool::new(false);
+    let write = || {
+        while !is_done.load(Ordering::Relaxed) {
+            server.run("EVAL \"for i = 1, 500 do redis.call('HINCRBY', 'k', 'n', 1) end\" 0");
         }
-        edits.join().unwrap().iter().for_each(|answer| assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}"));
+    };
+    let answers = std::thread::scope(|scope| {
+        (0..4).for_each(|_| drop(scope.spawn(write)));
+        wait::until("the writers", || server.run("HEXISTS k n").integer() == 1);
+        let edit = |action, form| console.send("POST", &format!("api/edit?action={action}&type=hash"), form);
+        let answers = [edit("set", "key=6b&item=61&old=61&value=62"), edit("remove", "key=6b&item=61&old=62")];
+        is_done.store(true, Ordering::Relaxed);
+        answers
     });
+    assert!(answers.iter().all(|answer| answer.starts_with("HTTP/1.1 200 ")), "{answers:?}");
     assert_eq!(server.run("HEXISTS k a").integer(), 0);
 }
 

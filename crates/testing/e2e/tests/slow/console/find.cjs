@@ -68,4 +68,23 @@ run(async ({ page, servers: [redis], click, sees, view, start, lookUp }) => {
   await click('Close', dialog)
   await sees('#found', '0 keys; scan complete')
   assert.match(await redis.info('keyspace'), /db0:keys=1894,.*db3:keys=3,/s)
+
+  // A part is literal text, and may have the escapes that the page prints.
+  const names = ['c:App\\Models\\User', 'c:AppModelsUser', 'line\nbreak', 'line break']
+  for (const name of names) await redis.multi().set(name, 1).hset('hash', name, 1).rpush('list', name).exec()
+  for (const [part, name] of [['App\\Models\\User', names[0]], ['line\\nbreak', names[2]]]) {
+    for (const key of ['hash', 'list']) {
+      await lookUp(key)
+      await filter(part)
+      await eventually(() => panel.locator('tbody tr').count(), 1)
+      assert.ok((await panel.locator('.cell').allTextContents()).includes(name))
+    }
+    await page.fill('#pattern', part)
+    await click('Search')
+    await page.locator('#purge').click()
+    await click('Delete', dialog)
+    await sees('dialog', 'Deleted 1 key')
+    await click('Close', dialog)
+  }
+  assert.deepEqual(await redis.mget(names), [null, '1', null, '1'])
 })

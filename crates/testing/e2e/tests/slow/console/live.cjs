@@ -19,6 +19,13 @@ run(async ({ page, servers: [redis], click, sees, view, start }) => {
   await screenshots(page, 'live')
   await eventually(listeners, 0)
 
+  await page.fill('#live-filter', 'App\\Models')
+  await watch()
+  await redis.pipeline().get('AppModels').get('App\\Models').exec()
+  await eventually(lines, ['"get" "App\\\\Models"'])
+  await click('Stop')
+  await sees('#live-about', 'Stopped on request')
+
   await page.selectOption('#source', 'channels')
   await page.fill('#channel', 'news.*')
   await page.fill('#live-filter', '')
