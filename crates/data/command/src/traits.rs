@@ -35,6 +35,9 @@ bits! {
         /// Concerns one particular server or a link to it. The group port refuses it, because its clients do not choose
         /// the server that they reach.
         NEEDS_OWN_PORT = 11, "";
+        /// Can replace or trim what is stored, although its flags and key specs, which are those of Redis, do not say so. If it has
+        /// an argument named `trim`, only with that.
+        DISCARDS = 12, "";
     }
 }
 

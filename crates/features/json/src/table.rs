@@ -84,7 +84,7 @@ pub static ROWS: &[Row] = &[
         string("space").token("SPACE").optional(),
         PATH.optional().multiple(),
     ]),
-    add("json.merge", "2.6.0", 4, "Apply a JSON merge patch").args(&[KEY, PATH, VALUE]),
+    add("json.merge", "2.6.0", 4, "Apply a JSON merge patch").traits(Traits::DISCARDS).args(&[KEY, PATH, VALUE]),
     row("json.mget", "1.0.0", -3, "Read one path of several JSON documents")
         .complexity(BY_MATCHES)
         .flags(&[F::READONLY])
@@ -93,6 +93,7 @@ pub static ROWS: &[Row] = &[
         .args(&[KEY.multiple(), PATH]),
     add("json.mset", "2.6.0", -4, "Write values in several JSON documents, all or none")
         .keys(&[KeySpec::at(1).range(-1, 3, 0).flags(&[K::RW, K::ACCESS, K::UPDATE])])
+        .traits(Traits::DISCARDS)
         .args(&[block("triplet", &[KEY, PATH, VALUE]).multiple()]),
     write("json.numincrby", "1.0.0", 4, "Add to JSON numbers").complexity(PER_MATCH).args(&[
         KEY,
@@ -107,7 +108,7 @@ pub static ROWS: &[Row] = &[
     read("json.objkeys", "List the member names of JSON objects", BY_MATCHES),
     read("json.objlen", "Count the members of JSON objects", PER_MATCH),
     read("json.resp", "Read JSON values as nested replies", BY_MATCHES),
-    add("json.set", "1.0.0", -4, "Write a JSON document, or values in one").args(&[
+    add("json.set", "1.0.0", -4, "Write a JSON document, or values in one").traits(Traits::DISCARDS).args(&[
         KEY,
         PATH,
         VALUE,

@@ -112,6 +112,7 @@ pub static ROWS: &[Row] = &[
         .complexity("O(N), N = labels and expired chunks.")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .keys(UPDATE)
+        .traits(Traits::DISCARDS)
         .args(&[KEY, RETENTION, CHUNK_SIZE, POLICY, IGNORE, LABELS]),
     row("ts.create", "1.0.0", -2)
         .summary("Create a time series")

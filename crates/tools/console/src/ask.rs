@@ -7,8 +7,10 @@ use discovery::Refusal;
 use resp::{OwnedArgs, inline};
 use serde_json::{Value as Json, json};
 
+use crate::destructive::Risk;
 use crate::error::Error;
 use crate::json::legible;
+use crate::link::Link;
 use crate::node::Role;
 use crate::permit::Permit;
 use crate::reach;
@@ -34,13 +36,20 @@ pub fn run(target: &Target<'_>, permit: &Permit, line: &[u8], wants_confirmation
         true => connect_to_sentinel(watch, &place)?,
         false => target.connect(&place)?,
     };
-    if let Some(effect) = permit.warning(&words).filter(|_| wants_confirmation) {
+    if let Some(Risk { effect, replaced }) = permit.risk(&words).filter(|_| wants_confirmation)
+        && (replaced.is_empty() || link.call(&[&[&b"EXISTS"[..]], &replaced[..]].concat())?.as_int() != Some(0))
+    {
         let name = row.map_or_else(|| legible(&words[0]).0, |row| row.fullname.replace('|', " "));
         let reach = reach::describe(&watch.board(), &place, row, &keys(row, &words));
-        let confirm = json!({ "command": name.to_uppercase(), "effect": effect, "reach": reach });
+        let confirm = json!({ "command": name.to_uppercase(), "effect": effect, "summary": row.map(|row| row.summary), "reach": reach });
         return Ok(json!({ "confirm": confirm, "node": place, "history": link.history }));
     }
-    let mut reply = link.client.call(&words)?;
+    let send = |link: &mut Link| {
+        link.client
+            .call(&words)
+            .map_err(|why| if matches!(why, client::Error::TimedOut) { Error::NoReply } else { why.into() })
+    };
+    let mut reply = send(&mut link)?;
     // The slot may have moved since the last poll.
     let refusal = reply.as_error().and_then(Refusal::parse);
     if let Some(Refusal::Moved(redirect) | Refusal::Ask(redirect)) = &refusal {
@@ -52,7 +61,7 @@ pub fn run(target: &Target<'_>, permit: &Permit, line: &[u8], wants_confirmation
         if matches!(refusal, Some(Refusal::Ask(_))) {
             link.call(&["ASKING"])?;
         }
-        reply = link.client.call(&words)?;
+        reply = send(&mut link)?;
         place = other;
     }
     let mut text = String::new();

@@ -1,40 +1,11 @@
-//! Commands that the prompt runs only after a confirmation.
+//! Commands that the prompt runs only after a confirmation. The command table decides: a row's flags, key specs and traits.
 
-use command::row::Categories;
-use command::{Flags, Row};
+use command::row::{Arg, Categories};
+use command::traits::Traits;
+use command::{Flags, Group, KeyFlags, Row};
+use resp::OwnedArgs;
 
-/// What a command does, to follow its name in a sentence.
-const EFFECTS: &[(&[&str], &str)] = &[
-    (&["flushall"], "deletes every key in all databases, and can drop the search indexes"),
-    (&["flushdb"], "deletes every key in the selected database, and can drop its search indexes"),
-    (&["cluster|flushslot"], "deletes every key in the slot"),
-    (&["site|flush"], "deletes the keys of this node at every site"),
-    (&["del", "unlink", "delex", "delifeq"], "deletes keys"),
-    (&["rename"], "overwrites the destination key if it exists"),
-    (&["ltrim", "xtrim", "zremrangebylex", "zremrangebyrank", "zremrangebyscore"], "deletes a range of elements"),
-    (&["xgroup|destroy", "xgroup|delconsumer"], "discards pending entries"),
-    (
-        &["ft.drop", "ft.dropindex", "ft._dropifx", "ft._dropindexifx"],
-        "deletes an index; FT.DROP and the option DD delete its documents too",
-    ),
-    (&["migrate"], "moves keys to another server, and with REPLACE overwrites them there"),
-    (&["swapdb"], "swaps two databases for all clients"),
-    (&["shutdown"], "stops the server; data that are neither saved nor replicated are lost"),
-    (&["replicaof", "slaveof", "cluster|replicate"], "changes the replication role; a full sync replaces all data"),
-    (
-        &["failover", "cluster|failover", "sentinel|failover"],
-        "starts a failover; if the replica is promoted without catching up, writes are lost",
-    ),
-    (&["durability|force"], "makes this server the primary; acknowledged writes that it lacks are lost"),
-    (&["cluster|reset"], "makes the node forget its slots and all other nodes, and empties a replica"),
-    (&["config|set", "config|setlocal"], "changes the configuration"),
-    (&["client|kill"], "disconnects clients"),
-    (&["client|pause"], "suspends clients"),
-    (&["script|flush"], "empties the script cache"),
-    (&["function|flush", "function|delete", "function|restore"], "deletes or replaces function libraries"),
-];
-
-/// Administrative or slow commands that destroy nothing.
+/// Administrative commands that destroy nothing. Their rows do not differ from those that do.
 const HARMLESS: &[&str] = &[
     "acl|dryrun",
     "acl|getuser",
@@ -47,19 +18,52 @@ const HARMLESS: &[&str] = &[
     "client|unpause",
     "config|get",
     "durability|status",
-    "keys",
     "module|list",
-    "sort_ro",
 ];
+
+pub struct Risk<'a> {
+    /// What the command does, to follow its name in a sentence.
+    pub effect: &'static str,
+    /// If there are any, the command is harmless while none of these keys exists.
+    pub replaced: Vec<&'a [u8]>,
+}
 
 /// Why a command that does more than read needs a confirmation, if it does. `row` is `None` for an unknown command, which may be
 /// a module's or a renamed `FLUSHALL`.
-pub fn effect(row: Option<&Row>) -> Option<&'static str> {
-    let Some(row) = row else { return Some("is unknown to the console and may change or delete data") };
-    let listed = EFFECTS.iter().find(|(names, _)| names.contains(&row.fullname)).map(|(_, effect)| *effect);
-    let is_dangerous = row.has(Flags::ADMIN) || row.acl().contains(Categories::DANGEROUS);
-    let needs_care = is_dangerous && !HARMLESS.contains(&row.fullname);
-    listed.or(needs_care.then_some("is in the ACL category @dangerous: it can lose data or disrupt clients"))
+pub fn risk<'a>(row: Option<&Row>, words: &'a [Vec<u8>]) -> Option<Risk<'a>> {
+    let always = |effect| Some(Risk { effect, replaced: Vec::new() });
+    let Some(row) = row else { return always("is unknown to the console and may change or delete data") };
+    if row.has(Flags::READONLY) || HARMLESS.contains(&row.fullname) || !row.accepts(words.len()) {
+        return None;
+    }
+    let keys = row.keys_of(&OwnedArgs::from_slices(words).as_args()).unwrap_or_default();
+    let any_key = |flags: &[KeyFlags]| keys.iter().any(|key| key.flags.contains(KeyFlags::of(flags)));
+    let trim = row.args.iter().find(|arg| arg.name == "trim");
+    let discards = row.is(Traits::DISCARDS) && trim.is_none_or(|trim| is_given(trim, words));
+    // A write that is allowed while memory is full is one that can free memory.
+    let frees = row.has(Flags::WRITE) && !row.has(Flags::DENYOOM);
+    let loads_code = row.has(Flags::WRITE) && row.group == Group::Scripting;
+    let overwrites = any_key(&[KeyFlags::OW, KeyFlags::UPDATE]);
+    match () {
+        () if row.is(Traits::RUNS_SCRIPT) => always("runs a script, which may change or delete data"),
+        () if any_key(&[KeyFlags::DELETE]) => always("removes data"),
+        () if frees && any_key(&[KeyFlags::UPDATE]) => always("can remove data"),
+        () if keys.is_empty() && (frees || discards || loads_code) => always("can remove or replace data"),
+        () if row.acl().contains(Categories::DANGEROUS) => {
+            always("is in the ACL category @dangerous: it can lose data or disrupt clients")
+        }
+        () if overwrites && any_key(&[KeyFlags::RO]) => always("replaces the destination key if it exists"),
+        () if overwrites || discards => Some(Risk {
+            effect: "can replace or remove data of an existing key",
+            replaced: keys.iter().filter_map(|key| words.get(key.index as usize)).map(Vec::as_slice).collect(),
+        }),
+        () => None,
+    }
+}
+
+fn is_given(arg: &Arg, words: &[Vec<u8>]) -> bool {
+    arg.token.is_some_and(|token| words.iter().any(|word| word.eq_ignore_ascii_case(token.as_bytes())))
+        || arg.args.iter().any(|arg| is_given(arg, words))
 }
 
 #[cfg(test)]
@@ -68,9 +72,8 @@ mod tests {
 
     #[test]
     fn listed_commands_exist() {
-        let known: Vec<&str> = command::table::rows().chain(search::FAMILY.rows()).map(|row| row.fullname).collect();
-        let listed = EFFECTS.iter().flat_map(|(names, _)| *names).chain(HARMLESS);
-        let unknown: Vec<_> = listed.filter(|name| !known.contains(name)).collect();
-        assert!(unknown.is_empty(), "{unknown:?}");
+        for name in HARMLESS {
+            assert!(command::table::rows().any(|row| row.fullname == *name), "{name}");
+        }
     }
 }

@@ -52,6 +52,8 @@ pub enum Error {
     Unreachable(String, Failure),
     #[error("{}", explain_failure(.0))]
     Connection(Failure),
+    #[error("No reply came in time. The command may still be running, or take effect later.")]
+    NoReply,
     /// An error reply.
     #[error("{}", refusal(.0))]
     Refused(Vec<u8>),

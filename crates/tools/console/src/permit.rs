@@ -9,7 +9,7 @@ use command::row::Categories;
 use command::{Flags, Lookup, Mode, Registry, Row};
 use resp::OwnedArgs;
 
-use crate::destructive;
+use crate::destructive::{self, Risk};
 use crate::error::Error;
 
 /// Flags of commands that do more than read.
@@ -60,28 +60,13 @@ const TELL: &[&str] = &[
     "xread",
 ];
 
-/// Commands that mean something only on a connection that lasts.
+/// Commands that mean something only on a connection that lasts, and whose rows do not show it.
 const LASTING: &[&str] = &[
-    "multi",
-    "exec",
-    "discard",
-    "watch",
-    "unwatch",
-    "subscribe",
-    "psubscribe",
-    "ssubscribe",
-    "unsubscribe",
-    "punsubscribe",
-    "sunsubscribe",
     "monitor",
     "sync",
     "psync",
     "replconf",
     "select",
-    "auth",
-    "hello",
-    "quit",
-    "reset",
     "client|reply",
     "client|tracking",
     "client|caching",
@@ -132,7 +117,7 @@ impl Permit {
         let Some(row) = self.row(words) else {
             return if self.may_write { Ok(()) } else { Err(Error::NeedsWrite(name, "is not a known read command")) };
         };
-        if LASTING.contains(&row.fullname) {
+        if is_lasting(row) {
             return Err(Error::NeedsConnection(name));
         }
         if self.may_write || reads(row) {
@@ -150,17 +135,26 @@ impl Permit {
     }
 
     /// What a destructive command does; `None` for a command that needs no confirmation.
-    pub fn warning(&self, words: &[Vec<u8>]) -> Option<&'static str> {
+    pub fn risk<'a>(&self, words: &'a [Vec<u8>]) -> Option<Risk<'a>> {
         let row = self.row(words);
-        if row.is_some_and(reads) { None } else { destructive::effect(row) }
+        if row.is_some_and(reads) { None } else { destructive::risk(row, words) }
     }
 
     /// Commands with what they do, for the page to propose: name, summary, and whether they may run.
     pub fn all(&self) -> impl Iterator<Item = (&'static Row, bool)> + '_ {
         let rows = self.servers.iter().filter(|(id, _)| !self.servers.is_container(*id));
-        let rows = rows.map(|(_, row)| row).filter(|row| !LASTING.contains(&row.fullname));
+        let rows = rows.map(|(_, row)| row).filter(|row| !is_lasting(row));
         rows.map(|row| (row, self.may_write || reads(row)))
     }
+}
+
+/// Transactions, logins, subscriptions, and the others that change their connection.
+fn is_lasting(row: &Row) -> bool {
+    let subscribes = row.has(Flags::PUBSUB) && row.has(Flags::NOSCRIPT);
+    row.acl().contains(Categories::TRANSACTION)
+        || row.has(Flags::NO_AUTH)
+        || subscribes
+        || LASTING.contains(&row.fullname)
 }
 
 /// Whether a command only reads, and is soon done.
@@ -246,7 +240,7 @@ mod tests {
     #[test]
     fn destructive_commands_need_a_confirmation() {
         let permit = Permit::new(true);
-        let warns = |line: &str| permit.warning(&line.split(' ').map(Vec::from).collect::<Vec<_>>()).is_some();
+        let warns = |line: &str| permit.risk(&line.split(' ').map(Vec::from).collect::<Vec<_>>()).is_some();
         for line in [
             "FlushAll async",
             "flushdb",
@@ -259,10 +253,34 @@ mod tests {
             "function flush",
             "sentinel remove m",
             "ft.dropindex i",
+            "getdel k",
+            "hdel k f",
+            "lpop k",
+            "expire k 0",
+            "sunionstore k a",
+            "set k v get",
+            "xadd k maxlen 0 * f v",
+            "eval x 0",
+            "script flush",
+            "function restore x flush",
+            "replicaof a 1",
         ] {
             assert!(warns(line), "{line}");
         }
-        for line in ["get k", "set k v", "info", "client list", "config get *", "slowlog get", "sentinel masters"] {
+        for line in [
+            "get k",
+            "keys *",
+            "incr k",
+            "hset k f v",
+            "xadd k * f v",
+            "eval_ro x 0",
+            "publish a b",
+            "info",
+            "client list",
+            "config get *",
+            "slowlog get",
+            "sentinel masters",
+        ] {
             assert!(!warns(line), "{line}");
         }
     }
@@ -271,6 +289,10 @@ mod tests {
     fn with_the_word_all_but_lasting_connections() {
         let permit = Permit::new(true);
         assert!(judge(&permit, "set k v").is_ok() && judge(&permit, "graph.query x").is_ok());
-        assert!(matches!(judge(&permit, "subscribe a"), Err(Error::NeedsConnection(_))));
+        let lasting = "multi exec discard watch unwatch subscribe psubscribe ssubscribe unsubscribe punsubscribe \
+            sunsubscribe auth hello quit reset select";
+        for name in lasting.split(' ') {
+            assert!(matches!(judge(&permit, name), Err(Error::NeedsConnection(_))), "{name}");
+        }
     }
 }

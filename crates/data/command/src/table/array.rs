@@ -3,6 +3,7 @@
 use crate::keyspec::{KeyFlags as K, KeySpec};
 use crate::row::arg::{block, integer, key, oneof, string, word};
 use crate::row::{Arg, Categories, Flags as F, Group, Row};
+use crate::traits::Traits;
 
 const INDEX: Arg = integer("index");
 const START: Arg = integer("start");
@@ -154,6 +155,7 @@ pub static ROWS: &[Row] = &[
         .complexity("O(log(N)) for each element that is added or, when the size changes, kept.")
         .flags(&[F::WRITE, F::DENYOOM])
         .keys(UPDATE)
+        .traits(Traits::DISCARDS)
         .args(&[key("key", 0), integer("size"), VALUES]),
     row("arscan", -4)
         .summary("List the elements of a range of an array with their indexes")

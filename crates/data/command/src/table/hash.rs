@@ -3,6 +3,7 @@
 use crate::keyspec::{KeyFlags as K, KeySpec};
 use crate::row::arg::{block, double, integer, key, oneof, pattern, string, unix_time, word};
 use crate::row::{Categories as C, Flags as F, Group, Row};
+use crate::traits::Traits;
 
 pub static ROWS: &[Row] = &[
     Row::new("hdel", Group::Hash, "2.0.0", -3)
@@ -271,6 +272,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::HASH])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::INSERT])])
+        .traits(Traits::DISCARDS)
         .args(&[
             key("key", 0),
             oneof("key-condition", &[word("nx", "NX"), word("xx", "XX")]).optional(),

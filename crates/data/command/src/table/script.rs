@@ -186,6 +186,7 @@ pub static ROWS: &[Row] = &[
         .complexity("O(N), N = scripts in cache.")
         .flags(&[F::NOSCRIPT, F::STALE])
         .categories(&[C::SCRIPTING])
+        .traits(Traits::DISCARDS)
         .args(&[oneof("flush-type", &[word("async", "ASYNC"), word("sync", "SYNC")]).optional().since("6.2.0")])
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
         .history(&[("6.2.0", "New: `ASYNC` and `SYNC` flushing mode modifiers.")]),

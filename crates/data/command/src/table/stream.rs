@@ -3,6 +3,7 @@
 use crate::keyspec::{KeyFlags as K, KeySpec};
 use crate::row::arg::{block, integer, key, oneof, string, word};
 use crate::row::{Arg, Categories as C, Flags as F, Group, Row};
+use crate::traits::Traits;
 
 /// What becomes of the deliveries of entries that go.
 pub(super) const REFERENCES: Arg =
@@ -25,6 +26,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1)
             .flags(&[K::RW, K::UPDATE])
             .notes("Trimming removes entries, hence UPDATE and not INSERT")])
+        .traits(Traits::DISCARDS)
         .args(&[
             key("key", 0),
             word("nomkstream", "NOMKSTREAM").optional().since("6.2.0"),

@@ -3,6 +3,7 @@
 use crate::keyspec::{KeyFlags as K, KeyRule, KeySpec};
 use crate::row::arg::{block, double, integer, key, oneof, string, unix_time, word};
 use crate::row::{Categories as C, Flags as F, Group, Row};
+use crate::traits::Traits;
 
 pub static ROWS: &[Row] = &[
     Row::new("append", Group::String, "2.0.0", 3)
@@ -111,6 +112,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::STRING])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::UPDATE])])
+        .traits(Traits::DISCARDS)
         .args(&[key("key", 0), string("value")]),
     Row::new("incr", Group::String, "1.0.0", 2)
         .summary("Increment an integer by one")
@@ -234,6 +236,7 @@ pub static ROWS: &[Row] = &[
             .flags(&[K::RW, K::ACCESS, K::UPDATE, K::VARIABLE_FLAGS])
             .notes("GET makes it read the old value, hence RW and ACCESS")])
         .key_rule(KeyRule::Set)
+        .traits(Traits::DISCARDS)
         .args(&[
             key("key", 0),
             string("value"),

@@ -8,6 +8,7 @@ mod info;
 use command::binding::{Binding, keys};
 use command::row::arg::{double, integer, key, oneof, string, word};
 use command::row::{Categories, Flags as F, Group, Row};
+use command::traits::Traits;
 
 use self::chain::Chain;
 pub use self::format::TYPE;
@@ -122,6 +123,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[CATEGORY])
         .keys(UPDATES)
+        .traits(Traits::DISCARDS)
         .args(&[key("key", 0), integer("iterator"), string("data")]),
 ];
 

@@ -8,6 +8,7 @@ mod sketch;
 use command::binding::{Binding, keys};
 use command::row::arg::{block, double, integer, key, string};
 use command::row::{Categories, Flags as F, Group, Row};
+use command::traits::Traits;
 
 pub use self::sketch::TYPE;
 use crate::call::{CREATES, MERGES, READS, UPDATES_AND_READS};
@@ -50,6 +51,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[CATEGORY])
         .keys(MERGES)
+        .traits(Traits::DISCARDS)
         .args(&[
             key("destination", 0),
             integer("numkeys"),

@@ -10,6 +10,7 @@ use command::binding::{Binding, keys};
 use command::keyspec::{KeyFlags, KeySpec};
 use command::row::arg::{integer, key, string, word};
 use command::row::{Categories, Flags as F, Group, Row};
+use command::traits::Traits;
 
 pub use self::format::TYPE;
 use self::table::Table;
@@ -135,6 +136,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[CATEGORY])
         .keys(UPDATES)
+        .traits(Traits::DISCARDS)
         .args(&[key("key", 0), integer("iterator"), string("data")]),
 ];
 

@@ -9,6 +9,7 @@ mod query;
 use command::binding::{Binding, keys};
 use command::row::arg::{double, integer, key, word};
 use command::row::{Categories, Flags as F, Group, Row};
+use command::traits::Traits;
 
 pub use self::format::TYPE;
 use crate::call::{CREATES, MERGES, READS, UPDATES};
@@ -44,6 +45,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[CATEGORY])
         .keys(MERGES)
+        .traits(Traits::DISCARDS)
         .args(&[
             key("destination", 0),
             integer("numkeys"),

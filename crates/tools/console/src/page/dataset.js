@@ -12,6 +12,9 @@ export const dataset = () => known.state?.datasets.find(one => chosen ? one.id =
 /** The nodes that can be selected: those of the dataset, and those of none, such as Sentinels. */
 export const selectable = state => state.nodes.filter(({ place }) => dataset().nodes.includes(place) || !state.datasets.some(one => one.nodes.includes(place)))
 
+/** The database that Keys and Prompt work on. */
+export const selected = { database: '0' }
+
 export function choose(id) {
   chosen = known.state?.datasets.find(one => one.default)?.id === id ? '' : id
 }
@@ -27,5 +30,6 @@ export function draw({ datasets }) {
 }
 
 export function begin() {
+  selected.database = String(known.about?.database ?? 0)
   $('dataset').addEventListener('change', () => { choose($('dataset').value); refresh() })
 }

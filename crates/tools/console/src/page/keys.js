@@ -1,7 +1,7 @@
 // The key browser: scans the keyspace and lists the keys found, as a prefix tree or a flat list.
 
 import { known, request, typeName } from './api.js'
-import { choose, dataset } from './dataset.js'
+import { choose, dataset, selected } from './dataset.js'
 import { target } from './dialog.js'
 import { $, bytes, h, show } from './draw.js'
 import * as edit from './edit.js'
@@ -16,9 +16,6 @@ const LARGEST = 100
 
 /** The current scan. A new search replaces the object, which ends the old scan. */
 let scan = null
-
-/** The selected database. */
-let database = '0'
 
 /** What the list and the open key belong to; null before the first poll. */
 let shown = null
@@ -100,7 +97,7 @@ async function proceed() {
 
 /** Opens the key whose name was typed, if there is one. Otherwise it scans. */
 async function search({ isLargest = false, opened = new Set(), mayBeName = false } = {}) {
-  const query = { pattern: $('pattern').value, type: $('type').value, dataset: dataset().id, db: database }
+  const query = { pattern: $('pattern').value, type: $('type').value, dataset: dataset().id, db: selected.database }
   const own = scan = { query, isLargest, keys: new Map(), after: '', looked: 0, opened, extended: new Map() }
   show($('list').tBodies[0])
   show($('found'), 'Scanning…')
@@ -137,7 +134,7 @@ function update(id, database, about) {
 export function reveal(key) {
   const name = key && (key.key.escaped || key.key.whole ? { hex: key.id } : { key: key.key.text })
   const where = dataset().default ? {} : { dataset: dataset().id }
-  const hash = key ? `#keys?${new URLSearchParams({ db: database, ...name, ...where })}`.replaceAll('%3A', ':') : '#keys'
+  const hash = key ? `#keys?${new URLSearchParams({ db: selected.database, ...name, ...where })}`.replaceAll('%3A', ':') : '#keys'
   if (hash !== location.hash) history.pushState(null, '', hash)
   value.close()
   dispatchEvent(new Event('hashchange'))
@@ -150,14 +147,15 @@ export function enter() {
   const text = url.get('key') ?? url.get('hex')?.replace(/../g, '\\x$&')
   const id = url.get('hex') ?? hex(toBytes({ text: text ?? '' }))
   $('keys-link').hash = location.hash
+  if (scan && scan.query.db !== selected.database) scan = null
   if (text !== undefined) choose(url.get('dataset') ?? known.state.datasets.find(one => one.nodes.includes(url.get('node')))?.id ?? '')
   if (dataset().id !== shown?.id) forget()
-  if (/^\d+$/.test(url.get('db')) && url.get('db') !== database) {
-    database = url.get('db')
+  if (/^\d+$/.test(url.get('db')) && url.get('db') !== selected.database) {
+    selected.database = url.get('db')
     if (scan) search()
   }
   if (text === undefined) value.close()
-  else if (!value.isOpen(id, database)) value.open({ id, key: { text } }, { dataset: dataset().id, database, onChange: update, onClose: () => reveal(null) })
+  else if (!value.isOpen(id, selected.database)) value.open({ id, key: { text } }, { dataset: dataset().id, database: selected.database, onChange: update, onClose: () => reveal(null) })
   drawList()
 }
 
@@ -186,7 +184,7 @@ export function follow() {
 }
 
 async function create() {
-  const key = await edit.createKey(dataset().id, database)
+  const key = await edit.createKey(dataset().id, selected.database)
   if (!key) return
   search()
   reveal(key)
@@ -205,10 +203,10 @@ function click(event) {
 /** Lists every database that has keys, and the first empty ones. */
 function drawDatabases(state) {
   const used = primaries().flatMap(node => Object.keys(node.databases))
-  const all = [...new Set([...Array(Math.min(state.databases ?? 16, 256)).keys(), ...used, database].map(Number))].sort((one, other) => one - other)
+  const all = [...new Set([...Array(Math.min(state.databases ?? 16, 256)).keys(), ...used, selected.database].map(Number))].sort((one, other) => one - other)
   show($('db'), all.map(db => h('option', { value: db }, keysIn(db) > 0 ? `${db} (${several(keysIn(db), 'key')})` : String(db))))
-  if ($('db').value !== database) $('db').value = database
-  $('db-label').hidden = dataset().cluster && database === '0'
+  if ($('db').value !== selected.database) $('db').value = selected.database
+  $('db-label').hidden = dataset().cluster && selected.database === '0'
 }
 
 export function draw(state) {
@@ -221,14 +219,13 @@ export function draw(state) {
 }
 
 export function begin() {
-  database = String(known.about?.database ?? 0)
   show($('type'), h('option', { value: '' }, 'all'), known.about?.types.map(({ name, label }) => h('option', { value: name }, label)))
   $('create').hidden = !known.about?.write
   $('create').addEventListener('click', create)
   $('largest').addEventListener('click', () => search({ isLargest: true }))
   $('layout').addEventListener('change', () => { $('separator-label').hidden = $('layout').value !== 'tree'; drawList() })
   $('separator').addEventListener('input', drawList)
-  $('db').addEventListener('change', () => { database = $('db').value; reveal(null); search() })
+  $('db').addEventListener('change', () => { selected.database = $('db').value; reveal(null); search() })
   $('purge').addEventListener('click', deleteMatching)
   $('list').addEventListener('click', click)
   $('search').addEventListener('submit', event => { event.preventDefault(); search({ mayBeName: true }) })

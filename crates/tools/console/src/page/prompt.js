@@ -1,7 +1,7 @@
 // The Prompt view: runs one command at a time, and asks before a destructive one.
 
 import { known, request } from './api.js'
-import { dataset, selectable } from './dataset.js'
+import { dataset, selectable, selected } from './dataset.js'
 import { dialog } from './dialog.js'
 import { $, h, nodeOptions, show } from './draw.js'
 
@@ -19,15 +19,15 @@ function hint() {
 
 /** Resolves to the reply, or to null if the user cancels. */
 async function send(line) {
-  const [db, { id, cluster }] = [$('run-db').value || 0, dataset()]
+  const [db, { id, cluster }] = [$('run-db').value || selected.database, dataset()]
   const reply = await request('run', { dataset: id, node: $('run-node').value, db, confirm: 'ask' }, line)
   if (!reply.confirm) return reply
-  const { command, effect, reach } = reply.confirm
+  const { command, effect, summary, reach } = reply.confirm
   const isConfirmed = await dialog({
     title: `Run ${command}?`, action: 'Run', destructive: true,
     content: [
-      h('pre', {}, line), h('p', {}, `${command} ${effect}.`), h('p', { class: 'reach' }, reach.join(' ')),
-      h('p', { class: 'faint' }, `It is sent to ${reply.node}${cluster ? '' : `, database ${db}`}.`)
+      h('pre', {}, line), h('p', {}, summary ? `${summary}. ` : null, `${command} ${effect}.`), h('p', { class: 'reach' }, reach.join(' ')),
+      h('p', { class: 'faint' }, `It is sent to ${reply.node}${cluster && db === '0' ? '' : `, database ${db}`}.`)
     ]
   })
   // The node is fixed now: the command must run where the dialog said.
@@ -59,15 +59,20 @@ async function run(event) {
 
 export function draw(state) {
   nodeOptions($('run-node'), selectable(state), 'automatic')
-  $('run-db-label').hidden = dataset().cluster
+  $('run-db-label').hidden = dataset().cluster && selected.database === '0'
 }
 
 export function enter() {
+  $('run-db').value = selected.database
   $('command').focus()
 }
 
 export function begin() {
-  $('run-db').value = known.about?.database ?? 0
+  $('run-db').addEventListener('change', () => {
+    if (!/^\d+$/.test($('run-db').value)) return
+    selected.database = String(Number($('run-db').value))
+    $('keys-link').hash = '#keys'
+  })
   show($('commands'), (known.about?.commands ?? []).filter(one => one.may).map(one => h('option', { value: one.name }, one.summary)))
   $('line').addEventListener('submit', run)
   $('command').addEventListener('input', hint)

@@ -92,6 +92,11 @@ fn the_page_stays_with_a_detached_copy() {
 }
 
 #[test]
+fn prompt_asks_before_it_removes_data() {
+    browse("prompt", &[&Server::start(&[])], &["--write"]);
+}
+
+#[test]
 fn sites_are_shown_with_their_links() {
     browse("sites", &Sites::start(3, &[]).unwrap().servers.iter().collect::<Vec<_>>(), &[]);
 }
