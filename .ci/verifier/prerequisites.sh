@@ -87,7 +87,7 @@ install_for() {
     comparisons) install_command lua5.1 lua5.1 ;;
   esac
   install_packages ca-certificates curl iproute2 openssl procps python3 python3-redis util-linux
-  install_npm "$tools/clients" bull@4.16.5 bullmq@6.9.0 ioredis@5.11.1 playwright-core@1.64.1
+  install_npm "$tools/clients" axe-core@4.14.1 bull@4.16.5 bullmq@6.9.0 ioredis@5.11.1 playwright-core@1.64.1
   export NODE_PATH=$tools/clients/node_modules
   install_peers
 }

@@ -1,9 +1,8 @@
 //! The commands of Prompt: each on a connection of its own, which ends with the reply.
 
-use client::{Address, Value};
+use client::Value;
 use command::traits::Traits;
 use command::{Flags, Group, Row};
-use discovery::Refusal;
 use resp::{OwnedArgs, inline};
 use serde_json::{Value as Json, json};
 
@@ -51,18 +50,12 @@ pub fn run(target: &Target<'_>, permit: &Permit, line: &[u8], wants_confirmation
     };
     let mut reply = send(&mut link)?;
     // The slot may have moved since the last poll.
-    let refusal = reply.as_error().and_then(Refusal::parse);
-    if let Some(Refusal::Moved(redirect) | Refusal::Ask(redirect)) = &refusal {
-        let other = match watch.board().nodes.get(&place).map(|node| &node.server.address) {
-            Some(Address::Tcp { host, .. }) => redirect.address(host).to_string(),
-            _ => redirect.address("").to_string(),
-        };
-        let mut link = target.connect(&other)?;
-        if matches!(refusal, Some(Refusal::Ask(_))) {
-            link.call(&["ASKING"])?;
+    if let Some(mut link) = reply.as_error().map(|error| target.redirect(&place, error)).transpose()?.flatten() {
+        if link.is_asking {
+            link.client.call(&["ASKING"])?;
         }
         reply = send(&mut link)?;
-        place = other;
+        place = link.place;
     }
     let mut text = String::new();
     format(&mut text, &reply, 0);

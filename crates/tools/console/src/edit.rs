@@ -103,7 +103,8 @@ fn transact(link: &mut Link, edit: &Edit<'_>, as_script: bool) -> Result<bool, E
             commands.push(edit.command("HPEXPIREAT", &[at.to_string().as_bytes(), b"FIELDS", b"1", &edit.item]));
         }
     }
-    if !is_watched {
+    // Deleting a busy collection needs no script, since only its type was shown in full.
+    if !is_watched || as_script && edit.action == "delete" && check.is_none() {
         return commands.iter().try_for_each(|command| link.ask(command).map(drop)).map(|()| true);
     }
     if as_script {

@@ -13,7 +13,7 @@ use serde_json::{Value as Json, json};
 
 use crate::error::Error;
 use crate::json;
-use crate::keys::{Search, details, walk};
+use crate::keys::{Search, details, refuse_command, walk};
 use crate::link::Link;
 use crate::target::Target;
 
@@ -49,9 +49,7 @@ fn ranked(target: &Target<'_>, search: &Search<'_>, ask: &[&str]) -> Result<(Vec
         let words = |key: &Vec<u8>| ask.iter().map(|word| word.as_bytes().to_vec()).chain([key.clone()]).collect();
         let words: Vec<Vec<Vec<u8>>> = keys.iter().map(words).collect();
         let replies = client.pipeline(&words)?;
-        if let Some(text) = replies.first().and_then(Value::as_error) {
-            return Err(Error::Refused(text.to_vec()));
-        }
+        refuse_command(&replies)?;
         let numbers = keys.into_iter().zip(&replies);
         all.extend(numbers.filter_map(|(key, reply)| Some((reply.as_int()?, client.place.clone(), key))));
         all.sort_by(|one, other| other.cmp(one));

@@ -11,6 +11,7 @@ use serde_json::{Value as Json, json};
 use crate::error::Error;
 use crate::json;
 use crate::link::Link;
+use crate::node::Node;
 use crate::pattern::Pattern;
 use crate::target::Target;
 
@@ -77,6 +78,8 @@ pub fn walk(
     let mut looked = 0_u64;
     for place in places.iter().skip_while(|place| !start.is_empty() && *place != start) {
         let mut client = target.connect(place)?;
+        let imports = |node: &Node| node.server.myself().is_some_and(|own| !own.importing.is_empty());
+        client.is_asking = target.watch.board().nodes.get(place).is_some_and(imports);
         loop {
             let mut words =
                 vec![b"SCAN".to_vec(), cursor.clone().into_bytes(), b"COUNT".to_vec(), count.to_string().into()];
@@ -125,6 +128,17 @@ pub fn into_bytes(reply: Value) -> Vec<u8> {
     if let Value::Bulk(bytes) = reply { bytes } else { reply.as_bytes().unwrap_or_default().to_vec() }
 }
 
+/// Fails if a command is refused for every key. `SCAN` also returns keys that the user may not read, or that have moved since.
+pub fn refuse_command(replies: &[Value]) -> Result<(), Error> {
+    let is_about_key = |text: &[u8]| {
+        text.starts_with(b"NOPERM") && !text.ends_with(b"command")
+            || text.starts_with(b"ASK ")
+            || text.starts_with(b"MOVED ")
+    };
+    let refusal = replies.first().and_then(Value::as_error).filter(|text| !is_about_key(text));
+    refusal.map_or(Ok(()), |text| Err(Error::Refused(text.to_vec())))
+}
+
 /// What stands beside the names of keys in a list.
 pub fn details(client: &mut Link, keys: Vec<Vec<u8>>) -> Result<Vec<Json>, Error> {
     let questions = |key: &Vec<u8>| {
@@ -133,11 +147,7 @@ pub fn details(client: &mut Link, keys: Vec<Vec<u8>>) -> Result<Vec<Json>, Error
     };
     let words: Vec<Vec<Vec<u8>>> = keys.iter().flat_map(questions).collect();
     let replies = client.pipeline(&words)?;
-    // SCAN also returns the names of keys that the user may not read. They are listed without a type.
-    let is_about_key = |text: &[u8]| text.starts_with(b"NOPERM") && !text.ends_with(b"command");
-    if let Some(text) = replies.first().and_then(Value::as_error).filter(|text| !is_about_key(text)) {
-        return Err(Error::Refused(text.to_vec()));
-    }
+    refuse_command(&replies)?;
     let tell = |(key, replies): (&Vec<u8>, &[Value])| {
         json!({
             "id": json::hex(key),

@@ -37,6 +37,7 @@ mod ask;
 mod auth;
 mod board;
 mod colours;
+mod consumers;
 mod dataset;
 mod decode;
 mod destructive;
@@ -138,8 +139,13 @@ fn run(settings: Settings) -> Result<(), StartError> {
     match link::check_login(&settings.access) {
         Err(why) if !why.is_down() => return Err(StartError::Login(place, why)),
         Err(why) => {
-            let line =
-                format!("rubellite: {place} is unreachable ({}); the console keeps retrying", explain_failure(&why));
+            let may_need_tls =
+                why == inspect::access::Failure::Closed && settings.access.server.security == client::Security::Plain;
+            let mut why = explain_failure(&why);
+            if may_need_tls {
+                why.push_str("; if this is a TLS port, add --tls");
+            }
+            let line = format!("rubellite: {place} is unreachable ({why}); the console keeps retrying");
             let _ = writeln!(io::stderr(), "{line}");
         }
         Ok(()) => (),

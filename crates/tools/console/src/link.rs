@@ -35,6 +35,8 @@ pub struct Link {
     pub place: String,
     /// The server's replication ID at the last poll.
     pub history: String,
+    /// Whether each command is sent after `ASKING`, so that it finds the keys of a slot that is being imported.
+    pub is_asking: bool,
     access: Access,
     address: Address,
 }
@@ -43,10 +45,13 @@ impl Link {
     pub fn open(access: &Access, address: Address, limits: Limits) -> Result<Link, Error> {
         let place = address.to_string();
         let client = access.connect_with(&address, limits).map_err(|why| Error::Unreachable(place.clone(), why))?;
-        Ok(Link { client, place, history: String::new(), access: access.clone(), address })
+        Ok(Link { client, place, history: String::new(), is_asking: false, access: access.clone(), address })
     }
 
     pub fn call<S: AsRef<[u8]>>(&mut self, words: &[S]) -> Result<Value, Error> {
+        if self.is_asking {
+            return Ok(self.pipeline(&[Vec::from_iter(words)])?.pop().unwrap_or(Value::Null));
+        }
         Ok(self.access.traffic.count(&self.address, words, || self.client.call(words))?)
     }
 
@@ -57,6 +62,11 @@ impl Link {
     }
 
     pub fn pipeline<S: AsRef<[u8]>>(&mut self, commands: &[Vec<S>]) -> Result<Vec<Value>, Error> {
-        Ok(self.access.traffic.count_all(&self.address, commands, || self.client.pipeline(commands))?)
+        let asking = self.is_asking.then(|| vec![&b"ASKING"[..]]);
+        let words = commands.iter().map(|words| Vec::from_iter(words.iter().map(S::as_ref)));
+        let all = Vec::from_iter(words.flat_map(|words| asking.clone().into_iter().chain([words])));
+        let replies = self.access.traffic.count_all(&self.address, &all, || self.client.pipeline(&all))?;
+        let step = usize::from(self.is_asking);
+        Ok(replies.into_iter().skip(step).step_by(step + 1).collect())
     }
 }

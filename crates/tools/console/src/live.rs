@@ -15,6 +15,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use client::{Limits, Value};
+use discovery::Fields;
 use resp::inline;
 use resp::value::DecodeError;
 use serde_json::{Value as Json, json};
@@ -41,7 +42,8 @@ const IDLE_TIME: Duration = Duration::from_secs(10);
 /// How often a silent reader checks whether its feed has ended.
 const TICK: Duration = Duration::from_millis(200);
 
-const HELLO: &str = "__sentinel__:hello";
+/// The prefix of the channels that Sentinels and members use among themselves.
+const INTERNAL: &str = "__sentinel__:";
 
 /// What to watch.
 pub struct Subject<'a> {
@@ -93,6 +95,12 @@ impl Feeds {
             true => target.places()?,
             false => vec![target.owner((source == "shard").then_some(channel.as_bytes()))?],
         };
+        let is_silent = |place: &String| {
+            let reply =
+                target.connect(place).and_then(|mut link| link.call(&["CONFIG", "GET", "notify-keyspace-events"]));
+            reply.is_ok_and(|reply| Fields::of_reply(&reply).is("notify-keyspace-events", ""))
+        };
+        let is_silent = source == "channels" && channel.starts_with("__key") && places.iter().any(is_silent);
         let open = |place: &String| Reader::open(target.watch, place, &command, filter);
         let readers = places.iter().map(open).collect::<Result<Vec<_>, _>>()?;
         let (lines, deadline, polled) = (VecDeque::new(), Instant::now() + duration, Instant::now());
@@ -110,7 +118,7 @@ impl Feeds {
             }
         }
         feeds.insert(id.clone(), feed);
-        Ok(json!({ "id": id, "nodes": places, "seconds": duration.as_secs() }))
+        Ok(json!({ "id": id, "nodes": places, "seconds": duration.as_secs(), "silent": is_silent }))
     }
 
     /// The lines since the last poll. A feed is forgotten once its end has been reported.
@@ -163,7 +171,7 @@ struct Reader {
     hidden: Vec<String>,
     /// The origin that last took the console's name. The checks reconnect each time, and send one `INFO`.
     newest: Vec<u8>,
-    shows_hello: bool,
+    shows_internal: bool,
 }
 
 impl Reader {
@@ -181,7 +189,7 @@ impl Reader {
             filter: Pattern::new(filter),
             hidden,
             newest: Vec::new(),
-            shows_hello: command.contains(&HELLO),
+            shows_internal: command.iter().any(|word| word.starts_with(INTERNAL)),
         })
     }
 
@@ -216,7 +224,7 @@ impl Reader {
             || text == br#""INFO""# && origin == self.newest
             || self.hidden.iter().any(|address| origin.ends_with(address.as_bytes()))
             || text == br#""INFO" "group""#
-            || origin == HELLO.as_bytes() && !self.shows_hello;
+            || origin.starts_with(INTERNAL.as_bytes()) && !self.shows_internal;
         let matches = |part: &[u8]| self.filter.matches_by(glob::matches_nocase, part);
         // The line of a command has its backslashes and quotes escaped.
         let is_quoted = value.as_array().is_none() && text.contains(&b'\\');

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value as Json, json};
 
 use crate::ask;
+use crate::consumers;
 use crate::edit::{self, Edit};
 use crate::error::Error;
 use crate::failover;
@@ -34,6 +35,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/api.js", SCRIPT, include_str!("page/api.js")),
     ("/charts.js", SCRIPT, include_str!("page/charts.js")),
     ("/commands.js", SCRIPT, include_str!("page/commands.js")),
+    ("/consumers.js", SCRIPT, include_str!("page/consumers.js")),
     ("/dataset.js", SCRIPT, include_str!("page/dataset.js")),
     ("/dialog.js", SCRIPT, include_str!("page/dialog.js")),
     ("/document.js", SCRIPT, include_str!("page/document.js")),
@@ -128,6 +130,7 @@ fn question(room: &Room, target: &Target<'_>, path: &str, request: &Request) -> 
         ("/api/now", "GET") => Ok(view::now(&watch.board(), node)),
         ("/api/keys", "GET") => keys::list(target, &search(request)),
         ("/api/key", "GET") => read_key(target, request),
+        ("/api/consumers", "GET") => read_consumers(target, request),
         ("/api/value", "GET") => {
             let (from, is_raw) = (request.parameter("from").parse().unwrap_or(0), request.parameter("format") == "raw");
             let show = |bytes: Vec<u8>| Ok(viewer::show(&bytes, from, is_raw));
@@ -184,6 +187,11 @@ fn part(request: &Request) -> Part<'_> {
 fn read_key(target: &Target<'_>, request: &Request) -> Result<Json, Error> {
     let key = unhex("key", request.parameter("key"))?;
     target.run(&key, |link| value::show(link, &key, &part(request)))
+}
+
+fn read_consumers(target: &Target<'_>, request: &Request) -> Result<Json, Error> {
+    let (key, group) = (unhex("key", request.parameter("key"))?, unhex("group", request.parameter("group"))?);
+    target.run(&key, |link| consumers::read(link, &key, &group, request.parameter("after")))
 }
 
 /// Passes a short value that the request itself carries to `take`, and otherwise the location of the value to `read`.

@@ -8,9 +8,9 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use client::{Limits, Value};
+use client::{Address, Limits, Value};
 use cluster_admin::Slot;
-use discovery::{Fields, sentinel};
+use discovery::{Fields, Refusal, sentinel};
 use inspect::group;
 
 use crate::dataset::{self, Dataset};
@@ -89,7 +89,13 @@ impl Target<'_> {
         let deadline = Instant::now() + WAIT;
         let mut place = self.owner(Some(key))?;
         loop {
-            let result = self.connect(&place).and_then(|mut link| request(&mut link));
+            let mut result = self.connect(&place).and_then(|mut link| request(&mut link));
+            if let Err(Error::Refused(text)) = &result
+                && text.starts_with(b"ASK ")
+                && let Some(mut link) = self.redirect(&place, text)?
+            {
+                result = request(&mut link);
+            }
             let is_stale = matches!(result, Err(Error::Stale(_)));
             let may_move = self.node.is_empty() && self.watch.board().nodes.len() > 1;
             if !(is_stale || may_move && result.as_ref().is_err_and(Error::is_misdirected)) {
@@ -107,6 +113,20 @@ impl Target<'_> {
                 }
             }
         }
+    }
+
+    /// Connects to the node that a `MOVED` or `ASK` from `place` names.
+    pub fn redirect(&self, place: &str, error: &[u8]) -> Result<Option<Link>, Error> {
+        let Some(Refusal::Moved(to) | Refusal::Ask(to)) = Refusal::parse(error) else { return Ok(None) };
+        let board = self.watch.board();
+        let other = board.place(&match board.nodes.get(place).map(|node| &node.server.address) {
+            Some(Address::Tcp { host, .. }) => to.address(host),
+            _ => to.address(""),
+        });
+        drop(board);
+        let mut link = self.connect(&other)?;
+        link.is_asking = error.starts_with(b"ASK ");
+        Ok(Some(link))
     }
 
     pub fn connect(&self, place: &str) -> Result<Link, Error> {

@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use client::Value;
-use discovery::Fields;
 use serde_json::{Value as Json, json};
 
+use crate::consumers;
 use crate::document;
 use crate::error::Error;
 use crate::json;
@@ -18,9 +18,6 @@ use crate::sketch;
 /// Bytes of a string per page, and the approximate bytes of elements per page for other types.
 const TEXT: usize = 16 * 1024;
 const ELEMENTS: u64 = 1 << 20;
-
-/// Consumer groups listed for a stream.
-const GROUPS: usize = 100;
 
 /// Elements examined at once under a filter.
 const FILTERED: u64 = 1000;
@@ -150,7 +147,7 @@ impl<'a> Reader<'a> {
         }
         let Some(count) = self.count(kind)? else { return self.parameters(kind) };
         let has_groups = kind == "stream" && self.view == "auto" && self.after.is_empty();
-        let groups = if has_groups { self.groups()? } else { Json::Null };
+        let groups = if has_groups { consumers::groups(self.client, self.key)? } else { Json::Null };
         let until = Instant::now() + WHILE;
         // Under a filter, pages without a match are skipped for a while.
         let (columns, rows, next) = loop {
@@ -203,22 +200,6 @@ impl<'a> Reader<'a> {
         let pairs = reply.as_array().unwrap_or_default().chunks_exact(2);
         let rows = Json::from_iter(pairs.map(|pair| vec![cell(&pair[0]), shown(&pair[1])]));
         Ok(json!({ "count": null, "columns": ["parameter", "value"], "rows": rows, "after": null, "groups": null }))
-    }
-
-    /// The consumer groups of a stream; null if the user may not list them.
-    fn groups(&mut self) -> Result<Json, Error> {
-        let reply = self.client.call(&[b"XINFO", &b"GROUPS"[..], self.key])?;
-        let group = |group: &Value| {
-            let fields = Fields::of_reply(group);
-            json!({
-                "name": group.as_array().and_then(|pairs| pairs.get(1)).map(cell),
-                "consumers": fields.int("consumers"),
-                "pending": fields.int("pending"),
-                "delivered": fields.get("last-delivered-id"),
-                "lag": fields.int("lag"),
-            })
-        };
-        Ok(reply.as_array().map(|groups| Json::from_iter(groups.iter().take(GROUPS).map(group))).into())
     }
 
     /// The estimate and encoding of a HyperLogLog, or null if the string that starts with `head` is none.

@@ -99,7 +99,7 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
         "lag": lag.map(|(_, seconds)| seconds),
         "durability": roster(board, node),
         "indexes": Vec::from_iter(info.family("search_index_").map(|(name, index)| json!({
-            "name": name,
+            "name": json::legible(&percent_decoded(name)).0,
             "documents": index.number("docs"),
             "memory": index.number("memory"),
             "failures": index.number("failures"),
@@ -121,6 +121,13 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
         "refused": &node.denied,
         "spark": Json::from_iter(node.seconds(second.saturating_sub(59), second).map(|now| now.map(|now| now.ops.round()))),
     })
+}
+
+fn percent_decoded(name: &str) -> Vec<u8> {
+    let mut parts = name.split('%');
+    let first = parts.next().unwrap_or_default().bytes();
+    let decoded = |part: &str| Some([json::unhex(part.get(..2)?)?, part[2..].into()].concat());
+    first.chain(parts.flat_map(|part| decoded(part).unwrap_or_else(|| format!("%{part}").into()))).collect()
 }
 
 /// With `durability replicated`: the in-sync set of a primary, or whether a replica is in it. Otherwise null.
@@ -451,11 +458,12 @@ mod tests {
     #[test]
     fn names_of_users_reach_the_page_as_text() {
         let mut board = Board::default();
-        let mut server = reading(1, "run_id:a role:master used_memory:5");
+        let mut server = reading(1, "run_id:a role:master used_memory:5 search_index_idx%3Aa:docs=1");
         server.clients = inspect::facts::clients("addr=h:9 name=<script>alert(1)</script> cmd=get");
         board.add(1000, server);
         let text = json::to_string(json!([now(&board, ""), state(&board, 2000, Json::Null)]));
         assert!(text.contains("\\u003cscript>alert(1)") && !text.contains('<'), "{text}");
+        assert!(text.contains(r#""name":"idx:a""#), "{text}");
         assert!(text.contains(r#""memory":[5]"#) && text.contains(r#""role":"primary""#), "{text}");
     }
 }

@@ -10,8 +10,9 @@ use crate::json;
 use crate::link::Link;
 use crate::value::{self, Part};
 
-/// Bytes per response of a value that is binary or too large to decode.
+/// Bytes per response of a value that is binary or too large to decode, and of decoded text.
 const WINDOW: usize = 64 * 1024;
+const TEXT_WINDOW: usize = 256 * 1024;
 
 /// Where a value is stored.
 pub struct Source<'a> {
@@ -34,34 +35,36 @@ pub fn bytes(link: &mut Link, source: &Source<'_>) -> Result<Vec<u8>, Error> {
 /// Reads a value and shows it from the offset `from`. Of a large string, only the window is read.
 pub fn read(link: &mut Link, source: &Source<'_>, from: usize, is_raw: bool) -> Result<Json, Error> {
     let size = if source.kind == "string" { link.ask(&[b"STRLEN", source.key])?.as_int().unwrap_or(0) } else { 0 };
-    if size as usize <= MAX_BYTES && (from == 0 || size == 0) {
+    if size as usize <= MAX_BYTES && (from == 0 || size == 0 || !is_raw) {
         return Ok(show(&bytes(link, source)?, from, is_raw));
     }
     let [first, last] = [from, from.saturating_add(WINDOW)].map(|offset| offset.to_string());
     let rest = bulk(link.ask(&[b"GETRANGE", source.key, first.as_bytes(), last.as_bytes()])?)?;
-    Ok(window(&rest, from, size as usize, None))
+    Ok(window(&rest, WINDOW, from, size as usize, &Decoded::default()))
 }
 
-/// Text and decoded values are sent whole, so that the page can indent and copy them.
+/// Stored text is sent whole. In a decoded value, which can be a thousand times as large, `from` counts the decoded bytes.
 pub fn show(stored: &[u8], from: usize, is_raw: bool) -> Json {
-    let is_whole = from == 0 && stored.len() <= MAX_BYTES;
-    let Decoded { formats, bytes, limit } =
-        if is_whole && !is_raw { decode::decode(stored) } else { Decoded::default() };
-    match bytes.as_deref().or((is_whole && std::str::from_utf8(stored).is_ok_and(json::is_plain)).then_some(stored)) {
-        Some(text) => {
-            let (text, limit) = (json::bytes(text, usize::MAX), limit.map(|limit| limit.to_string()));
-            json!({ "size": stored.len(), "text": text, "formats": formats, "limit": limit, "next": null })
-        }
-        None => window(stored.get(from..).unwrap_or_default(), from, stored.len(), limit),
-    }
+    let decoded = if stored.len() <= MAX_BYTES && !is_raw { decode::decode(stored) } else { Decoded::default() };
+    let bytes = decoded.bytes.as_deref().unwrap_or(stored);
+    let most = match bytes.len() <= MAX_BYTES && std::str::from_utf8(bytes).is_ok_and(json::is_plain) {
+        true if decoded.bytes.is_some() => TEXT_WINDOW,
+        true if from == 0 => MAX_BYTES,
+        _ => WINDOW,
+    };
+    let mut reply = window(bytes.get(from..).unwrap_or_default(), most, from, stored.len(), &decoded);
+    // The page must not join the windows of two values.
+    reply["digest"] = decoded.bytes.is_some().then(|| json::digest(stored)).into();
+    reply
 }
 
-/// `rest` begins at the offset `from` of a value of `size` bytes.
-fn window(rest: &[u8], from: usize, size: usize, limit: Option<Limit>) -> Json {
-    let len = json::boundary(rest, WINDOW);
-    let (text, next) = (json::bytes(&rest[..len], WINDOW), (len < rest.len()).then(|| from + len));
-    let limit = if size > MAX_BYTES { Some(Limit::Input) } else { limit }.map(|limit| limit.to_string());
-    json!({ "size": size, "text": text, "formats": [], "limit": limit, "next": next })
+/// At most `most` bytes of `rest`, which begins at the offset `from`. The stored value has `size` bytes.
+fn window(rest: &[u8], most: usize, from: usize, size: usize, decoded: &Decoded) -> Json {
+    let Decoded { formats, limit, undecoded, .. } = decoded;
+    let len = json::boundary(rest, most);
+    let (text, next) = (json::bytes(&rest[..len], most), (len < rest.len()).then(|| from + len));
+    let limit = if size > MAX_BYTES { Some(Limit::Input) } else { *limit }.map(|limit| limit.to_string());
+    json!({ "size": size, "text": text, "formats": formats, "undecoded": undecoded, "limit": limit, "next": next })
 }
 
 fn bulk(reply: Value) -> Result<Vec<u8>, Error> {

@@ -1,8 +1,12 @@
 //! The console in the browser, as far as a browser sees it: what it lets in, what it tells, and what it refuses to do.
 
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::process::Stdio;
+use std::thread;
+
 use e2e::ports::claim;
 use e2e::{Builder, Reply, Server, wait};
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::support::console::{Console, exchange, invitation, is_ours, program};
 
@@ -294,27 +298,43 @@ fn a_change_is_refused_on_other_data_at_the_same_address() {
     assert_eq!(sizes([&server]), [1]);
 }
 
+/// A port that leads to the server, and increments the field `n` of `k` before each `EXEC`.
+fn contended(server: SocketAddr) -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let relay = move |mut client: TcpStream| -> io::Result<()> {
+        let mut upstream = TcpStream::connect(server)?;
+        let (mut from, mut to) = (upstream.try_clone()?, client.try_clone()?);
+        thread::spawn(move || io::copy(&mut from, &mut to));
+        let mut buffer = [0; 4096];
+        while let len @ 1.. = client.read(&mut buffer)? {
+            if buffer[..len].ends_with(b"EXEC\r\n") {
+                let mut other = TcpStream::connect(server)?;
+                other.write_all(b"HINCRBY k n 1\r\n")?;
+                other.read_exact(&mut [0])?;
+            }
+            upstream.write_all(&buffer[..len])?;
+        }
+        Ok(())
+    };
+    thread::spawn(move || listener.incoming().flatten().for_each(|it| drop(thread::spawn(move || relay(it)))));
+    port
+}
+
 #[test]
 fn a_field_is_changed_while_other_fields_are_written() {
     let server = Server::start(&[]);
     server.run("HSET k a a");
-    let console = console_of(&server, &["--write"]);
-    let is_done = AtomicBool::new(false);
-    let write = || {
-        while !is_done.load(Ordering::Relaxed) {
-            server.run("EVAL \"for i = 1, 500 do redis.call('HINCRBY', 'k', 'n', 1) end\" 0");
-        }
-    };
-    let answers = std::thread::scope(|scope| {
-        (0..4).for_each(|_| drop(scope.spawn(write)));
-        wait::until("the writers", || server.run("HEXISTS k n").integer() == 1);
-        let edit = |action, form| console.send("POST", &format!("api/edit?action={action}&type=hash"), form);
-        let answers = [edit("set", "key=6b&item=61&old=61&value=62"), edit("remove", "key=6b&item=61&old=62")];
-        is_done.store(true, Ordering::Relaxed);
-        answers
-    });
-    assert!(answers.iter().all(|answer| answer.starts_with("HTTP/1.1 200 ")), "{answers:?}");
-    assert_eq!(server.run("HEXISTS k a").integer(), 0);
+    let console = Console::start(&[&contended(server.address()).to_string(), "--write"]);
+    wait::until("the server on the page", || console.get("api/state").contains("\"state\":\"up\""));
+    for (action, form, expect) in [
+        ("set", "item=61&old=61&value=6262", [2, 0]),
+        ("add", "item=62&value=61", [2, 1]),
+        ("remove", "item=61&old=6262", [0, 1]),
+    ] {
+        let answer = console.send("POST", &format!("api/edit?action={action}&type=hash"), &format!("key=6b&{form}"));
+        assert_eq!(["a", "b"].map(|field| server.run(&format!("HSTRLEN k {field}")).integer()), expect, "{answer}");
+    }
 }
 
 #[test]
@@ -337,6 +357,34 @@ fn nothing_is_deleted_by_pattern_while_a_slot_moves_or_a_shard_is_down() {
         let answer = console.send("POST", path, "");
         assert!(answer.contains(&expect), "{path}: {answer}");
     }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_key_that_a_reshard_has_moved_is_listed_opened_and_edited() {
+    let cluster = Builder::ours().cluster(3, 0);
+    let [from, to] = [&cluster.nodes[0], &cluster.nodes[1]];
+    from.run("SET b a");
+    to.run(&format!("CLUSTER SETSLOT 3300 IMPORTING {}", from.cluster_id()));
+    from.run(&format!("CLUSTER SETSLOT 3300 MIGRATING {}", to.cluster_id()));
+    assert_eq!(from.run(&format!("MIGRATE 127.0.0.1 {} b 0 60000", to.port())).text(), "OK");
+    let console = console_of(from, &["--write"]);
+    wait::until("the key with its type", || console.get("api/keys").contains(r#""type":"string""#));
+    console.send("POST", "api/edit?action=set&type=string", "key=62&old=61&value=6e6577");
+    for answer in [console.get("api/key?key=62"), console.send("POST", "api/run", "GET b")] {
+        assert!(answer.contains(r#""text":"new""#), "{answer}");
+    }
+}
+
+#[test]
+fn a_tls_port_suggests_the_flag() {
+    let server = Builder::ours().tls().server();
+    let mut process =
+        program().arg(server.port().to_string()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let line = BufReader::new(process.stderr.take().unwrap()).lines().next();
+    process.kill().and_then(|()| process.wait()).unwrap();
+    let line = line.unwrap().unwrap();
+    assert!(line.contains("--tls"), "{line}");
 }
 
 #[test]
@@ -369,6 +417,10 @@ fn the_users_acl_rules_apply_to_values_deletions_and_the_live_view() {
     let console = console_of(&server, &["--write", "--user", "app", "-a", "secret"]);
     assert!(console.get("api/download?type=string&key=61").ends_with("\r\n\r\nopen"));
     assert!(console.send("POST", "api/listen?source=channels&channel=news", "").starts_with("HTTP/1.1 200 "));
+    for (pattern, count) in [("", 1), ("b", 0)] {
+        let answer = console.get(&format!("api/largest?pattern={pattern}"));
+        assert!(answer.starts_with("HTTP/1.1 200 ") && answer.matches(r#""id":"#).count() == count, "{answer}");
+    }
     for (method, path) in [
         ("GET", "key?key=62"),
         ("GET", "value?type=string&key=62"),
@@ -466,7 +518,7 @@ fn the_heaviest_keys_are_found() {
     let largest = console.get("api/largest");
     let names: Vec<&str> = largest.split("\"text\":\"").skip(1).filter_map(|rest| rest.split('"').next()).collect();
     assert_eq!((names.len(), names[0]), (4, "large"), "{largest}");
-    std::thread::scope(|scope| {
+    thread::scope(|scope| {
         let counted = scope.spawn(|| console.send("POST", "api/busiest", ""));
         wait::until("the server to count", || {
             server.run("GET b").text() == "2" && server.run("HOTKEYS GET") != Reply::Nil

@@ -1,6 +1,6 @@
 // The table of commands in the Load view, with a heat map of their p99 latency.
 
-import { $, h, show } from './draw.js'
+import { $, h, show, wide } from './draw.js'
 import { clock, duration, micros, percent, rate, several } from './format.js'
 
 /** The latencies in microseconds at which the heat map changes colour. */
@@ -29,7 +29,7 @@ function heatMap(commands) {
     h('h2', {}, 'Commands ', h('small', {}, `last ${period}`)),
     h('p', { class: 'legend', 'aria-hidden': 'true' }, h('span', {}, `p99 per ${commands.step} s:`),
       LABELS.map((label, at) => h('span', {}, h('svg', { width: 14, height: 12 }, h('rect', { class: `h${at}`, width: 14, height: 12 })), label))),
-    h('div', { class: 'wide-table' }, h('table', { class: 'heat' },
+    wide('Commands', h('table', { class: 'heat' },
       h('thead', {}, h('tr', {}, ['Command', 'CPU', 'Calls/s', 'Mean', 'p99'].map((text, at) => h('th', { scope: 'col', class: at > 0 ? 'number' : null }, text)),
         h('th', { scope: 'col' }, h('span', { class: 'scale' }, h('span', {}, `${period} ago`), h('span', {}, 'now'))))),
       h('tbody', {}, commands.rows.map(row => h('tr', { 'data-id': row.name },

@@ -89,6 +89,9 @@ export function table(head, rows, none) {
     h('tbody', {}, rows.map(row => h('tr', {}, row.map((cell, at) => h('td', { class: head[at][1] }, cell))))))
 }
 
+/** A region that may scroll sideways, also by keyboard. */
+export const wide = (label, ...content) => h('div', { class: 'wide-table', tabindex: 0, role: 'group', 'aria-label': label }, content)
+
 /** Pairs of name and value. */
 export function facts(pairs) {
   return h('dl', { class: 'facts' }, pairs.map(([name, value]) => h('div', {}, h('dt', {}, name), h('dd', {}, value ?? '–'))))

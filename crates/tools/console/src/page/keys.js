@@ -173,14 +173,15 @@ export function follow() {
     if (now.members || now.primaries.length === 0) return
     if (now.primaries[0] !== shown.primaries[0]) scan = null
     shown = now
-  } else if (shown?.primaries.length > 0 || shown?.default === false) {
-    forget()
-    $('keys-link').hash = '#keys'
-    if (!$('view-keys').hidden) history.replaceState(null, '', '#keys')
-  } else {
-    forget()
-    if (!$('view-keys').hidden) enter()
+    return
   }
+  // While the console still discovers its servers, the URL may name a key that it has yet to open.
+  const isStarting = !shown || (now.default && shown.default !== false && shown.primaries.length === 0)
+  forget()
+  if (!isStarting) $('keys-link').hash = '#keys'
+  if ($('view-keys').hidden) return
+  if (isStarting) enter()
+  else history.replaceState(null, '', '#keys')
 }
 
 async function create() {
@@ -229,6 +230,7 @@ export function begin() {
   $('purge').addEventListener('click', deleteMatching)
   $('list').addEventListener('click', click)
   $('search').addEventListener('submit', event => { event.preventDefault(); search({ mayBeName: true }) })
+  $('value').addEventListener('keydown', event => { if (event.key === 'Escape' && !event.target.value) reveal(null) })
   $('more').addEventListener('click', proceed)
   value.close()
 }

@@ -18,14 +18,15 @@ function row({ at, node, origin, text }, hasNodes) {
 async function watch() {
   const [source, channel, filter, node] = ['source', 'channel', 'live-filter', 'live-node'].map(id => $(id).value)
   watched = dataset().id
-  const { id, nodes, seconds } = await request('listen', { dataset: watched, source, channel, filter, node }, '')
+  const { id, nodes, seconds, silent } = await request('listen', { dataset: watched, source, channel, filter, node }, '')
   $('feed').replaceChildren()
   for (;;) {
     const { lines, received, matched, end } = await request('feed', { id, stop: shouldStop ? 'yes' : '' }, '')
     $('feed').prepend(...lines.reverse().map(line => row(line, nodes.length > 1)))
     while ($('feed').childElementCount > ROWS) $('feed').lastElementChild.remove()
     show($('live-about'), end ? `Stopped ${end}. ` : `Watching ${short(nodes.join(', '))} for at most ${duration(seconds)}. `,
-      `${count(received)} received`, filter ? `, ${count(matched)} matched` : '', matched > ROWS ? `; the newest ${ROWS} are shown.` : '.')
+      `${count(received)} received`, filter ? `, ${count(matched)} matched` : '', matched > ROWS ? `; the newest ${ROWS} are shown.` : '.',
+      silent ? h('span', { class: 'warning' }, ' Keyspace notifications are off: notify-keyspace-events is empty.') : null)
     if (end) return
     await new Promise(resolve => setTimeout(resolve, POLL_MS))
   }

@@ -26,7 +26,7 @@ async function send(line) {
   const isConfirmed = await dialog({
     title: `Run ${command}?`, action: 'Run', destructive: true,
     content: [
-      h('pre', {}, line), h('p', {}, summary ? `${summary}. ` : null, `${command} ${effect}.`), h('p', { class: 'reach' }, reach.join(' ')),
+      h('pre', { tabindex: 0 }, line), h('p', {}, summary ? `${summary}. ` : null, `${command} ${effect}.`), h('p', { class: 'reach' }, reach.join(' ')),
       h('p', { class: 'faint' }, `It is sent to ${reply.node}${cluster && db === '0' ? '' : `, database ${db}`}.`)
     ]
   })

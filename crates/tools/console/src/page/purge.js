@@ -34,7 +34,7 @@ export async function purge(query, { key, noun, context }) {
       show(progress,
         h('p', {}, page.after === null ? h('b', {}, several(found, noun)) : `Counting… So far ${several(found, noun)}`,
           found === 1 ? ' matches ' : ' match ', h('span', { class: 'code' }, page.pattern)),
-        found > 0 ? h('pre', {}, examples.map(name => [bytes(name), '\n']), found > examples.length ? '…' : null) : null)
+        found > 0 ? h('pre', { tabindex: 0 }, examples.map(name => [bytes(name), '\n']), found > examples.length ? '…' : null) : null)
     })
     return found > 0
   }

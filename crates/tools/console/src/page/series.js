@@ -2,7 +2,7 @@
 /* global uPlot */
 
 import { axisStyle, colour } from './charts.js'
-import { bytes, facts, h, show, table } from './draw.js'
+import { bytes, facts, h, show, table, wide } from './draw.js'
 import { compact, count, duration, entryTime } from './format.js'
 
 const HEIGHT = 180
@@ -45,7 +45,7 @@ function chart({ times, values: texts, bucket }) {
 }
 
 function section(title, head, rows) {
-  return rows.length === 0 ? null : [h('h3', {}, title), h('div', { class: 'wide-table' }, table(head, rows, ''))]
+  return rows.length === 0 ? null : [h('h3', {}, title), wide(title, table(head, rows, ''))]
 }
 
 /** What precedes the table of samples. */

@@ -1,9 +1,10 @@
 // The panel that shows the value of one key.
 
 import { known, request, typeName } from './api.js'
+import { groups } from './consumers.js'
 import { dialog } from './dialog.js'
 import { documentTree } from './document.js'
-import { $, button, bytes, facts, h, show, table } from './draw.js'
+import { $, button, bytes, facts, h, show, table, wide } from './draw.js'
 import * as edit from './edit.js'
 import { count, entryTime, hex, several, size, toBytes, ttl } from './format.js'
 import { overview } from './series.js'
@@ -61,15 +62,6 @@ function hyperloglog({ cardinality, encoding }) {
     h('p', { class: 'faint' }, `The standard error is 0.81%. The encoding is ${encoding}.`))
 }
 
-function groups(list) {
-  const rows = list.map(group => [bytes(group.name), count(group.consumers), count(group.pending), count(group.lag), group.delivered])
-  return [
-    h('h3', {}, 'Consumer groups'),
-    h('div', { class: 'wide-table' }, table([['Group', 'code'], ['Consumers', 'number'], ['Pending', 'number'], ['Lag', 'number'], ['Last delivered ID', 'number']], rows, 'None.')),
-    h('h3', {}, 'Entries, newest first')
-  ]
-}
-
 function elements({ about, pages }) {
   // Only some pages of a hash may have a TTL column.
   const names = [...new Set(pages.flatMap(page => page.columns))]
@@ -79,8 +71,8 @@ function elements({ about, pages }) {
     ...names.map(name => column(name)[2](row[name] ?? null, page, row.field ?? row.place ?? row.index)),
     ...(known.about.write ? [[editButton('Edit', edit.element(current, row), 'small'), ' ', editButton('Remove', edit.removal(current, row), 'small')]] : [])
   ]
-  return h('div', { class: 'wide-table' }, rows.length > 0 && FILTERS[about.type] ? h('small', {}, 'Select a value to see it in full, decoded.') : null,
-    table(known.about.write ? [...head, ['', 'number']] : head, rows.map(cells), current.filter ? 'Nothing matches.' : 'Empty.'))
+  return wide('Elements', rows.length > 0 && FILTERS[about.type] ? h('small', {}, 'Select a value to see it in full, decoded.') : null,
+    table(known.about.write ? [...head, [h('span', { class: 'hidden' }, 'Actions'), 'number']] : head, rows.map(cells), current.filter ? 'Nothing matches.' : 'Empty.'))
 }
 
 function filterForm(own) {
@@ -109,8 +101,17 @@ function content() {
   if (first.hyperloglog) return hyperloglog(first.hyperloglog)
   if (first.document && view !== 'raw') return documentTree(first.document, readDocument.bind(null, current))
   if (first.series) return [overview(first.series), elements(current)]
-  if (first.columns) return [first.groups ? groups(first.groups) : null, FILTERS[about.type] ? filterForm(current) : null, elements(current)]
+  if (first.columns) return [first.groups ? groups(locate(current), first.groups) : null, FILTERS[about.type] ? filterForm(current) : null, elements(current)]
   return viewer({ ...locate(current), type: about.type }, about.key.text)
+}
+
+/** Redraws the panel. The focus stays in it: on the button with the same label, if there is only one. */
+function redraw(...content) {
+  const [panel, focused] = [$('value'), document.activeElement]
+  const hadFocus = panel.contains(focused)
+  panel.replaceChildren(...content)
+  const same = [...panel.querySelectorAll('button')].filter(one => focused.tagName === 'BUTTON' && one.textContent === focused.textContent)
+  if (hadFocus) (same.length === 1 ? same[0] : panel).focus({ preventScroll: true })
 }
 
 const heading = name => h('div', { class: 'heading' }, h('h2', {}, bytes(name)), button('Close', current.onClose, 'small'))
@@ -128,7 +129,7 @@ function draw() {
     own.onClose()
   }
   const loaded = pages.reduce((sum, page) => sum + (page.rows?.length ?? 0), 0)
-  $('value').replaceChildren(h('div', {},
+  redraw(h('div', {},
     heading(about.key),
     facts([['Type', kind], ['Encoding', about.encoding], ['TTL', ttl(about.ttl)], ['Memory', size(about.memory)],
       [UNITS[about.type] ?? 'Elements', count(first.count)], ['Node', about.node]]),
@@ -153,7 +154,7 @@ async function load(own, after = '', filter = own.filter) {
   try {
     let part = { view: own.view, filter, after }
     let reply = await request('key', { ...locate(own), ...part })
-    const { groups } = reply.value
+    const first = reply.value
     // A filter may match nothing on many pages.
     while (isWanted() && reply.value.rows?.length === 0 && reply.value.after) {
       part = { ...part, after: reply.value.after }
@@ -161,11 +162,11 @@ async function load(own, after = '', filter = own.filter) {
     }
     if (!isWanted()) return
     if (after && reply.about.type !== own.about.type) return load(own)
-    Object.assign(own, { filter, about: reply.about, pages: [...(after ? own.pages : []), { ...reply.value, groups, part }] })
+    Object.assign(own, { filter, about: reply.about, pages: [...(after ? own.pages : []), { ...reply.value, groups: first.groups, part }] })
     draw()
     own.onChange(own.key.id, own.database, reply.about)
   } catch (error) {
-    if (isWanted()) $('value').replaceChildren(heading(own.key.key), h('p', { class: 'warning', role: 'alert' }, error.message), button('Refresh', () => load(own)))
+    if (isWanted()) redraw(heading(own.key.key), h('p', { class: 'warning', role: 'alert' }, error.message), button('Refresh', () => load(own)))
   }
 }
 
@@ -174,12 +175,15 @@ export function open(key, { dataset, database, onChange, onClose }) {
   current = { key, dataset, database, onChange, onClose, view: 'auto', filter: '' }
   $('value').classList.add('open')
   $('value').replaceChildren(heading(key.key), h('p', { class: 'faint' }, 'Loading…'))
+  $('value').focus({ preventScroll: true })
   load(current)
 }
 
 export function close() {
+  const [id, hadFocus] = [current?.key.id, $('value').contains(document.activeElement)]
   current = null
   $('value').classList.remove('open')
+  if (hadFocus) ([...$('list').querySelectorAll('.key')].find(one => one.dataset.key === id) ?? $('pattern')).focus()
   $('value').replaceChildren()
   show($('value'), h('p', { class: 'faint' }, 'Select a key to see its value.'))
 }

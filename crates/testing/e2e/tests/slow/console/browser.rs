@@ -97,6 +97,17 @@ fn prompt_asks_before_it_removes_data() {
 }
 
 #[test]
+fn the_manuals_read_only_user_opens_every_view() {
+    let page = include_str!("../../../../../../docs/reference/monitoring.md");
+    let line = page.lines().find(|line| line.starts_with("ACL SETUSER console ")).expect("the user");
+    for program in [Program::ours(), Program::valkey()] {
+        let server = Server::start_program(&program, &[]);
+        assert_eq!(server.run(line).text(), "OK");
+        browse("reader", &[&server], &["--user", "console", "-a", "secret"]);
+    }
+}
+
+#[test]
 fn sites_are_shown_with_their_links() {
     browse("sites", &Sites::start(3, &[]).unwrap().servers.iter().collect::<Vec<_>>(), &[]);
 }

@@ -6,6 +6,7 @@
 const assert = require('node:assert/strict')
 const fs = require('node:fs')
 const path = require('node:path')
+const axe = require('axe-core')
 const Redis = require('ioredis')
 const { chromium } = require('playwright-core')
 
@@ -30,7 +31,7 @@ async function eventually(read, expected, patience = PATIENCE) {
   }
 }
 
-/** Saves the page at both widths and in both themes, and checks that it never scrolls sideways and that no card overflows. */
+/** Saves the page at both widths and in both themes, and checks that it never scrolls sideways, that no card overflows, and that axe-core finds nothing. */
 async function screenshots(page, name) {
   for (const [label, viewport] of Object.entries({ narrow: { width: 390, height: 844 }, wide: WIDE })) {
     await page.setViewportSize(viewport)
@@ -38,6 +39,12 @@ async function screenshots(page, name) {
     await eventually(() => page.locator('.shard').evaluateAll(cards => cards.filter(card => card.scrollWidth > card.clientWidth).length), 0)
     for (const colorScheme of ['dark', 'light']) {
       await page.emulateMedia({ colorScheme })
+      // Each width and each theme once.
+      if ((label === 'narrow') === (colorScheme === 'dark')) {
+        if (!await page.evaluate(() => 'axe' in window)) await page.evaluate(axe.source)
+        const { violations } = await page.evaluate(() => window.axe.run({ resultTypes: ['violations'], preload: false }))
+        assert.deepEqual(violations.map(({ id, nodes }) => `${name}, ${label}: ${id} at ${nodes[0].html.slice(0, 200)}`), [])
+      }
       const fullPage = await page.locator('dialog, #value.open:visible').count() === 0
       await page.screenshot({ path: path.join(process.env.SCREENSHOTS, `${name}-${label}-${colorScheme}.png`), fullPage })
     }

@@ -70,6 +70,19 @@ run(async ({ page, servers: [redis], click, sees, view, start }) => {
   await row('city').waitFor()
   assert.deepEqual(await redis.hgetall('profile'), { name: 'Ada', token: 'new', city: 'Grace' })
 
+  // The focus follows an opened key, survives a save, and returns to the list.
+  const focused = () => page.evaluate(() => document.activeElement.id || document.activeElement.textContent)
+  await eventually(focused, 'Add')
+  await page.keyboard.press('Escape')
+  await eventually(focused, 'profile')
+  await page.setViewportSize({ width: 390, height: 844 })
+  await page.keyboard.press('Enter')
+  await eventually(focused, 'value')
+  assert.equal(await page.locator('#pattern').isVisible(), false)
+  await page.keyboard.press('Escape')
+  await eventually(focused, 'profile')
+  await page.setViewportSize({ width: 1440, height: 900 })
+
   await open('queue')
   await click('Remove', row('2'))
   await submit('Remove')
@@ -86,6 +99,11 @@ run(async ({ page, servers: [redis], click, sees, view, start }) => {
   assert.deepEqual(await row('billing').locator('td').allTextContents(), ['billing', '1', '7', '143', '1700000007000-0'])
   assert.match(await row('order: ').first().textContent(), /^2023-11-14 22:15:50\.000.*order: 150/)
   await screenshots(page, 'stream')
+  await click('billing')
+  await eventually(() => dialog.locator('tbody tr').count(), 8)
+  assert.deepEqual((await dialog.locator('td').allTextContents()).filter(cell => !/ (s|min)$/.test(cell)).slice(0, 5), ['a', '7', '1700000001000-0', 'a', '1'])
+  await screenshots(page, 'pending')
+  await submit('Close')
   await click('Load more', page.locator('#value'))
   await eventually(() => row('order: ').count(), 150)
 

@@ -43,7 +43,8 @@ run(async ({ page, servers: [redis], ports, click, sees, view, start, lookUp }) 
   await click('Close', dialog)
 
   for (const [name, format, part] of [['django-zlib', 'pickle', 'decimal.Decimal("19.90")'], ['django-gzip-msgpack', 'MessagePack', '18446744073709551615'],
-    ['php-session', 'PHP session', '"name": "Zoë"']]) {
+    ['django-zstd', 'zstd', '"paid": True'], ['django-lz4', 'LZ4', '"paid": True'], ['celery-json', 'Celery', '"retry": true'],
+    ['rq-result', 'base64', '"total": 42'], ['php-session', 'PHP session', '"name": "Zoë"']]) {
     await open(name, seed(name))
     await sees('.viewer .tag', format)
     assert.ok((await text()).includes(part), await text())
@@ -63,6 +64,22 @@ run(async ({ page, servers: [redis], ports, click, sees, view, start, lookUp }) 
 
   await open('damaged', seed('django-order').subarray(0, 40))
   assert.match(await text(), /^\\x80/)
+  await open('java', Buffer.from('aced000574000141', 'hex'))
+  await sees('.viewer', 'This looks like Java serialization')
+  await click('Hex')
+  await eventually(text, `00000000  ${'ac ed 00 05 74 00 01 41'.padEnd(47)}  ....t..A`)
+  await screenshots(page, 'hex')
+  await open('marked', '\ufeff{"a":"x\u200by\\n"}')
+  assert.equal(await text(), '{\n  "a": "x\\u200by\\n"\n}')
+
+  // A decoded value arrives in windows.
+  const [response] = await Promise.all([page.waitForResponse(/api\/value/), open('zeros', zlib.gzipSync(Buffer.alloc(4 << 20)))])
+  assert.ok((await response.body()).length < 1 << 20)
+  const numbers = Array.from({ length: 60_000 }, (_, n) => n)
+  await open('numbers', zlib.gzipSync(JSON.stringify(numbers)))
+  await click('Copy')
+  await sees('.viewer', 'Copied.')
+  assert.equal(await page.evaluate(() => navigator.clipboard.readText()), JSON.stringify(numbers, null, 2))
   await open('bomb', zlib.gzipSync(Buffer.alloc(50 << 20, 'a ')))
   await sees('.viewer .warning', 'reached its limit of 8 MB')
   await open('deep', '['.repeat(1e6) + ']'.repeat(1e6))
