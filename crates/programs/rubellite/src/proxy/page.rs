@@ -12,11 +12,12 @@ use config::Config;
 use console::http::{self, Request, Response, Service};
 use proxy::Shared;
 
+use crate::server::listeners::Port;
 use crate::server::page::{PROMETHEUS, PROTECTED_MODE, listeners};
 
 /// Serves the port, if one is configured, as long as the process lives. The error is a line for the log.
 pub fn begin(shared: Arc<Shared>, config: &Config) -> Result<(), String> {
-    let listeners = listeners("metrics-port", config.network.metrics_port, &config.network.metrics_bind, config)?;
+    let listeners = listeners(Port::Metrics, config)?;
     if listeners.is_empty() {
         return Ok(());
     }

@@ -1,15 +1,17 @@
 //! `rubellite server --check`: the steps of a start up to the loading of data, on a disk that discards writes.
 
 use std::ffi::OsStr;
+use std::net::IpAddr;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use command::registry::Mode;
 use config::{CommandLine, Config, LineError, Place, directives};
-use platform::Platform;
-use runtime::listen::{self, TcpOptions};
+use platform::{Platform, disk};
+use runtime::listen::Listener;
 use runtime::{Reactor, entropy, errno, log};
 use service::drive::assemble::{self, Parts};
 use service::restart::Report;
@@ -17,6 +19,7 @@ use service::restart::Report;
 use super::checker::{self, Running};
 use super::dry_disk::DryDisk;
 use super::host::{self, ProcessHost, SystemClock, VERSION};
+use super::listeners::{self, Port};
 use super::load::{self, Purpose, Refusal, Texts};
 use super::settings::{self, Outside};
 use super::{archive, traces};
@@ -112,26 +115,36 @@ fn check(name: &str, line: &CommandLine, mode: Mode, running: Option<&Running>) 
 
 /// A port that the server may be using is left alone, and only its addresses are tried.
 fn check_listeners(config: &Config, running: Option<&Running>) -> Result<(), String> {
-    let network = &config.network;
     settings::check_reachable(config)?;
     settings::socket_group(config)?;
-    if let Some(path) = &network.unixsocket {
-        let path = Path::new(OsStr::from_bytes(path));
+    if let Some(path) = config.network.unixsocket.as_deref().map(disk::path) {
         settings::check_creatable(path).map_err(|error| format!("unixsocket: {}", errno::text(&error)))?;
+        if running.is_some_and(|running| !running.may_have_socket(path)) && UnixStream::connect(path).is_ok() {
+            return Err("it could not listen on its unixsocket: another program listens there".to_owned());
+        }
     }
-    let ports = [
-        ("port", network.port, &network.bind),
-        ("tls-port", config.tls.port, &network.bind),
-        ("metrics-port", network.metrics_port, &network.metrics_bind),
-        ("console-port", network.console_port, &network.console_bind),
-    ];
-    for (name, port, bind) in ports.into_iter().filter(|(_, port, _)| *port != 0) {
-        let bind = Vec::from_iter(bind.iter().map(|address| String::from_utf8_lossy(address).into_owned()));
-        let tried = if running.is_none_or(|running| running.listens_on(port)) { 0 } else { port };
-        listen::tcp(&bind, tried, &TcpOptions { backlog: 1, mark: 0 }).map_err(|refused| {
-            let why = refused.warnings.last().and_then(|line| line.rsplit(": ").next()).unwrap_or_default();
-            format!("it could not listen on its {name}: {why}")
+    let mut taken: Vec<(Port, u16, IpAddr)> = Vec::new();
+    for mut listener in listeners::all(config) {
+        let (port, number) = (listener.port, listener.number);
+        let failed = |why: &str| format!("it could not listen on its {}: {why}", port.name());
+        if running.is_none_or(|running| running.may_listen_on(&listener)) {
+            listener.number = 0;
+        }
+        let (sockets, _) = listener.bind().map_err(|refused| {
+            failed(refused.warnings.last().and_then(|line| line.rsplit(": ").next()).unwrap_or("bind is empty"))
         })?;
+        let address = |socket: &Listener| match socket {
+            Listener::Tcp(socket) => socket.local_addr().ok().map(|address| address.ip()),
+            Listener::Unix(..) => None,
+        };
+        for ip in sockets.iter().filter_map(address) {
+            let overlaps =
+                |it: IpAddr| it == ip || it.is_ipv4() == ip.is_ipv4() && (it.is_unspecified() || ip.is_unspecified());
+            if let Some((other, ..)) = taken.iter().find(|it| it.1 == number && overlaps(it.2)) {
+                return Err(failed(&format!("its {} is there too", other.name())));
+            }
+            taken.push((port, number, ip));
+        }
     }
     Ok(())
 }

@@ -10,15 +10,19 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::{self, Read, Write};
+use std::path::Path;
 use std::process::Stdio;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use config::{Config, directives};
 use node::control::Control;
+use platform::disk;
 use resp::inline;
 use runtime::{again, errno, source};
 use service::restart::{Checker, Report};
+
+use super::listeners::{Listener, Port};
 
 pub const FLAG: &str = "--check";
 const VARIABLE: &str = "RUBELLITE_CHECK_RESTART";
@@ -36,7 +40,7 @@ const DATA_FILES: [(&str, Option<&str>); 7] = [
     ("cluster-enabled", None),
     ("cluster-config-file", Some("cluster-enabled")),
 ];
-const PORTS: [&str; 4] = ["port", "tls-port", "metrics-port", "console-port"];
+const SOCKET: &str = "unixsocket";
 const PASSWORD: &str = "member-password";
 
 /// What the child knows of the server that has started it.
@@ -49,10 +53,14 @@ fn show(config: &Config, name: &str) -> Vec<u8> {
 impl Running {
     fn encode(control: &Control) -> Vec<u8> {
         let mut text = format!("role {}\n", if control.is_replica() { "replica" } else { "primary" }).into_bytes();
-        for name in DATA_FILES.map(|(name, _)| name).into_iter().chain(PORTS).chain([PASSWORD]) {
+        for name in DATA_FILES.map(|(name, _)| name).into_iter().chain([SOCKET, PASSWORD]) {
             text.extend(format!("{name} ").bytes());
             inline::quote(&mut text, &show(&control.config, name));
             text.push(b'\n');
+        }
+        for port in Port::ALL {
+            let number = port.wanted(&control.config).map_or(0, |listener| listener.number);
+            text.extend(format!("\"{}\" {number}\n", port.name()).bytes());
         }
         text
     }
@@ -68,8 +76,15 @@ impl Running {
         self.0.get(name.as_bytes()).map_or(&[], Vec::as_slice)
     }
 
-    pub fn listens_on(&self, port: u16) -> bool {
-        PORTS.iter().any(|name| self.get(name) == port.to_string().as_bytes())
+    /// Release 0.8.0 reports only some of its listeners.
+    pub fn may_listen_on(&self, listener: &Listener) -> bool {
+        let is_reported = self.0.contains_key(listener.port.name().as_bytes());
+        !is_reported || Port::ALL.iter().any(|port| self.get(port.name()) == listener.number.to_string().as_bytes())
+    }
+
+    /// Release 0.8.0 does not report its Unix socket.
+    pub fn may_have_socket(&self, path: &Path) -> bool {
+        self.0.get(SOCKET.as_bytes()).is_none_or(|own| disk::path(own).canonicalize().ok() == path.canonicalize().ok())
     }
 
     /// Fails if a start with the `next` configuration would lose this server's data, or its place among the other nodes.

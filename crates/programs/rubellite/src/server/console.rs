@@ -12,12 +12,12 @@ use console::RemoteRules;
 use console::http::{Port, Response};
 use resp::OwnedArgs;
 
-use super::page;
 use super::tls::keys;
+use super::{listeners, page};
 
 /// Serves the console, if a port is configured. The error is a line for the log.
 pub fn begin(server: &'static node::server::Server, config: &Config) -> Result<Option<Port>, String> {
-    let listeners = page::listeners("console-port", config.network.console_port, &config.network.console_bind, config)?;
+    let listeners = page::listeners(listeners::Port::Console, config)?;
     if listeners.is_empty() {
         return Ok(None);
     }

@@ -22,16 +22,16 @@ use node::server::{Leadership, Server};
 use parking_lot::Mutex;
 use resp::error::client::{MAX_CLIENTS, PROTECTED_MODE};
 use runtime::accept::{Acceptor, Detour, Transport};
-use runtime::listen::{self, Listener, TcpOptions};
 use runtime::preamble::{self, Arrival, Preambles};
 use runtime::reactor::Incoming;
 use runtime::relay::{Failure, Greeting, Relay, RelayWaker, Target};
-use runtime::{crash, errno, log};
+use runtime::{errno, log};
 use service::group::port::header::{CONFIRMATION, HEARTBEAT_MS, PREFIX};
 use service::group::port::primary::{self, Announced};
 use service::group::port::{self, Action, Address, Leader, Route};
 
 use super::group_probe;
+use super::listeners::Port;
 use super::tls::keys;
 
 /// The acceptor's name for the listeners.
@@ -88,14 +88,7 @@ pub struct GroupPortThread<'a> {
     cannot_relay: Complaint,
 }
 
-/// Opens one of a member's further ports, at the addresses of `bind`.
-pub fn bind(config: &Config, port: u16) -> Result<Vec<Listener>, String> {
-    let addresses = Vec::from_iter(config.network.bind.iter().map(|it| String::from_utf8_lossy(it).into_owned()));
-    let options = TcpOptions { backlog: config.network.tcp_backlog as i32, mark: config.network.socket_mark_id };
-    listen::tcp(&addresses, port, &options).map(|(listeners, _)| listeners).map_err(|it| it.warnings.join(". "))
-}
-
-/// Those ports speak TLS if the links between the members do.
+/// The group port and the Sentinel port speak TLS if the links between the members do.
 pub fn transport(config: &Config) -> Transport {
     let has_tls = config.tls.replication && config.tls.port != 0;
     if has_tls { Transport::Tls(keys().clients.clone()) } else { Transport::Plain }
@@ -135,8 +128,6 @@ pub fn open<'a>(server: &'static Server, acceptor: &'a Acceptor) -> Option<Group
 impl GroupPortThread<'_> {
     /// Runs until the server is over.
     pub fn run(mut self) {
-        // Without a second stack a crash report has only addresses.
-        let _ = crash::arm_thread();
         while !self.server.is_over() {
             if let Err(error) = self.turn() {
                 log::warning(format!("The thread of the group port has failed: {}", errno::text(&error)));
@@ -300,7 +291,7 @@ impl GroupPortThread<'_> {
         let (server, config) = (self.server, self.server.control.load().config.clone());
         let port = config.group_port().ok_or("group-port would be above 65535")?;
         let failed = |why: String| format!("Cannot listen on group-port {port}. {why}");
-        let listeners = bind(&config, port).map_err(failed)?;
+        let (listeners, _) = Port::Group.listener(&config).bind().map_err(|it| failed(it.warnings.join(". ")))?;
         self.transport = transport(&config);
         if self.headers.is_none() {
             let (headers, waker) = Preambles::new(PREFIX).map_err(|e| failed(errno::text(&e)))?;

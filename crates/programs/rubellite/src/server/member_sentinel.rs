@@ -5,10 +5,9 @@
 
 use std::io;
 use std::sync::Arc;
-use std::thread::{Builder, JoinHandle, Scope};
+use std::thread::{Builder, JoinHandle};
 use std::time::{Duration, Instant};
 
-use ::sentinel::driver::SentinelHost;
 use command::registry::{Mode, Registry};
 use config::{Config, Reason};
 use log_text::Complaint;
@@ -16,13 +15,16 @@ use node::server::Server;
 use platform::Platform;
 use runtime::accept::Acceptor;
 use runtime::listen::Listener;
-use runtime::{Reactor, crash, errno, log, resolve, trace};
-use service::drive::{disk, member_sentinel};
+use runtime::{Reactor, errno, log, resolve};
+use service::drive::{exit, member_sentinel};
 
 use super::control::{self, Duty};
 use super::descriptors::Descriptors;
 use super::disk::SystemDisk;
+use super::first_load::FirstLoad;
 use super::host::{ProcessHost, STACK, SystemClock};
+use super::listeners::Port;
+use super::threads::{self, Threads};
 use super::{group_port, sentinel, thread};
 
 /// The least time between two starts.
@@ -62,7 +64,7 @@ impl Supervisor {
         }
         let (member, descriptors, failure) = (self.member, self.descriptors.clone(), self.failure.clone());
         let run = move || {
-            prepare_thread();
+            threads::prepare(true);
             let ended = run(member, Duty::Embedded(descriptors.clone()));
             descriptors.release();
             if let Err(why) = ended {
@@ -85,27 +87,15 @@ impl Drop for Supervisor {
 
 /// Fails if the group port or the Sentinel port of a member with this configuration is taken.
 pub fn check_ports(config: &Config) -> Result<(), Reason> {
-    let ports = [("group-port", config.group_port()), ("Sentinel port", config.group_sentinel_port())];
-    ports
-        .into_iter()
-        .try_for_each(|(name, port)| bind(config, name, port.unwrap_or_default()).map(drop).map_err(Reason::new))
-}
-
-fn bind(config: &Config, name: &str, port: u16) -> Result<Vec<Listener>, String> {
-    group_port::bind(config, port).map_err(|why| format!("the {name} {port} of this group member is not free. {why}"))
-}
-
-fn prepare_thread() {
-    // Without a second stack a crash report has only addresses.
-    let _ = crash::arm_thread();
-    trace::exempt_this_thread();
+    let check = |port: Port| port.listener(config).open_for_member().map(drop).map_err(Reason::new);
+    [Port::Group, Port::Sentinel].into_iter().try_for_each(check)
 }
 
 /// Runs one Sentinel until it stops.
 fn run(member: &Server, duty: Duty) -> Result<(), String> {
     let (config, failed) = (member.control.load().config.clone(), |error: io::Error| errno::text(&error));
     let port = config.group_sentinel_port().unwrap_or_default();
-    let listeners = bind(&config, "Sentinel port", port)?;
+    let listeners = Port::Sentinel.listener(&config).open_for_member()?;
     let (mut control, watcher) = (Reactor::new().map_err(failed)?, Reactor::new().map_err(failed)?);
     let host = ProcessHost::new(control.inbox().waker().clone(), Arc::default(), None, 1);
     let platform = Platform { disk: Arc::new(SystemDisk), clock: Arc::new(SystemClock), host: Arc::new(host) };
@@ -114,7 +104,7 @@ fn run(member: &Server, duty: Duty) -> Result<(), String> {
     let front = config.group_port().unwrap_or_default();
     log::notice(format!("Group: applications connect to the group port, {front}; the Sentinel listens on port {port}"));
     serve(&server, listeners, &mut control, watcher, duty).map_err(failed)?;
-    server.write_files();
+    exit::save(&server);
     Ok(())
 }
 
@@ -122,52 +112,15 @@ fn serve(
     server: &Server,
     listeners: Vec<Listener>,
     control: &mut Reactor,
-    mut watcher: Reactor,
+    watcher: Reactor,
     duty: Duty,
 ) -> io::Result<()> {
-    let (config, pool) = (server.startup_config.clone(), thread::pool(server)?);
-    let watch = server.features.get::<SentinelHost>().expect("a Sentinel has its state machine");
+    let (config, pool, first_load) = (&server.startup_config, thread::pool(server)?, FirstLoad::default());
     let acceptor = Acceptor::start(pool.inboxes(), config.network.tcp_keepalive)?;
-    acceptor.open_as("sentinel", listeners, &group_port::transport(&config))?;
-    std::thread::scope(|scope| {
-        let pool = &pool;
-        let mut started = (0..pool.threads())
-            .try_for_each(|index| spawn(scope, server, "sentinel-io", move || thread::run(server, pool, index)));
-        started = started.and_then(|()| {
-            spawn(scope, server, "sentinel-balance", move || {
-                thread::balance(server, pool);
-                Ok(())
-            })?;
-            spawn(scope, server, "sentinel-files", move || {
-                disk::run_files(server);
-                Ok(())
-            })?;
-            spawn(scope, server, "sentinel", move || {
-                let _event_loop = platform::event_loop::enter();
-                sentinel::run(server, watch, &mut watcher, &config)
-            })
-        });
-        let ended = started.and_then(|()| control::run(server, 1, control, pool.inboxes(), &acceptor, duty));
+    acceptor.open_as("sentinel", listeners, &group_port::transport(config))?;
+    Threads::new(server, &pool, &first_load, watcher).run(|| {
+        let ended = control::run(server, 1, control, pool.inboxes(), &acceptor, duty);
         acceptor.close_all();
-        server.stop(0);
-        disk::stop(server);
         ended
     })
-}
-
-/// Starts a thread whose failure stops the Sentinel.
-fn spawn<'scope>(
-    scope: &'scope Scope<'scope, '_>,
-    server: &'scope Server,
-    name: &'static str,
-    work: impl FnOnce() -> io::Result<()> + Send + 'scope,
-) -> io::Result<()> {
-    let run = move || {
-        prepare_thread();
-        if let Err(error) = work() {
-            log::warning(format!("Group: the thread {name} has failed: {}", errno::text(&error)));
-            server.stop(1);
-        }
-    };
-    Builder::new().name(name.to_owned()).stack_size(STACK).spawn_scoped(scope, run).map(drop)
 }

@@ -1,14 +1,11 @@
 //! `rubellite server`: from arguments to a running server.
 //!
 //! ```text
-//!   arguments, redis.conf ─► Config ─► log, pid file, daemon ─► listeners ─► Server ─► threads ─► until SHUTDOWN
-//!                                                                              ├─ io 0 … N-1   (reactor + worker)
-//!                                                                              ├─ acceptor
-//!                                                                              ├─ link         (our primary's stream)
-//!                                                                              └─ control      (timers, expiry, saves, bus)
+//!   arguments, redis.conf ─► load ─► prepare: log, daemon, Server ─► listeners ─► pid file ─► threads ─► exit
+//!                              └───► check: the same steps, without effects
 //! ```
 //!
-//! A Sentinel is the same server with other commands: it has one I/O thread, no link, no data, and a thread that watches
+//! `start.rs` has that order. A Sentinel is the same server with other commands: it has one I/O thread, no link, no data, and a thread that watches
 //! (`sentinel.rs`). The member of a group runs one beside its server (`member_sentinel.rs`).
 
 mod archive;
@@ -20,16 +17,19 @@ mod control;
 mod descriptors;
 pub mod disk;
 mod dry_disk;
+mod exit;
 mod first_load;
 mod group_port;
 mod group_probe;
 pub mod host;
+pub mod listeners;
 pub mod load;
 mod member_sentinel;
 mod migrator;
 mod offline;
 pub mod page;
 mod peers;
+mod prepare;
 mod pulse;
 mod replica;
 mod reread;
@@ -38,6 +38,7 @@ pub mod settings;
 mod site;
 pub mod start;
 mod thread;
+mod threads;
 pub mod tls;
 mod traces;
 mod watchdog;

@@ -16,9 +16,10 @@ use std::time::Duration;
 use config::Config;
 use console::http::{self, Port, Request, Response, Service};
 use node::server::{Readiness, Server};
-use runtime::listen::{self, Listener, TcpOptions};
-use runtime::log;
+use runtime::listen::Listener;
 use service::info::metrics;
+
+use super::listeners;
 
 pub const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -28,41 +29,22 @@ pub const PROTECTED_MODE: &str = "DENIED The server is running in protected mode
 
 /// Serves the port, if one is configured. The error is a line for the log.
 pub fn begin(server: &'static Server, config: &Config) -> Result<Option<Port>, String> {
-    let listeners = listeners("metrics-port", config.network.metrics_port, &config.network.metrics_bind, config)?;
+    let listeners = listeners(listeners::Port::Metrics, config)?;
     if listeners.is_empty() {
         return Ok(None);
     }
     http::serve("page", listeners, Monitoring(server)).map(Some).map_err(|why| format!("metrics-port: {why}"))
 }
 
-/// Listens on `addresses`, which have the syntax of `bind`; on none if the port is 0. The error names the directive.
-pub fn listeners(
-    directive: &str,
-    port: u16,
-    addresses: &[Vec<u8>],
-    config: &Config,
-) -> Result<Vec<TcpListener>, String> {
-    let options = TcpOptions { backlog: config.network.tcp_backlog as i32, mark: config.network.socket_mark_id };
-    // `::` alone means both IP versions here; in `bind` it means only IPv6.
-    let both = [b"::".to_vec(), b"-0.0.0.0".to_vec()];
-    let addresses = if addresses == [b"::"] { &both } else { addresses };
-    let mut all = Vec::new();
-    for address in addresses.iter().filter(|_| port != 0) {
-        let address = String::from_utf8_lossy(address).into_owned();
-        let (listeners, warnings) = listen::tcp(std::slice::from_ref(&address), port, &options).map_err(|refused| {
-            refused.warnings.iter().for_each(log::warning);
-            format!("{directive}: cannot listen on {address}:{port}")
-        })?;
-        warnings.iter().for_each(log::warning);
-        all.extend(listeners.into_iter().filter_map(|listener| match listener {
-            Listener::Tcp(listener) => Some(TcpListener::from(listener)),
-            Listener::Unix(..) => None,
-        }));
-    }
-    if all.is_empty() && port != 0 && !addresses.is_empty() {
-        return Err(format!("{directive}: this host has none of the addresses to listen on"));
-    }
-    Ok(all)
+/// The sockets of an HTTP port, or none if it is not wanted. The error names the directive.
+pub fn listeners(port: listeners::Port, config: &Config) -> Result<Vec<TcpListener>, String> {
+    let Some(it) = port.wanted(config) else { return Ok(Vec::new()) };
+    let failed = || format!("{}: cannot listen on {}:{}", port.name(), it.addresses.join(" "), it.number);
+    let tcp = |socket| match socket {
+        Listener::Tcp(socket) => Some(TcpListener::from(socket)),
+        Listener::Unix(..) => None,
+    };
+    Ok(it.open().ok_or_else(failed)?.into_iter().filter_map(tcp).collect())
 }
 
 /// The response to requests from other hosts, while protected mode refuses them.

@@ -15,9 +15,9 @@ use config::reason::{CANNOT_BIND, CANNOT_LISTEN, NO_SUCH_COMMAND, TARGET_COMMAND
 use config::{Config, Directive, Effect, Line, LineError, Reason};
 use runtime::accept::{Acceptor, Transport};
 use runtime::daemon::{self, Supervisor};
-use runtime::listen::{self, TcpOptions};
-use runtime::{crash, errno, files, log, rlimit, title};
+use runtime::{crash, errno, files, listen, log, rlimit, title};
 
+use super::listeners::Port;
 use super::tls::keys;
 
 /// What can be changed while the server runs.
@@ -160,53 +160,22 @@ impl Outside {
             keys().configure(new)?;
         }
         let has_moved = new.network.bind != old.network.bind;
-        let changed: Vec<Port> =
-            PORTS.into_iter().filter(|port| has_moved || port.number(old) != port.number(new)).collect();
-        changed.iter().for_each(|port| acceptor.close(port.name()));
+        let is_changed = |(port, _): &(Port, _)| has_moved || port.listener(old).number != port.listener(new).number;
+        let changed = Vec::from_iter(CLIENT_PORTS.into_iter().filter(is_changed));
+        changed.iter().for_each(|(_, name)| acceptor.close(name));
         if changed.iter().all(|port| listen_tcp(new, *port, acceptor)) {
             // Certificates that nobody uses any more are not told of either.
             return if new.tls.port == 0 && old.tls.port != 0 { keys().configure(new) } else { Ok(()) };
         }
-        changed.iter().for_each(|port| acceptor.close(port.name()));
+        changed.iter().for_each(|(_, name)| acceptor.close(name));
         // Where that fails, too, the log says so.
         let _ = changed.iter().map(|port| listen_tcp(old, *port, acceptor)).fold(true, |all, one| all & one);
         Err(if has_moved { CANNOT_BIND } else { CANNOT_LISTEN })
     }
 }
 
-/// The ports for clients.
-#[derive(Clone, Copy)]
-pub enum Port {
-    /// `port`
-    Plain,
-    /// `tls-port`
-    Tls,
-}
-
-const PORTS: [Port; 2] = [Port::Plain, Port::Tls];
-
-impl Port {
-    fn name(self) -> &'static str {
-        match self {
-            Port::Plain => "tcp",
-            Port::Tls => "tls",
-        }
-    }
-
-    fn number(self, config: &Config) -> u16 {
-        match self {
-            Port::Plain => config.network.port,
-            Port::Tls => config.tls.port,
-        }
-    }
-
-    fn transport(self) -> Transport {
-        match self {
-            Port::Plain => Transport::Plain,
-            Port::Tls => Transport::Tls(keys().clients.clone()),
-        }
-    }
-}
+/// The ports for clients, each with its name in the acceptor and the log.
+const CLIENT_PORTS: [(Port, &str); 2] = [(Port::Plain, "tcp"), (Port::Tls, "tls")];
 
 /// The commands under the names that `rename-command` lines give them.
 pub fn registry(renames: &[Line], mode: CommandMode) -> Result<Registry, LineError> {
@@ -270,64 +239,22 @@ pub fn socket_group(config: &Config) -> Result<Option<u32>, String> {
     name.map(|name| listen::group_id(&name).ok_or_else(|| log_text::start::no_such_group(&name))).transpose()
 }
 
-/// Listens on a port, if there is one. False, with the reason in the log, when that fails.
-pub fn listen_tcp(config: &Config, port: Port, acceptor: &Acceptor) -> bool {
-    let number = port.number(config);
-    if number == 0 || config.network.bind.is_empty() {
-        return true;
-    }
-    let bind: Vec<String> = config.network.bind.iter().map(|a| String::from_utf8_lossy(a).into_owned()).collect();
-    let options = TcpOptions { backlog: config.network.tcp_backlog as i32, mark: config.network.socket_mark_id };
-    let listeners = match listen::tcp(&bind, number, &options) {
-        Ok((listeners, warnings)) => {
-            warnings.iter().for_each(log::warning);
-            listeners
-        }
-        Err(refused) => {
-            refused.warnings.iter().for_each(log::warning);
-            Vec::new()
-        }
+/// Listens on a port under this name, if it is wanted. False, with the reason in the log, when that fails.
+pub fn listen_tcp(config: &Config, (port, name): (Port, &'static str), acceptor: &Acceptor) -> bool {
+    let Some(listener) = port.wanted(config) else { return true };
+    let transport = match port {
+        Port::Tls => Transport::Tls(keys().clients.clone()),
+        Port::Bus => Transport::Either(keys().nodes.clone()),
+        _ => Transport::Plain,
     };
-    if listeners.is_empty() {
-        log::warning(log_text::start::no_listener(number, port.name()));
+    let Some(sockets) = listener.open() else {
+        log::warning(log_text::start::no_listener(listener.number, name));
         return false;
-    }
-    match acceptor.open_as(port.name(), listeners, &port.transport()) {
-        Ok(()) => true,
-        Err(e) => {
-            log::warning(errno::text(&e));
-            false
-        }
-    }
-}
-
-/// Listens for other nodes of the cluster. False, with the reason in the log, when that fails.
-pub fn listen_bus(config: &Config, acceptor: &Acceptor) -> bool {
-    let port = node::cluster::settings(config).listening_bus_port();
-    let bind: Vec<String> = config.network.bind.iter().map(|a| String::from_utf8_lossy(a).into_owned()).collect();
-    let options = TcpOptions { backlog: config.network.tcp_backlog as i32, mark: config.network.socket_mark_id };
-    let transport = Transport::Either(keys().nodes.clone());
-    let opened = match listen::tcp(&bind, port, &options) {
-        Ok((listeners, warnings)) => {
-            warnings.iter().for_each(log::warning);
-            if listeners.is_empty() {
-                Err(())
-            } else {
-                acceptor.open_as("cluster", listeners, &transport).map_err(|_| ())
-            }
-        }
-        Err(refused) => {
-            refused.warnings.iter().for_each(log::warning);
-            Err(())
-        }
     };
-    if opened.is_err() {
-        log::warning(log_text::start::no_listener(port, "cluster"));
-    }
-    opened.is_ok()
+    acceptor.open_as(name, sockets, &transport).map_err(|error| log::warning(errno::text(&error))).is_ok()
 }
 
-/// Listens wherever the configuration says.
+/// Listens for clients wherever the configuration says.
 pub fn listen_all(config: &Config, acceptor: &Acceptor) -> io::Result<bool> {
     let backlog = config.network.tcp_backlog as i32;
     if let Some(warning) = listen::backlog_warning(backlog) {
@@ -336,7 +263,7 @@ pub fn listen_all(config: &Config, acceptor: &Acceptor) -> io::Result<bool> {
     let Ok(group) = check_reachable(config).and_then(|()| socket_group(config)).map_err(log::warning) else {
         return Ok(false);
     };
-    if !PORTS.into_iter().all(|port| listen_tcp(config, port, acceptor)) {
+    if !CLIENT_PORTS.into_iter().all(|port| listen_tcp(config, port, acceptor)) {
         return Ok(false);
     }
     if let Some(path) = &config.network.unixsocket {

@@ -7,6 +7,7 @@ pub mod cron;
 pub mod disk;
 mod disk_stall;
 mod early_cut;
+pub mod exit;
 pub mod flush;
 mod impairment;
 pub mod member_sentinel;

@@ -57,9 +57,14 @@ pub(crate) fn weakened(server: &Server, control: &Control) -> Vec<&'static str> 
     names
 }
 
+/// Whether this is a member's Sentinel.
+pub fn is_embedded(server: &Server) -> bool {
+    server.features.get::<Embedded>().is_some()
+}
+
 /// Fails on a member's Sentinel, which has no users or end of its own.
 pub(crate) fn check_not_embedded(server: &Server) -> Result<(), Error> {
-    server.features.get::<Embedded>().map_or(Ok(()), |_| Err(resp::error::group::MANAGED_SENTINEL))
+    if is_embedded(server) { Err(resp::error::group::MANAGED_SENTINEL) } else { Ok(()) }
 }
 
 /// Writes the `group.state` of a new member. It waits for the disk.

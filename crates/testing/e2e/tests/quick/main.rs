@@ -51,6 +51,7 @@ mod replicas;
 mod replicated;
 #[cfg(target_os = "linux")]
 mod resident;
+mod restart;
 mod restore;
 mod saved_files;
 mod sentinel_process;

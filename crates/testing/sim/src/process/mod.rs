@@ -184,10 +184,19 @@ impl<'s> Process<'s> {
         }
     }
 
+    /// Lets a server or Sentinel that has ended itself finish its exit.
+    pub fn exit(&mut self) {
+        if let Some(Program::Server(server) | Program::Sentinel(server)) = &mut self.program {
+            server.exit();
+        }
+    }
+
     /// Closes the connections of a member's Sentinel that has stopped itself.
     pub fn end_stopped_sentinel(&mut self, u: &mut Universe) {
         if let Some(mut sentinel) = self.sentinel.take_if(|it| it.server.is_over()) {
             sentinel.close_all(u);
+            sentinel.exit();
+            sentinel.end();
         }
     }
 

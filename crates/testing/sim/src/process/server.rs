@@ -516,6 +516,14 @@ impl<'s> ServerProgram<'s> {
         }
     }
 
+    /// Does the disk work of an exit, if it has stopped in good order. The power can fail meanwhile.
+    pub fn exit(&mut self) {
+        let server = self.server;
+        if server.is_over() && !(self.has_crashed || self.disk.is_dark() || server.persistence.is_unrecovered()) {
+            self.live(|_| service::drive::exit::save(server));
+        }
+    }
+
     /// Whether it has ended the whole process.
     pub fn has_crashed(&self) -> bool {
         self.has_crashed

@@ -529,6 +529,7 @@ impl<'s> World<'s> {
             self.watch_member(pid)?;
         }
         if self.processes[pid.index()].has_ended() {
+            self.processes[pid.index()].exit();
             // The power has failed in the middle of something; or the server did not want to go on.
             let dark = self.processes[pid.index()].disk.is_dark();
             self.u.trace.say(self.u.now, || format!("process {} has ended itself", pid.0));
