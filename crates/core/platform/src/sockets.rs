@@ -1,6 +1,7 @@
 //! Connections that the present thread does not have: to clients of other threads, and to other servers.
 
 use std::io::IoSlice;
+use std::ops::Range;
 use std::time::Duration;
 
 use resp::error::Error;
@@ -28,10 +29,9 @@ pub trait Sockets: Send + Sync {
     }
     /// Lets the system gather small packets of a TCP connection, which this thread has (`repl-disable-tcp-nodelay`).
     fn gather_packets(&self, _fd: i32) {}
-    /// The certificates of TLS, each with its serial number and its end in seconds since 1970: ours, the one that is shown where
-    /// we call, and that of the authority whose time ends first.
-    fn certificates(&self) -> [Option<(String, i64)>; 3] {
-        Default::default()
+    /// The certificates of TLS.
+    fn certificates(&self) -> Certificates {
+        Certificates::default()
     }
     /// Sends keys to another server and waits for its answers.
     fn migrate(&self, order: Order) -> Sent;
@@ -42,6 +42,33 @@ pub trait Sockets: Send + Sync {
     /// Sends a command to another node on another thread, which calls `done` there.
     fn ask(&self, _request: PeerRequest, done: Box<dyn FnOnce(PeerReply) + Send>) {
         done(Err(std::io::ErrorKind::Unsupported.into()));
+    }
+}
+
+/// What `INFO tls` reports.
+#[derive(Default)]
+pub struct Certificates {
+    /// The server's, the one for its outgoing links, and the CA's that expires first. Each has its serial number, and the
+    /// time in which it is valid, in seconds since 1970.
+    pub in_use: [Option<(String, Range<i64>)>; 3],
+    /// Why changed files were not loaded, in one line.
+    pub reload_error: Option<String>,
+}
+
+impl Certificates {
+    /// The names and values of the fields at this time, in seconds since 1970.
+    pub fn fields(self, now: i64) -> Vec<(String, String)> {
+        let mut fields = Vec::new();
+        for (which, certificate) in ["server", "client", "ca"].into_iter().zip(self.in_use) {
+            let (serial, valid) = certificate.unwrap_or(("none".to_owned(), now..now));
+            fields.push((format!("tls_{which}_cert_serial"), serial));
+            fields.push((format!("tls_{which}_cert_expires_in_seconds"), (valid.end - now).max(0).to_string()));
+            fields.push((format!("tls_{which}_cert_lifetime_seconds"), (valid.end - valid.start).to_string()));
+        }
+        let status = if self.reload_error.is_some() { "err" } else { "ok" };
+        fields.push(("tls_last_reload_status".to_owned(), status.to_owned()));
+        fields.push(("tls_last_reload_error".to_owned(), self.reload_error.unwrap_or_default()));
+        fields
     }
 }
 

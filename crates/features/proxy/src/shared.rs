@@ -25,9 +25,9 @@ pub trait Process: Send + Sync {
     fn wake_monitor(&self);
     fn log(&self, level: LogLevel, line: &str);
     fn id(&self) -> u32;
-    /// The serial numbers of the server, client and CA certificates, each with the seconds until it expires.
-    fn certificates(&self) -> [Option<(String, i64)>; 3] {
-        Default::default()
+    /// The proxy's own value of a field of `INFO tls`. Clients see its certificates, not the servers'.
+    fn tls_field(&self, _name: &str) -> Option<String> {
+        None
     }
 }
 

@@ -37,8 +37,16 @@ const IGNORED: [ObjectIdentifier; 6] = [
 pub struct Validity {
     /// Its serial number, in hexadecimal digits.
     pub serial: String,
-    /// Until when it is valid, in seconds since 1970.
+    /// From when and until when it is valid, in seconds since 1970.
+    pub since: i64,
     pub until: i64,
+}
+
+impl Validity {
+    /// In seconds.
+    pub fn lifetime(&self) -> i64 {
+        self.until - self.since
+    }
 }
 
 /// Whom a certificate names.
@@ -238,7 +246,8 @@ impl Certificate {
             [0, rest @ ..] if !rest.is_empty() => rest,
             all => all,
         };
-        Validity { serial: digits.iter().map(|byte| format!("{byte:02X}")).collect(), until: self.not_after as i64 }
+        let serial = digits.iter().map(|byte| format!("{byte:02X}")).collect();
+        Validity { serial, since: self.not_before as i64, until: self.not_after as i64 }
     }
 
     pub fn names(&self) -> Names {

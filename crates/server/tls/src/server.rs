@@ -13,7 +13,9 @@ use crate::accept::ServerConfig;
 use crate::certificate::{self, Validity};
 use crate::choice::{Choice, Wishes, choose};
 use crate::identity::{self, Place};
+use crate::reason::Error;
 use crate::resumption::Sessions;
+use crate::session::Session;
 use crate::trust::{Authorities, Proof, ServerCheck, client_check};
 
 /// The directives that are files and lists.
@@ -99,6 +101,23 @@ impl Credentials {
         let calls = calling_config(&choice, Some(calling.unwrap_or(own)), Some(authorities))?;
         Ok(Credentials { clients, servers, calls, validity, warnings })
     }
+
+    /// A handshake in memory between two servers that both have these credentials. `is_mutual`: the one that is called
+    /// requires a certificate, as on the cluster bus.
+    pub fn call_itself(&self, is_mutual: bool) -> Result<(), Error> {
+        shake_hands(self.calls.clone(), self.servers.as_ref().filter(|_| is_mutual).unwrap_or(&self.clients))
+    }
+}
+
+fn shake_hands(calling: Arc<ClientConfig>, called: &Arc<ServerConfig>) -> Result<(), Error> {
+    let (mut sender, mut receiver) = (Session::client(calling, None)?, Session::server(called.clone()));
+    while sender.has_unsent() {
+        let mut records = Vec::new();
+        while sender.has_unsent() && sender.send(&mut records).is_ok() {}
+        receiver.take(&records, &mut Vec::new())?;
+        std::mem::swap(&mut sender, &mut receiver);
+    }
+    Ok(())
 }
 
 fn validity(identity: &Arc<CertifiedKey>) -> Option<Validity> {

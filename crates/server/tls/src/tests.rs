@@ -307,3 +307,15 @@ fn a_file_of_trusted_certificates_is_refused_with_the_remedy() {
     let text = b"-----BEGIN TRUSTED CERTIFICATE-----\nAAAA\n-----END TRUSTED CERTIFICATE-----\n";
     assert!(crate::files::certificates(text).unwrap_err().contains("openssl x509"));
 }
+
+#[test]
+fn a_certificate_for_servers_only_fails_where_the_caller_must_show_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let sample = sample(&directory, "server-only");
+    let settings = Settings { ca_file: Some(sample.ca_file.clone()), ..owner(&sample) };
+    let call = |proof, is_mutual| Credentials::read(&settings, proof, true).unwrap().call_itself(is_mutual);
+    assert_eq!(call(Proof::None, false), Ok(()));
+    for (proof, is_mutual) in [(Proof::None, true), (Proof::Optional, false), (Proof::Required, false)] {
+        assert!(call(proof, is_mutual).unwrap_err().to_string().contains("extended key usage"));
+    }
+}

@@ -105,7 +105,7 @@ fn combine(router: &Router, pages: &[String]) -> String {
             "uptime_in_days" => Some((uptime / 86_400).to_string()),
             "connected_clients" => Some(router.shared.totals.get(Stat::Clients).to_string()),
             "maxclients" => Some(router.shared.settings.max_clients.to_string()),
-            _ if name.starts_with("tls_") => certificate_field(router, name),
+            _ if name.starts_with("tls_") => router.shared.process.tls_field(name),
             _ => sum(name)
                 .map(|n| n.to_string())
                 .or_else(|| name.strip_suffix("_human").and_then(sum).map(structures::number::human_bytes)),
@@ -119,18 +119,6 @@ fn combine(router: &Router, pages: &[String]) -> String {
         }
     }
     out
-}
-
-/// Clients see the proxy's certificates, not the servers'.
-fn certificate_field(router: &Router, name: &str) -> Option<String> {
-    let (which, field) = name.strip_prefix("tls_")?.split_once("_cert_")?;
-    let index = ["server", "client", "ca"].iter().position(|known| *known == which)?;
-    let (serial, seconds) = router.shared.process.certificates()[index].take().unwrap_or(("none".to_owned(), 0));
-    match field {
-        "serial" => Some(serial),
-        "expires_in_seconds" => Some(seconds.to_string()),
-        _ => None,
-    }
 }
 
 fn keyspace(pages: &[Fields], out: &mut String) {

@@ -149,10 +149,9 @@ impl Process for Threads {
         std::process::id()
     }
 
-    fn certificates(&self) -> [Option<(String, i64)>; 3] {
-        let now = runtime::clock::unix_ms() / 1000;
-        let lifetimes = crate::server::tls::keys().lifetimes();
-        lifetimes.map(|lifetime| lifetime.map(|(serial, until)| (serial, (until - now).max(0))))
+    fn tls_field(&self, name: &str) -> Option<String> {
+        let fields = crate::server::tls::keys().report().fields(runtime::clock::unix_ms() / 1000);
+        fields.into_iter().find_map(|(field, value)| (field == name).then_some(value))
     }
 }
 

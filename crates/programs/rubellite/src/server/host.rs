@@ -11,8 +11,7 @@ use engine::Clock;
 use keyspace::{Db, Heap};
 use platform::background::Parallelism;
 use platform::process::{CpuFacts, Crash, Ended, MemoryFacts, ProcessFacts, StandIn};
-use platform::sockets::{Order, Sent};
-use platform::sockets::{PeerReply, PeerRequest};
+use platform::sockets::{Certificates, Order, PeerReply, PeerRequest, Sent};
 use platform::{Background, LogLevel, Process, Sockets};
 use runtime::background::Lane;
 use runtime::crew::Crew;
@@ -309,8 +308,8 @@ impl Sockets for ProcessHost {
         runtime::stream::unread(socket)
     }
 
-    fn certificates(&self) -> [Option<(String, i64)>; 3] {
-        keys().lifetimes()
+    fn certificates(&self) -> Certificates {
+        keys().report()
     }
 
     fn is_name_unconfirmed(&self, host: &str) -> bool {

@@ -8,6 +8,8 @@
 //!
 //! Whoever begins a connection takes the credentials of that moment; those that stand keep theirs. So an exchange ends no
 //! connection. There is one set for a process, as there is one configuration.
+//!
+//! Open links would hide new credentials that other nodes reject, until a node restarts. So those never replace working ones.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -19,11 +21,13 @@ use std::time::{Duration, Instant};
 use config::directives::tls::AuthClients;
 use config::{Config, Reason, reason};
 use parking_lot::{Condvar, Mutex};
+use platform::sockets::Certificates;
 use runtime::{clock, log};
 use tls::{Caller, Credentials, Current, Lifetimes, Proof, ServerConfig, Settings, Validity};
 
-/// How often certificates are looked at that will expire, and how long before their end the log begins to say so.
+/// The longest time between two checks for expiry.
 const LOOK: Duration = Duration::from_secs(3600);
+/// The log warns in the last tenth of a certificate's lifetime, but for no longer than this.
 const WARNING_DAYS: i64 = 30;
 const DAY: i64 = 86_400;
 
@@ -37,6 +41,8 @@ pub struct Keys {
     links: Current<Caller>,
     bus: Current<Caller>,
     lifetimes: Current<Lifetimes>,
+    /// Why the changed files were not loaded.
+    reload_error: Current<String>,
     present: Mutex<Option<Present>>,
     changed: Condvar,
 }
@@ -44,6 +50,7 @@ pub struct Keys {
 /// What the credentials were made of.
 struct Present {
     wanted: Wanted,
+    credentials: Credentials,
     files: Vec<State>,
     /// When the files were looked at.
     looked: Instant,
@@ -58,6 +65,8 @@ struct Wanted {
     proof: Proof,
     replication: bool,
     cluster: bool,
+    /// Other nodes verify these certificates.
+    has_peers: bool,
     reload: Duration,
 }
 
@@ -103,7 +112,9 @@ impl Wanted {
             AuthClients::Optional => Proof::Optional,
         };
         let reload = Duration::from_secs(u64::from(tls.auto_reload_interval));
-        Some(Wanted { settings, proof, replication: tls.replication, cluster: tls.cluster, reload })
+        // A proxy uses the credentials for replication to reach its servers, which never call it.
+        let has_peers = tls.cluster || tls.replication && !config.proxy.upstream_tls;
+        Some(Wanted { settings, proof, replication: tls.replication, cluster: tls.cluster, has_peers, reload })
     }
 
     /// The state of all files, those in the folder of authorities included.
@@ -121,8 +132,36 @@ impl Wanted {
         paths.into_iter().filter_map(state).collect()
     }
 
-    fn read(&self) -> Result<Credentials, String> {
-        Credentials::read(&self.settings, self.proof, self.replication || self.cluster)
+    /// The credentials that are to replace the `present` ones. The error is one line, whatever a path or a subject contains.
+    fn read(&self, present: Option<&Present>) -> Result<Credentials, String> {
+        let read = Credentials::read(&self.settings, self.proof, self.replication || self.cluster);
+        let mut credentials = read.map_err(|why| why.replace(char::is_control, " "))?;
+        match self.rejection(&credentials) {
+            Some(why) if present.is_some_and(Present::is_accepted) => return Err(why),
+            // The present ones are no better, or the other nodes trust other CAs than this one.
+            why => credentials.warnings.extend(why),
+        }
+        credentials.warnings.iter().for_each(log::warning);
+        Ok(credentials)
+    }
+
+    /// Why a node with the same files would reject these credentials.
+    fn rejection(&self, credentials: &Credentials) -> Option<String> {
+        let error = self.has_peers.then(|| credentials.call_itself(self.cluster))?.err()?;
+        Some(format!("A node with the same CA would reject {}, and report: {error}", self.certificates()))
+    }
+
+    /// Names the files of its own certificates.
+    fn certificates(&self) -> String {
+        let files = [&self.settings.cert_file, &self.settings.client_cert_file].into_iter().flatten();
+        let files = Vec::from_iter(files.map(|path| path.display().to_string().replace(char::is_control, " ")));
+        format!("the certificate {}", files.join(" or "))
+    }
+}
+
+impl Present {
+    fn is_accepted(&self) -> bool {
+        self.wanted.has_peers && self.wanted.rejection(&self.credentials).is_none()
     }
 }
 
@@ -136,17 +175,15 @@ impl Keys {
             return Ok(());
         };
         let files = wanted.files();
-        let credentials = wanted.read().map_err(|why| {
+        let credentials = wanted.read(present.as_ref()).map_err(|why| {
             log::warning(&why);
-            // A reply is one line, whatever a path or a certificate's subject contains.
-            Reason::new(format!("{} {}", reason::CANNOT_SET_TLS, why.replace(char::is_control, " ")))
+            Reason::new(format!("{} {why}", reason::CANNOT_SET_TLS))
         })?;
-        credentials.warnings.iter().for_each(log::warning);
         self.take(Some(&credentials), wanted.replication, wanted.cluster);
         if present.is_none() {
             self.watch();
         }
-        *present = Some(Present { wanted, files, looked: Instant::now(), told: None });
+        *present = Some(Present { wanted, credentials, files, looked: Instant::now(), told: None });
         self.changed.notify_all();
         Ok(())
     }
@@ -164,6 +201,7 @@ impl Keys {
         self.links.set(caller.clone().filter(|_| replication));
         self.bus.set(caller.filter(|_| cluster));
         self.lifetimes.set(credentials.map(|c| Arc::new(c.validity.clone())));
+        self.reload_error.set(None);
     }
 
     /// How this process is called by itself.
@@ -181,11 +219,15 @@ impl Keys {
         self.bus.get()
     }
 
-    /// How long the certificates are valid: ours, the one that we show where we call, and the first of the authorities.
-    pub fn lifetimes(&self) -> [Option<(String, i64)>; 3] {
-        let Some(lifetimes) = self.lifetimes.get() else { return Default::default() };
-        let Lifetimes { server, client, authority } = &*lifetimes;
-        [server, client, authority].map(|one| one.as_ref().map(|Validity { serial, until }| (serial.clone(), *until)))
+    /// For `INFO`.
+    pub fn report(&self) -> Certificates {
+        let in_use = self.lifetimes().map(|it| it.map(|it| (it.serial, it.since..it.until)));
+        Certificates { in_use, reload_error: self.reload_error.get().as_deref().cloned() }
+    }
+
+    fn lifetimes(&self) -> [Option<Validity>; 3] {
+        let Lifetimes { server, client, authority } = self.lifetimes.get().as_deref().cloned().unwrap_or_default();
+        [server, client, authority]
     }
 
     /// Starts the thread that looks at files and at the calendar, once.
@@ -204,7 +246,8 @@ impl Keys {
     fn look_after(&self) {
         let mut present = self.present.lock();
         loop {
-            let mut pause = LOOK;
+            let shortest = self.lifetimes().iter().flatten().map(Validity::lifetime).min().unwrap_or(i64::MAX);
+            let mut pause = LOOK.min(Duration::from_secs((shortest / 100).max(1) as u64));
             if let Some(now) = &mut *present {
                 if now.told.is_none_or(|told| told.elapsed().as_secs() as i64 >= DAY)
                     && self.tell_of_the_end(&now.wanted)
@@ -230,16 +273,21 @@ impl Keys {
         let files = present.wanted.files();
         if files == present.files {
             log::debug("TLS reload skipped: materials unchanged");
-            return;
+            return self.reload_error.set(None);
         }
-        log::notice("TLS materials changed, reloading in background");
-        match present.wanted.read() {
+        let last_error = self.reload_error.get();
+        if last_error.is_none() {
+            log::notice("TLS materials changed, reloading in background");
+        }
+        match present.wanted.read(Some(present)) {
             Ok(credentials) => {
                 self.take(Some(&credentials), present.wanted.replication, present.wanted.cluster);
-                (present.files, present.told) = (files, None);
+                (present.credentials, present.files, present.told) = (credentials, files, None);
                 log::notice("TLS materials reloaded successfully");
             }
+            Err(why) if last_error.as_deref() == Some(&why) => {}
             Err(why) => {
+                self.reload_error.set(Some(Arc::new(why.clone())));
                 log::warning(why);
                 log::warning("Background TLS reload failed");
             }
@@ -253,18 +301,44 @@ impl Keys {
         let authority = if s.ca_file.is_some() { &s.ca_file } else { &s.ca_folder };
         let names = [shown(&s.cert_file), shown(&s.client_cert_file), shown(authority)];
         let mut has_told = false;
-        for (name, lifetime) in names.into_iter().zip(self.lifetimes()) {
-            let Some((serial, until)) = lifetime else { continue };
-            let left = until - clock::unix_ms() / 1000;
-            let when = match left / DAY {
-                _ if left <= 0 => "has expired".to_owned(),
-                0 => "expires within a day".to_owned(),
-                days if days < WARNING_DAYS => format!("expires in {days} days"),
-                _ => continue,
-            };
+        for (name, validity) in names.into_iter().zip(self.lifetimes()) {
+            let Some(validity) = validity else { continue };
+            let Some(when) = expiry(&validity, clock::unix_ms() / 1000) else { continue };
             has_told = true;
-            log::warning(format!("A certificate {when}: {name} (serial number {serial})"));
+            log::warning(format!("A certificate {when}: {name} (serial number {})", validity.serial));
         }
         has_told
+    }
+}
+
+/// What the log says of a certificate that is near its end, or beyond it.
+fn expiry(validity: &Validity, now: i64) -> Option<String> {
+    match validity.until - now {
+        ..=0 => Some("has expired".to_owned()),
+        left if left >= (validity.lifetime() / 10).min(WARNING_DAYS * DAY) => None,
+        1..DAY => Some("expires within a day".to_owned()),
+        left => Some(format!("expires in {} days", left / DAY)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_log_warns_in_the_last_tenth_of_a_lifetime() {
+        for (lifetime, left, expect) in [
+            (6 * DAY, 6 * DAY, None),
+            (6 * DAY, DAY / 2, Some("expires within a day")),
+            (3600, 400, None),
+            (3600, 0, Some("has expired")),
+            (90 * DAY, 10 * DAY, None),
+            (90 * DAY, 8 * DAY, Some("expires in 8 days")),
+            (3650 * DAY, 31 * DAY, None),
+            (3650 * DAY, 29 * DAY, Some("expires in 29 days")),
+        ] {
+            let validity = Validity { until: lifetime, ..Validity::default() };
+            assert_eq!(expiry(&validity, lifetime - left).as_deref(), expect, "{left} of {lifetime}");
+        }
     }
 }

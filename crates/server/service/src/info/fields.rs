@@ -50,6 +50,9 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
     ("tls", &[
         ("tls_<which>_cert_serial", "Serial number of the `server`, `client` or `ca` certificate, or `none`."),
         ("tls_<which>_cert_expires_in_seconds", "Seconds until that certificate expires."),
+        ("tls_<which>_cert_lifetime_seconds", "Seconds from its beginning to its expiry."),
+        ("tls_last_reload_status", "`err` while `tls-auto-reload-interval` finds changed files that it cannot use, otherwise `ok`."),
+        ("tls_last_reload_error", "The file and the reason, or empty."),
     ]),
     ("clients", &[
         ("connected_clients", "Connected clients, excluding replicas."),

@@ -97,6 +97,7 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("lazyfree_pending_objects", "lazyfree_pending_objects", Gauge, Same, "Values waiting to be freed."),
     ("allocator_allocated", "allocator_allocated_bytes", Gauge, Same, "Bytes allocated by the allocator."),
     ("allocator_resident", "allocator_resident_bytes", Gauge, Same, "Bytes resident in the allocator."),
+    ("tls_last_reload_status", "tls_last_reload_status", Gauge, Ok, "0 while changed TLS files cannot be used."),
     ("loading", "loading_dump_file", Gauge, Same, "Whether the dataset is loading."),
     ("rdb_changes_since_last_save", "rdb_changes_since_last_save", Gauge, Same, "Changes since the last snapshot."),
     ("rdb_bgsave_in_progress", "rdb_bgsave_in_progress", Gauge, Same, "Whether a snapshot is being written."),
@@ -334,8 +335,15 @@ const SELF: [&str; 6] = ["role", "redis_version", "rubellite_version", "redis_mo
 const UP_HELP: &str = "Always 1 while the server responds.";
 const INSTANCE_HELP: &str = "Always 1; the labels describe the server.";
 const SITE_HELP: &str = "Always 1 on an active-active site; the label is its name.";
-const CERTIFICATE: &str = "tls_certificate_expires_in_seconds";
-const CERTIFICATE_HELP: &str = "Seconds until a TLS certificate expires.";
+/// The end of a certificate's `INFO` field, its metric, and its help.
+const CERTIFICATE: [(&str, &str, &str); 2] = [
+    ("expires_in_seconds", "tls_certificate_expires_in_seconds", "Seconds until a TLS certificate expires."),
+    (
+        "lifetime_seconds",
+        "tls_certificate_lifetime_seconds",
+        "Seconds from a TLS certificate's beginning to its expiry.",
+    ),
+];
 
 const IMPAIRED: &str = "durability_impaired";
 const IMPAIRED_HELP: &str = "1 for each impaired server: this one (no replica label), or a replica of this primary.";
@@ -359,7 +367,7 @@ pub fn all() -> Vec<Metric> {
     for (_, label, parts) in FAMILIES {
         all.extend(parts.iter().map(|(_, name, kind, _, help)| metric(name, *kind, std::slice::from_ref(label), help)));
     }
-    all.push(metric(CERTIFICATE, Gauge, &["certificate"], CERTIFICATE_HELP));
+    all.extend(CERTIFICATE.map(|(_, name, help)| metric(name, Gauge, &["certificate"], help)));
     all
 }
 
@@ -445,7 +453,7 @@ fn render(info: &str, open: bool) -> String {
             }
         }
     }
-    certificates(&mut page, &known);
+    CERTIFICATE.into_iter().for_each(|metric| certificates(&mut page, &known, metric));
     if open {
         page.text.push_str("# EOF\n");
     }
@@ -464,17 +472,17 @@ fn number(text: &str) -> Option<f64> {
 }
 
 /// Only those in use: INFO says 0 seconds for the others, which an alarm would take for expired.
-fn certificates(page: &mut Page, known: &BTreeMap<&str, &str>) {
+fn certificates(page: &mut Page, known: &BTreeMap<&str, &str>, (suffix, metric, help): (&str, &str, &str)) {
     let in_use = ["server", "client", "ca"].into_iter().filter_map(|which| {
         let field = |name: &str| known.get(format!("tls_{which}_cert_{name}").as_str()).copied();
         field("serial").filter(|serial| *serial != "none")?;
-        Some((which, field("expires_in_seconds")?))
+        Some((which, field(suffix)?))
     });
     for (at, (which, seconds)) in in_use.enumerate() {
         if at == 0 {
-            page.head(CERTIFICATE, Gauge, CERTIFICATE_HELP);
+            page.head(metric, Gauge, help);
         }
-        page.line(CERTIFICATE, &label("certificate", which), seconds);
+        page.line(metric, &label("certificate", which), seconds);
     }
 }
 
@@ -518,6 +526,7 @@ mod tests {
         slave0:ip=127.0.0.1,port=7001,state=online,offset=99,lag=1,type=replica\r\ncluster_state:fail\r\n\
         master0:name=a,status=ok,status=odown,address=127.0.0.1:1,slaves=2,sentinels=3\r\nmaster_commands_missed:slaves=1\r\n\
         tls_server_cert_serial:0A\r\ntls_server_cert_expires_in_seconds:60\r\n\
+        tls_server_cert_lifetime_seconds:600\r\ntls_last_reload_status:err\r\n\
         tls_client_cert_serial:none\r\ntls_client_cert_expires_in_seconds:0\r\n";
 
     #[test]
@@ -537,6 +546,8 @@ mod tests {
             "redis_cluster_state 0",
             "redis_sentinel_master_status{master_name=\"a,status=ok\"} 0",
             "redis_tls_certificate_expires_in_seconds{certificate=\"server\"} 60",
+            "redis_tls_certificate_lifetime_seconds{certificate=\"server\"} 600",
+            "redis_tls_last_reload_status 0",
         ] {
             assert!(page.lines().any(|found| found == line), "{line} is missing in\n{page}");
         }

@@ -65,6 +65,46 @@ fn certificates_are_exchanged_under_open_connections() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn certificates_that_other_nodes_would_reject_do_not_replace_working_ones() {
+    e2e::rubellite_only!("the check of new certificates");
+    // Only the cluster bus asks for this certificate.
+    let (server, _) = server(&["--tls-cluster", "yes", "--tls-auth-clients", "no"]);
+    let put = |name: &str| {
+        let parts = ["crt", "key"].map(|kind| std::fs::read(certificate(&format!("{name}.{kind}"))).unwrap());
+        std::fs::write(server.file("next.pem"), parts.concat()).unwrap();
+        std::fs::rename(server.file("next.pem"), server.file("own.pem")).unwrap();
+    };
+    let set = "CONFIG SET tls-client-cert-file own.pem tls-client-key-file own.pem";
+    put("client");
+    server.connect().expect(&format!("{set} tls-auto-reload-interval 1"), "OK");
+    let serial = server.info("tls_client_cert_serial");
+    put("foreign");
+    server.wait_for_log("TLS materials changed");
+    let reply = server.run("CONFIG SET tls-session-cache-size 7").to_string();
+    assert!(reply.contains("would reject the certificate"), "{reply}");
+    server.wait_for_log("Background TLS reload failed");
+    assert_eq!([server.info("tls_last_reload_status"), server.info("tls_client_cert_serial")], ["err", &serial]);
+    assert!(server.info("tls_last_reload_error").contains("own.pem"));
+    put("renewed");
+    server.wait_for_log("TLS materials reloaded successfully");
+    assert_eq!(server.info("tls_last_reload_status"), "ok");
+    assert_ne!(server.info("tls_client_cert_serial"), serial);
+    // From 2020 to 2120.
+    assert_eq!(server.info("tls_client_cert_lifetime_seconds"), (36_524 * 86_400_i64).to_string());
+}
+
+#[test]
+fn a_start_with_a_rejected_certificate_warns_and_any_other_may_replace_it() {
+    e2e::rubellite_only!("the check of new certificates");
+    let [certificate, key] = ["expired.crt", "expired.key"].map(text);
+    let (server, _) = server(&["--tls-replication", "yes", "--tls-cert-file", &certificate, "--tls-key-file", &key]);
+    server.wait_for_log("would reject the certificate");
+    let [certificate, key] = ["foreign.crt", "foreign.key"].map(text);
+    server.connect().expect(&format!("CONFIG SET tls-cert-file '{certificate}' tls-key-file '{key}'"), "OK");
+}
+
+#[test]
 fn a_replica_follows_over_tls() {
     let (primary, port) = server(&["--tls-replication", "yes"]);
     let (replica, _) = server(&["--tls-replication", "yes"]);
