@@ -9,15 +9,17 @@ use node::life::shutdown::Wish;
 use node::run::admission::login;
 use node::run::call::{Call, Done};
 use node::server::Server;
+use persistence::aof::Trouble;
 use resp::error::server::{NO_RESTART, cannot_restart};
 use resp::reply::Reply;
 
 const UNSAVED: &str =
     "the data are neither saved nor replicated. Turn on the AOF or save points, or use SHUTDOWN RESTART SAVE";
 const UNSOUND_AOF: &str = "the AOF lacks some of the data. See INFO persistence";
+const DELETED_AOF: &str = "a file of the AOF has been deleted. Run BGREWRITEAOF, and let it finish";
 
-/// Runs `rubellite server --check` for a server in this state, and waits for it. The program attaches this.
-pub struct Checker(pub Arc<dyn Fn(&Control) -> Report + Send + Sync>);
+/// Runs `rubellite server --check` for this server, and waits for it. The program attaches this.
+pub struct Checker(pub Arc<dyn Fn() -> Report + Send + Sync>);
 
 impl Feature for Checker {
     fn on_event(&self, _: &Handle<'_>, _: Event<'_>) {}
@@ -49,10 +51,20 @@ pub(crate) fn check(call: &mut Call<'_, '_>, answer: impl FnOnce(Report, &mut Re
     login::check_admin(server, &control, call.client)?;
     let checker = server.features.get::<Checker>().ok_or(NO_RESTART)?.0.clone();
     call.run_task(|task| async move {
-        let report = task.task().compute(true, move || checker(&control)).await;
+        let report = task.task().compute(true, move || checker()).await;
         let mut reply = task.task().reply();
         answer(report, &mut reply).map(|()| reply)
     })
+}
+
+/// Fails if a start would miss a file of the AOF. It waits for the disk.
+pub fn check_files(server: &Server) -> Result<(), &'static str> {
+    let (aof, control) = (&server.persistence.aof, server.control.load());
+    if control.loading {
+        return Ok(());
+    }
+    aof.check_files();
+    if aof.trouble(&control.config) == Some(Trouble::Gone) { Err(DELETED_AOF) } else { Ok(()) }
 }
 
 /// Why data would be lost if the server restarted now.
@@ -77,7 +89,7 @@ pub(crate) fn secure_data(server: &Server, control: &Control, wish: Wish) -> Res
     let (aof, _blocking) =
         (&server.persistence.aof, platform::event_loop::exempt(platform::event_loop::Exemption::Exit));
     if aof.is_on() && !control.loading {
-        aof.check_files();
+        check_files(server)?;
         // `data_at_risk` sees a failure.
         let _ = aof.flush(server.journal.end().0, &control.config).and_then(|()| aof.sync());
     }

@@ -51,6 +51,7 @@ pub struct Credentials {
     pub validity: Lifetimes,
     /// What was asked for and is not there, as lines for the log.
     pub warnings: Vec<String>,
+    authorities: Arc<Authorities>,
 }
 
 /// How long certificates are valid.
@@ -98,14 +99,26 @@ impl Credentials {
         let clients = accepting(settings, &choice, &own, &authorities, proof)?;
         let servers = links.then(|| accepting(settings, &choice, &own, &authorities, Proof::Required)).transpose()?;
         let warnings = [&choice.warnings[..], &authorities.warnings].concat();
-        let calls = calling_config(&choice, Some(calling.unwrap_or(own)), Some(authorities))?;
-        Ok(Credentials { clients, servers, calls, validity, warnings })
+        let calls = calling_config(&choice, Some(calling.unwrap_or(own)), Some(authorities.clone()))?;
+        Ok(Credentials { clients, servers, calls, validity, warnings, authorities })
     }
 
     /// A handshake in memory between two servers that both have these credentials. `is_mutual`: the one that is called
     /// requires a certificate, as on the cluster bus.
     pub fn call_itself(&self, is_mutual: bool) -> Result<(), Error> {
         shake_hands(self.calls.clone(), self.servers.as_ref().filter(|_| is_mutual).unwrap_or(&self.clients))
+    }
+
+    /// The same with a caller that trusts these [`Credentials::authorities`] instead.
+    pub fn call_itself_trusting(&self, authorities: &[Vec<u8>]) -> Result<(), Error> {
+        let (mut calling, authorities) = ((*self.calls).clone(), Some(Arc::new(Authorities::of_der(authorities))));
+        calling.dangerous().set_certificate_verifier(Arc::new(ServerCheck { authorities }));
+        shake_hands(Arc::new(calling), &self.clients)
+    }
+
+    /// The trusted certificates, in DER.
+    pub fn authorities(&self) -> Vec<Vec<u8>> {
+        self.authorities.to_der()
     }
 }
 

@@ -84,6 +84,15 @@ impl Authorities {
         Self::read(Some(&path), None)
     }
 
+    pub(crate) fn to_der(&self) -> Vec<Vec<u8>> {
+        self.certificates.iter().map(|certificate| certificate.der.to_vec()).collect()
+    }
+
+    pub(crate) fn of_der(all: &[Vec<u8>]) -> Self {
+        let certificates = all.iter().filter_map(|der| Certificate::parse(der).ok()).collect();
+        Authorities { certificates, warnings: Vec::new() }
+    }
+
     /// The certificate that expires first.
     pub fn first_to_end(&self) -> Option<Validity> {
         self.certificates.iter().min_by_key(|certificate| certificate.not_after).map(Certificate::validity)

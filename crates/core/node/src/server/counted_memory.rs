@@ -45,7 +45,7 @@ fn empty_server(server: &Server) -> u64 {
 }
 
 /// What counts apart from clients.
-fn stored(server: &Server) -> u64 {
+pub fn stored(server: &Server) -> u64 {
     let tombstones = server.features.shadows.as_ref().map_or(0, |owner| owner.tombstone_bytes());
     base(server)
         + server.engine.ledger.bytes(Account::Keyspace).saturating_sub(tombstones)

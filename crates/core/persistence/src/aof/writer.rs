@@ -19,9 +19,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use ::aof::Names;
 use ::aof::annotation::Annotation;
 use ::aof::manifest::Manifest;
-use ::aof::{File, Names};
 use bytes::Bytes;
 use config::Config;
 use journal::{Chunk, History, Hold, Journal, ReplOffset};
@@ -678,10 +678,14 @@ impl Writer {
 
     // --- what a start would find
 
-    /// Whether what is written has no name any more, so that no start would find it.
+    /// Whether a file that a start needs has been deleted. Before the first base, that is only the growing increment.
     pub(super) fn is_gone(&self, disk: &dyn Disk) -> bool {
-        let is_there = |file: &File| disk.len(&self.dir.join(disk::path(&file.name))).is_some();
-        self.manifest.increments().last().is_some_and(|file| !is_there(file))
+        let is_gone = |name: &[u8]| disk.len(&self.dir.join(disk::path(name))).is_none();
+        let mut files = self.manifest.base().into_iter().chain(self.manifest.increments());
+        match self.first_base {
+            true => self.manifest.increments().last().is_some_and(|file| is_gone(&file.name)),
+            false => is_gone(&self.names.manifest()) || files.any(|file| is_gone(&file.name)),
+        }
     }
 
     /// It is not wanted: its increment goes, which no manifest names.

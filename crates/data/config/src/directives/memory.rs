@@ -25,6 +25,12 @@ choice! {
 }
 
 impl MaxmemoryPolicy {
+    /// Whether only keys that expire are evicted.
+    pub fn is_volatile(self) -> bool {
+        use MaxmemoryPolicy as P;
+        matches!(self, P::VolatileLru | P::VolatileLfu | P::VolatileLrm | P::VolatileRandom | P::VolatileTtl)
+    }
+
     /// Whether the time of the last access decides.
     pub fn is_lru(self) -> bool {
         matches!(self, MaxmemoryPolicy::VolatileLru | MaxmemoryPolicy::AllkeysLru)

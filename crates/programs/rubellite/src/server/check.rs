@@ -1,10 +1,7 @@
 //! `rubellite server --check`: the steps of a start up to the loading of data, on a disk that discards writes.
 
-use std::ffi::OsStr;
 use std::net::IpAddr;
-use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -16,13 +13,13 @@ use runtime::{Reactor, entropy, errno, log};
 use service::drive::assemble::{self, Parts};
 use service::restart::Report;
 
-use super::checker::{self, Running};
 use super::dry_disk::DryDisk;
 use super::host::{self, ProcessHost, SystemClock, VERSION};
 use super::listeners::{self, Port};
 use super::load::{self, Purpose, Refusal, Texts};
+use super::running::Running;
 use super::settings::{self, Outside};
-use super::{archive, traces};
+use super::{archive, checker, traces};
 
 const DETAILS: &str = "Run the server's command with --check for details";
 
@@ -51,7 +48,7 @@ pub fn take_flag(arguments: &mut Vec<Vec<u8>>) -> bool {
 }
 
 pub fn main(name: &str, line: &CommandLine, mode: Mode) -> ExitCode {
-    let running = Running::read();
+    let running = checker::running();
     let failure = check(name, line, mode, running.as_ref()).err();
     match (&failure, running) {
         (Some(failure), None) => eprintln!("{}", failure.message),
@@ -72,12 +69,9 @@ fn check(name: &str, line: &CommandLine, mode: Mode, running: Option<&Running>) 
     if mode == Mode::Sentinel {
         return Err(format!("{} is not available for a Sentinel", checker::FLAG).into());
     }
-    let is_pipe = |file: &[u8]| Path::new(OsStr::from_bytes(file)).metadata().is_ok_and(|it| !it.is_file());
-    if running.is_some() && (line.stdin || line.file.as_deref().is_some_and(is_pipe)) {
-        return Err("its configuration is not in a regular file, and cannot be read again".to_owned().into());
-    }
+    let purpose = if running.is_some() { Purpose::Restart } else { Purpose::Check };
     let Texts { loaded, registry, users: declared, .. } =
-        load::load(name, line, mode, Purpose::Check).map_err(|refusal| match &refusal {
+        load::load(name, line, mode, purpose).map_err(|refusal| match &refusal {
             Refusal::File(why) => why.clone().into(),
             Refusal::Line(error) => Failure {
                 is_in_files: error.line.is_some() && error.place != Place::Arguments,
@@ -109,7 +103,7 @@ fn check(name: &str, line: &CommandLine, mode: Mode, running: Option<&Running>) 
         |name: &'static str| move |message| Failure { message, ..format!("{name} is invalid. {DETAILS}").into() };
     config.archive.url.as_deref().map(archive::open).transpose().map_err(hide("archive-url"))?;
     traces::collector(config).map_err(hide("otlp-endpoint"))?;
-    running.map_or(Ok(()), |running| running.compare(config))?;
+    running.map_or(Ok(()), |running| running.compare(&server))?;
     Ok(check_listeners(config, running)?)
 }
 
@@ -160,7 +154,11 @@ fn summarize_line(LineError { place, line, reason }: &LineError) -> String {
     let text = String::from_utf8_lossy(text).to_lowercase();
     let (name, values) = text.split_once(char::is_whitespace).unwrap_or((&text, ""));
     let name = name.trim_matches(['"', '\'']);
-    let is_secret = name == "user" || directives::find(name.as_bytes()).is_some_and(|it| it.flags.sensitive);
+    let directive = directives::find(name.as_bytes());
+    let is_secret = name == "user" || directive.is_some_and(|it| it.flags.sensitive);
+    // An unknown word may be a password.
+    let is_known = directive.is_some() || ["user", "include", "rename-command"].contains(&name);
+    let place = if is_known { format!("{place} ({name})") } else { place };
     let lower = reason.as_str().to_lowercase();
     let is_quoted = values.split(|c: char| !c.is_alphanumeric()).any(|word| word.len() > 3 && lower.contains(word));
     if is_secret || is_quoted { format!("{place} is invalid. {DETAILS}") } else { format!("{place}: {reason}") }
@@ -172,7 +170,9 @@ fn summarize(message: &str, config: &Config) -> String {
         return message.to_owned();
     }
     let what = match () {
-        () if message.starts_with(&log_text::acl::aborting("")) => "the ACL file is missing or invalid",
+        () if message.starts_with(&log_text::acl::aborting("")) => {
+            "the ACL file that aclfile names is missing or invalid"
+        }
         () if config.cluster.enabled => "the users, the cluster's settings or its state file are invalid",
         () => "the users are invalid",
     };

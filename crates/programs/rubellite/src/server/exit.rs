@@ -6,9 +6,9 @@ use node::server::Server;
 use runtime::{again, log, signals};
 use service::shutdown;
 
-use super::archive;
 use super::settings::Outside;
 use super::thread::IoPool;
+use super::{archive, checker};
 
 /// What the process keeps until its data are on the disk.
 pub struct Remains {
@@ -35,6 +35,7 @@ pub fn finish(server: &Server, outside: &Outside, remains: Remains) -> u8 {
     }
     remains.http_ports.into_iter().flatten().for_each(Port::close);
     in_use::WORKING.release();
+    checker::close();
     log::finish();
     drop(remains.connections);
     // A signal may have come after the control thread had ended.

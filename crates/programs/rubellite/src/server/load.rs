@@ -22,6 +22,8 @@ pub(super) enum Purpose {
     Start,
     /// No file is created or changed.
     Check,
+    /// The same for a running server, whose start has used up whatever came from a pipe.
+    Restart,
 }
 
 pub(super) enum Refusal {
@@ -57,6 +59,39 @@ impl Surroundings for Files {
     }
 }
 
+/// The same, unless the purpose rules out a file that the configuration includes.
+struct FilesFor {
+    purpose: Purpose,
+    refusal: Result<(), Refusal>,
+}
+
+impl Surroundings for FilesFor {
+    fn include(&mut self, path: &[u8]) -> Result<Vec<Included>, Reason> {
+        let files = source::glob(Path::new(OsStr::from_bytes(path))).unwrap_or_default();
+        let Err(refusal) = files.iter().try_for_each(|file| self.purpose.check_input(file)) else {
+            return Files.include(path);
+        };
+        self.refusal = Err(refusal);
+        Ok(Vec::new())
+    }
+
+    fn enter(&mut self, path: &[u8]) -> Result<Vec<u8>, Reason> {
+        Files.enter(path)
+    }
+}
+
+impl Purpose {
+    /// `-` is standard input.
+    fn check_input(self, path: &Path) -> Result<(), Refusal> {
+        let is_stream = path.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir()) && path != "/dev/null";
+        if self == Purpose::Restart && (is_stream || path == "-") {
+            let why = "is not in a regular file, and cannot be read again";
+            return Err(Refusal::File(format!("its configuration from {} {why}", path.display())));
+        }
+        Ok(())
+    }
+}
+
 /// What the texts of a configuration say.
 pub(super) struct Texts {
     pub loaded: Loaded,
@@ -78,6 +113,7 @@ pub(super) fn load(name: &str, line: &CommandLine, mode: CommandMode, purpose: P
     let mut warning = None;
     if let Some(path) = &line.file {
         let path = Path::new(OsStr::from_bytes(path));
+        purpose.check_input(path)?;
         let found = if is_sentinel {
             state_file::read(&SystemDisk, path).map(|found| found.map(|found| (found.text, found.warning)))
         } else {
@@ -88,15 +124,21 @@ pub(super) fn load(name: &str, line: &CommandLine, mode: CommandMode, purpose: P
             .map_err(|why| Refusal::File(format!("Fatal error, can't open config file '{}': {why}", path.display())))?;
         file = Some(std::path::absolute(path).unwrap_or_else(|_| path.to_owned()));
     }
+    if line.stdin {
+        purpose.check_input(Path::new("-"))?;
+    }
     let stdin = if line.stdin { source::read_stdin().map_err(|e| Refusal::File(e.to_string()))? } else { Vec::new() };
     let reader = reread::reader(name, line, &text, &stdin);
     let refused = Refusal::Line;
     let read_as = if is_sentinel { Mode::Sentinel } else { Mode::Server };
-    let mut loaded = config::load_all(&line.texts(&text, &stdin), read_as, &mut Files).map_err(refused)?;
+    let mut files = FilesFor { purpose, refusal: Ok(()) };
+    let loaded = config::load_all(&line.texts(&text, &stdin), read_as, &mut files);
+    let mut loaded = files.refusal.and(loaded.map_err(refused))?;
     loaded.started_as(name);
     let whole = |reason| refused(LineError::whole(reason));
     // A file without the directive is rewritten with it, and may be used from elsewhere then.
     loaded.config.general.dir = settings::enter(&loaded.config.general.dir).map_err(whole)?;
+    purpose.check_input(Path::new(OsStr::from_bytes(&loaded.config.security.aclfile)))?;
     let check_log = if purpose == Purpose::Start { settings::check_log } else { settings::check_log_creatable };
     check_log(&loaded.config).map_err(whole)?;
     if loaded.config.proxy != Default::default() && loaded.config.cluster.name.is_none() {

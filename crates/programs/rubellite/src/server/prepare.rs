@@ -87,7 +87,7 @@ pub(super) fn prepare(name: &str, texts: Texts, own: usize) -> Result<Prepared, 
         let watch = SentinelHost::new(&*server.disk, &*server.host, machine, (*config).clone(), driver);
         server.features.attach(Arc::new(watch));
     } else {
-        server.features.attach(Arc::new(checker::checker(own)));
+        server.features.attach(Arc::new(checker::checker(own, assembled.clone())));
     }
     server.features.attach(Arc::new(flags));
     server.features.attach(Arc::new(reader));

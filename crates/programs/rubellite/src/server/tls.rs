@@ -219,6 +219,23 @@ impl Keys {
         self.bus.get()
     }
 
+    /// The CAs, in DER, if they accept this server's own certificates. Other nodes presumably trust the same.
+    pub fn shared_authorities(&self) -> Vec<Vec<u8>> {
+        let present = self.present.lock();
+        present.as_ref().filter(|it| it.is_accepted()).map(|it| it.credentials.authorities()).unwrap_or_default()
+    }
+
+    /// Why a node with the same files would reject this server's certificates, or else one that trusts `authorities`.
+    pub fn rejection(&self, authorities: Option<&[Vec<u8>]>) -> Option<String> {
+        let present = self.present.lock();
+        let Present { wanted, credentials, .. } = present.as_ref().filter(|it| it.wanted.has_peers)?;
+        wanted.rejection(credentials).or_else(|| {
+            let error = credentials.call_itself_trusting(authorities?).err()?;
+            let (what, remedy) = (wanted.certificates(), "First add its CA to tls-ca-cert-file on every node");
+            Some(format!("A node with the present CA would reject {what}, and report: {error}. {remedy}"))
+        })
+    }
+
     /// For `INFO`.
     pub fn report(&self) -> Certificates {
         let in_use = self.lifetimes().map(|it| it.map(|it| (it.serial, it.since..it.until)));

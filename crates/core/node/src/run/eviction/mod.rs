@@ -316,7 +316,7 @@ impl Executor<'_> {
             let sink = self.sink(control);
             let space = self.lease.space(candidate.db);
             let key = Key::hashed(&candidate.name, hash);
-            if only_volatile(policy) && space.glance(&key).is_some_and(|view| view.expire().is_none()) {
+            if policy.is_volatile() && space.glance(&key).is_some_and(|view| view.expire().is_none()) {
                 // It has lost its TTL since it was sampled.
                 continue;
             }
@@ -363,7 +363,7 @@ impl Executor<'_> {
     fn look(&mut self, control: &Control) -> bool {
         let memory = &control.config.memory;
         let (policy, samples) = (memory.maxmemory_policy, memory.maxmemory_samples as usize);
-        let among = if only_volatile(policy) { Among::Expiring } else { Among::All };
+        let among = if policy.is_volatile() { Among::Expiring } else { Among::All };
         if self.candidates.policy != Some(policy) {
             self.candidates =
                 Candidates { policy: Some(policy), best: Vec::with_capacity(KEPT + 1), has_long_names: false };
@@ -441,11 +441,6 @@ fn patience(tenacity: u32) -> Option<u64> {
         11..=99 => Some((500_000.0 * 1.15f64.powi(tenacity as i32 - 10)) as u64),
         _ => None,
     }
-}
-
-fn only_volatile(policy: MaxmemoryPolicy) -> bool {
-    use MaxmemoryPolicy as P;
-    matches!(policy, P::VolatileLru | P::VolatileLfu | P::VolatileLrm | P::VolatileRandom | P::VolatileTtl)
 }
 
 /// `luck` is a random number: what decides where the policy leaves it to chance.

@@ -1,0 +1,206 @@
+//! What a running server reports to the check of its next start, and the rules by which that start must not be worse.
+//!
+//! Each rule refuses only a change for the worse, so a restart can still repair a server. The two sides may be different
+//! releases: a line that is missing refuses nothing, and one that is unknown is ignored.
+
+use std::path::Path;
+use std::str::FromStr;
+
+use acl::Users;
+use config::directives::memory::MaxmemoryPolicy;
+use config::directives::tls::AuthClients;
+use config::{Config, directives};
+use keyspace::shadow::Layer;
+use node::control::Control;
+use node::server::{Server, counted_memory};
+use platform::disk;
+use resp::inline;
+
+use super::listeners::{Listener, Port};
+use super::peer_check::{self, Visit};
+use super::tls::keys;
+
+/// The directives that choose the data files, each with the one that must be `yes` for it to matter.
+const DATA_FILES: [(&str, Option<&str>); 7] = [
+    ("dir", None),
+    ("dbfilename", None),
+    ("appendonly", None),
+    ("appenddirname", Some("appendonly")),
+    ("appendfilename", Some("appendonly")),
+    ("cluster-enabled", None),
+    ("cluster-config-file", Some("cluster-enabled")),
+];
+const SOCKET: &str = "unixsocket";
+const PASSWORD: &str = "member-password";
+const MAXMEMORY: &str = "maxmemory";
+
+/// Lines of words, of which the first is a name.
+pub struct Running(Vec<Vec<Vec<u8>>>);
+
+fn show(config: &Config, name: &str) -> Vec<u8> {
+    directives::find(name.as_bytes()).expect("a directive").show(config)
+}
+
+fn needs_password(users: &Users) -> bool {
+    !(users.default_user().on && users.default_user().nopass)
+}
+
+fn needs_certificate(config: &Config) -> bool {
+    config.network.port == 0 && config.tls.port != 0 && config.tls.auth_clients == AuthClients::Yes
+}
+
+impl Running {
+    /// It waits for the server's peers.
+    pub fn encode(server: &Server) -> Vec<u8> {
+        let (control, files, mut text) =
+            (server.control.load().clone(), server.files.stored.lock().clone(), Vec::new());
+        let mut line = |name: &str, words: &[Vec<u8>]| {
+            for word in [name.as_bytes()].into_iter().chain(words.iter().map(Vec::as_slice)) {
+                inline::quote(&mut text, word);
+                text.push(b' ');
+            }
+            text.push(b'\n');
+        };
+        for name in DATA_FILES.map(|(name, _)| name).into_iter().chain([SOCKET, PASSWORD, MAXMEMORY]) {
+            line(name, &[show(&control.config, name)]);
+        }
+        line("authorities", &keys().shared_authorities());
+        peer_check::survey(&control).iter().for_each(|visit| line("peer", &visit.encode()));
+        let mut fact = |name: &str, value: &dyn ToString| line(name, &[value.to_string().into_bytes()]);
+        for port in Port::ALL {
+            fact(port.name(), &port.wanted(&control.config).map_or(0, |listener| listener.number));
+        }
+        fact("role", &if control.is_replica() { "replica" } else { "primary" });
+        fact("needs-password", &needs_password(&control.users));
+        fact("files-need-password", &needs_password(&files.users));
+        fact("needs-certificate", &needs_certificate(&control.config));
+        fact("files-maxmemory", &files.config.memory.maxmemory);
+        let mut counts = server.engine.counts();
+        counts.retain(|db, it| it.keys > 0 && Layer::of(*db, control.env.databases.into()) == Layer::Keys);
+        fact("databases-used", &counts.keys().last().map_or(0, |db| db.index() + 1));
+        let (keys, expires) = counts.values().fold((0, 0), |sums, it| (sums.0 + it.keys, sums.1 + it.expires));
+        let bytes = counted_memory::stored(server);
+        fact("memory", &bytes);
+        fact("memory-without-ttl", &(u128::from(bytes) * keys.saturating_sub(expires) as u128 / keys.max(1) as u128));
+        text
+    }
+
+    pub fn decode(text: &[u8]) -> Running {
+        Running(text.split(|byte| *byte == b'\n').filter_map(|line| inline::split_owned(line).ok()).collect())
+    }
+
+    /// The values of each line with this name.
+    fn lines(&self, name: &'static str) -> impl Iterator<Item = &[Vec<u8>]> {
+        self.0.iter().filter_map(|line| line.split_first().filter(|it| it.0 == name.as_bytes())).map(|it| it.1)
+    }
+
+    fn get(&self, name: &'static str) -> Option<&[u8]> {
+        Some(self.lines(name).next()?.first()?)
+    }
+
+    fn parse<T: FromStr>(&self, name: &'static str) -> Option<T> {
+        str::from_utf8(self.get(name)?).ok()?.parse().ok()
+    }
+
+    fn is(&self, name: &'static str) -> bool {
+        self.parse(name) == Some(true)
+    }
+
+    pub fn may_listen_on(&self, listener: &Listener) -> bool {
+        self.get(listener.port.name()).is_none()
+            || Port::ALL.iter().any(|port| self.parse(port.name()) == Some(listener.number))
+    }
+
+    pub fn may_have_socket(&self, path: &Path) -> bool {
+        self.get(SOCKET).is_none_or(|own| disk::path(own).canonicalize().ok() == path.canonicalize().ok())
+    }
+
+    /// Fails if the `next` server would be worse than this one.
+    pub fn compare(&self, next: &Server) -> Result<(), String> {
+        let (control, files) = (next.control.load().clone(), next.files.stored.lock().clone());
+        self.compare_data(&control)?;
+        self.compare_role(&control.config)?;
+        // An edit of the files replaces the shared value soon after the start.
+        let is_edited = self.parse("files-maxmemory") != Some(files.config.memory.maxmemory);
+        let limit = if is_edited { &files.config } else { &control.config }.memory.maxmemory;
+        self.compare_memory(limit, control.config.memory.maxmemory_policy)?;
+        // A member that has lost the shared users admits no client until it has them again.
+        let is_open = !needs_password(&control.users) && !control.lacks_users
+            || self.is("files-need-password") && !needs_password(&files.users);
+        self.compare_login(is_open, &control.config)?;
+        self.compare_credentials(&control.config)
+    }
+
+    fn compare_data(&self, next: &Control) -> Result<(), String> {
+        for (name, switch) in DATA_FILES {
+            let matters = switch.is_none_or(|switch| self.get(switch) == Some(b"yes"));
+            if matters && self.get(name).is_some_and(|value| value != show(&next.config, name)) {
+                return Err(format!(
+                    "a start would read other data files, because {name} would change. Correct the configuration, or \
+                     run CONFIG REWRITE"
+                ));
+            }
+        }
+        let name = if next.config.cluster.enabled { "cluster-databases" } else { "databases" };
+        match self.parse::<u16>("databases-used").filter(|used| *used > next.env.databases) {
+            Some(used) => Err(format!("database {} has keys, so {name} must be at least {used}", used - 1)),
+            None => Ok(()),
+        }
+    }
+
+    /// Members and cluster nodes have their role in a state file.
+    fn compare_role(&self, next: &Config) -> Result<(), String> {
+        let why = match (self.get("role"), &next.replication.replicaof) {
+            _ if next.membership.is_some() || next.cluster.enabled => return Ok(()),
+            (Some(b"primary"), Some(_)) => "this primary would start as a replica, and discard its data",
+            (Some(b"replica"), None) => "this replica would start as a primary, because replicaof is missing",
+            _ => return Ok(()),
+        };
+        Err(format!("{why}. Run CONFIG REWRITE"))
+    }
+
+    fn compare_memory(&self, limit: u64, policy: MaxmemoryPolicy) -> Result<(), String> {
+        let needed: Option<u64> = match policy {
+            MaxmemoryPolicy::Noeviction => self.parse("memory"),
+            _ if policy.is_volatile() => self.parse("memory-without-ttl"),
+            _ => None,
+        };
+        let is_lowered =
+            limit != 0 && self.parse(MAXMEMORY).is_some_and(|present: u64| present == 0 || limit < present);
+        let Some(needed) = needed.filter(|needed| is_lowered && *needed > limit) else { return Ok(()) };
+        let [limit, needed] = [limit, needed].map(structures::number::human_bytes);
+        Err(format!("{MAXMEMORY} would fall to {limit}, but {needed} cannot be evicted, so writes would fail"))
+    }
+
+    fn compare_login(&self, is_open: bool, next: &Config) -> Result<(), String> {
+        let why = match () {
+            () if is_open && self.is("needs-password") => {
+                "a password, because neither requirepass nor a 'user default' line requires one"
+            }
+            () if is_open && self.is("needs-certificate") && !needs_certificate(next) => {
+                "a certificate or a password, because port or tls-auth-clients would change"
+            }
+            () => return Ok(()),
+        };
+        Err(format!("a start would admit clients without {why}. Correct the configuration, or run CONFIG REWRITE"))
+    }
+
+    fn compare_credentials(&self, next: &Config) -> Result<(), String> {
+        let visits = Vec::from_iter(self.lines("peer").filter_map(Visit::decode));
+        let is_repair = peer_check::compare(&visits, next)?;
+        // A peer need not verify the certificate of a caller, so a visit does not show whether it would accept this one.
+        let authorities = self.lines("authorities").next().filter(|all| !all.is_empty());
+        if authorities.is_some()
+            && let Some(why) = keys().rejection(authorities.filter(|_| !is_repair && !visits.is_empty()))
+        {
+            return Err(why);
+        }
+        let (present, accepted) = (self.get(PASSWORD).unwrap_or_default(), show(next, PASSWORD));
+        let is_space = |byte: &u8| *byte == b' ';
+        let is_kept = present.split(is_space).any(|it| accepted.split(is_space).any(|word| word == it));
+        if !present.is_empty() && !is_kept && !is_repair {
+            return Err(format!("a start would accept no present {PASSWORD}, so the node could not rejoin"));
+        }
+        Ok(())
+    }
+}
