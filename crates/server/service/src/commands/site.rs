@@ -114,10 +114,13 @@ fn reply_with(it: &Comparison, out: &mut Reply) {
     it.different.iter().take(LISTED_SLOTS).for_each(|slot| out.integer(slot.number().into()));
 }
 
-/// `SITE FLUSH` is no way around an ACL that denies `FLUSHALL`.
+/// `SITE FLUSH` is no way around an ACL that denies `FLUSHALL`, or a `rename-command` that hides it.
 fn check_may_flush_all(call: &mut Call<'_, '_>) -> Done {
     let (registry, control) = (&call.executor.server.registry, call.executor.control());
     let Some(id) = registry.by_fullname(b"flushall") else { return Ok(()) };
+    if registry.command(b"flushall") != Some(id) {
+        return Err(error::common::unknown_command(b"FLUSHALL", []));
+    }
     let (row, args) = (registry.row(id), OwnedArgs::from_slices(&[b"FLUSHALL"]));
     let verdict = control.users.check(call.client.user, &asked(&control, call.client, id, row, args.as_args()));
     verdict.map_err(|denied| denials::note(call.executor, call.client, row, &args.as_args(), denied))

@@ -93,6 +93,7 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     server.features.attach(Arc::new(shared));
     if let Some((group, damage)) = group {
         server.features.attach(Arc::new(group));
+        server.features.attach(Arc::new(crate::group::kills::Kills::default()));
         damage.filter(|_| !is_alone).into_iter().for_each(|damage| server.features.attach(Arc::new(damage)));
     }
     *server.files.stored.get_mut() = stored;

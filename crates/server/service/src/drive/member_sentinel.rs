@@ -31,5 +31,6 @@ pub fn assemble(
     embedded.exchange(&server.handle());
     server.features.attach(embedded.host.clone());
     server.features.attach(Arc::new(embedded));
+    server.features.attach(member.features.shared::<crate::group::kills::Kills>().ok_or(NO_GROUP)?);
     Ok(server)
 }

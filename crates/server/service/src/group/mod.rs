@@ -3,6 +3,7 @@
 pub(crate) mod aside;
 mod damage;
 mod housekeeping;
+pub(crate) mod kills;
 mod open;
 mod own;
 pub mod port;
@@ -136,6 +137,10 @@ impl GroupCron {
             }
             executor.lease.release();
             self.attempt.reset();
+        }
+        // Not before the old password has ended here too.
+        if !embedded.has_new_logins() {
+            kills::apply(server);
         }
     }
 }

@@ -263,6 +263,12 @@ fn the_sentinel_port_is_for_discovery_and_follows_the_logins() {
         client.call(&["AUTH", "app", "secret"]).is_ok_and(|reply| !reply.is_error()).then_some(client)
     });
     assert!(!client.run(&discover).is_error());
+
+    let mut member = connect();
+    member.expect("AUTH _member between", "OK");
+    assert!(!primary.run("CLIENT KILL USER _member").is_error());
+    wait::until("the end of that user's connection", || member.call(&["PING"]).is_err());
+    client.expect("PING", "PONG");
 }
 
 #[test]

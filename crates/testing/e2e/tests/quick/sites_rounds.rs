@@ -156,6 +156,17 @@ fn a_link_is_compressed_and_exempt_from_client_limits() {
 }
 
 #[test]
+fn site_flush_is_closed_with_flushall() {
+    e2e::rubellite_only!("sites");
+    for name in ["", "secret"] {
+        let site = e2e::Server::start(&["--site-name", "eu", "--rename-command", "FLUSHALL", name]);
+        site.connect().expect("SET key value", "OK");
+        assert!(site.run("SITE FLUSH").to_string().contains("unknown command 'FLUSHALL'"));
+        site.connect().expect("DBSIZE", "(integer) 1");
+    }
+}
+
+#[test]
 fn flushes_reach_all_sites_and_obey_the_acl() {
     let Some(sites) = Sites::start(2, &[]) else { return };
     let [eu, us] = &sites.servers[..] else { unreachable!() };

@@ -97,6 +97,11 @@ impl Filter {
         Ok(filter)
     }
 
+    /// Whether it selects a user's clients, without IDs, which only one server knows.
+    pub fn is_by_user(&self) -> bool {
+        self.is.user.is_some() && self.is.ids.is_none() && self.not.ids.is_none()
+    }
+
     /// Whether a client is meant. `me` is the caller's id, `now` the time in ms.
     pub fn matches(&self, info: &ClientInfo, me: u64, now: i64) -> bool {
         let seconds = |since: i64| (now - since) / 1000;

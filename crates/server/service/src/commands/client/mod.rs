@@ -118,6 +118,10 @@ fn kill(call: &mut Call<'_, '_>) -> Done {
             killed += i64::from(call.executor.server.kill(info));
         }
     }
+    if filter.is_by_user() {
+        // No client has the ID 0.
+        crate::group::kills::pass_on(call.executor.server, Box::new(move |info| filter.matches(info, 0, now)));
+    }
     match (old_form, killed) {
         (false, _) => call.client.out.integer(killed),
         (true, 0) => return Err(error::client::NO_SUCH_CLIENT),
