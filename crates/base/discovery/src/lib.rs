@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `INFO`, `CLUSTER INFO`, `CLIENT LIST`, `CONFIG GET` | [`Fields`] |
 //! | A server's role, links and readiness in `INFO` | [`Kind`], [`ReplicaLink`], [`Unready`] |
+//! | Rubellite's states in `INFO`, and their reasons | [`DurabilityState`], [`GroupState`], [`ServingState`] |
 //! | `CLUSTER NODES` | [`Node`] |
 //! | `CLUSTER SLOTS` | [`SlotMap`] |
 //! | `MOVED`, `ASK` and other errors of commands that were not executed | [`Refusal`] |
@@ -24,6 +25,7 @@ mod refusal;
 mod role;
 pub mod sentinel;
 mod slot_map;
+mod state;
 mod status;
 #[cfg(test)]
 mod testing;
@@ -36,4 +38,5 @@ pub use node::{Node, NodeId};
 pub use refusal::{Redirect, Refusal};
 pub use role::Role;
 pub use slot_map::{Member, Shard, SlotMap};
+pub use state::{DurabilityReason, DurabilityState, GroupReason, GroupState, ServingReason, ServingState};
 pub use status::{Kind, ReplicaLink, Unready};

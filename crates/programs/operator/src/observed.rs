@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cluster_admin::planner::Report;
-use discovery::{Fields, Node};
+use discovery::{Fields, Node, ServingState};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
@@ -127,7 +127,7 @@ impl Member {
     }
 
     pub fn is_serving(&self) -> bool {
-        self.report.info.is("serving_state", "open")
+        self.report.info.serving_state() == Some(ServingState::Open)
     }
 
     /// Its own line of `CLUSTER NODES`.

@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use discovery::{Fields, Kind, Unready};
+use discovery::{DurabilityState, Fields, Kind, ServingState, Unready};
 
 use crate::{Node, Slot, SlotSet};
 
@@ -69,10 +69,10 @@ impl Needs {
 
     /// Of a pod that the operator counts as working. With the `copies` of its shard, also before another pod is taken away.
     pub fn of_pod(info: &Fields, copies: Option<u64>) -> Needs {
-        let copies = copies.filter(|_| info.is("durability_state", "leading"));
+        let copies = copies.filter(|_| info.is_leading());
         Needs {
             service: Service::Open,
-            is_in_sync: info.is("durability_state", "following"),
+            is_in_sync: info.durability_state() == Some(DurabilityState::Following),
             roster: copies.map(|copies| Roster { copies, witnesses: Witnesses::All }),
         }
     }
@@ -134,16 +134,18 @@ pub fn fault(info: &Fields, primary: Option<&Fields>, needs: Needs) -> Option<Fa
 }
 
 fn primary_fault(info: &Fields, needs: Needs) -> Option<Fault> {
-    let unless = |field, good| info.get(field).filter(|value| *value != good);
     let (roster, must_serve) =
         (needs.roster.filter(|_| is_durable(info)), matches!(needs.service, Service::Open | Service::Writable));
-    let state = unless("durability_state", "leading");
-    let stall = unless("durability_reason", "none").filter(|_| must_serve || state.is_some()).or(state);
-    let refusal = (roster.and(stall))
-        .or(unless("serving_reason", "none").or(unless("serving_state", "open")).filter(|_| must_serve))
-        .or(unless("serving_write_error", "none").filter(|_| needs.service == Service::Writable));
-    if let Some(reason) = refusal {
-        return Some(Fault::NoWrites(reason.to_owned()));
+    let is_stalled = roster.is_some() && !info.is_leading();
+    let refusals = [
+        ("durability_reason", info.durability_reason().is_some() && (is_stalled || roster.is_some() && must_serve)),
+        ("durability_state", is_stalled),
+        ("serving_reason", must_serve && info.serving_reason().is_some()),
+        ("serving_state", must_serve && info.serving_state().is_some_and(|it| it != ServingState::Open)),
+        ("serving_write_error", needs.service == Service::Writable && write_error(info).is_some()),
+    ];
+    if let Some((field, _)) = refusals.into_iter().find(|(_, applies)| *applies) {
+        return Some(Fault::NoWrites(info.text(field).to_owned()));
     }
     let (Roster { copies, witnesses }, all) = (roster?, info.number("durability_witnesses"));
     let needed = match witnesses {
@@ -157,9 +159,14 @@ fn primary_fault(info: &Fields, needs: Needs) -> Option<Fault> {
     }
 }
 
+/// The code of the error that a write would get.
+pub(crate) fn write_error(info: &Fields) -> Option<&str> {
+    info.get("serving_write_error").filter(|code| *code != "none")
+}
+
 /// Whether a server has `durability replicated`.
 pub fn is_durable(info: &Fields) -> bool {
-    info.get("durability_state").is_some_and(|state| state != "off")
+    info.durability_state().is_some_and(|state| state != DurabilityState::Off)
 }
 
 /// Whether a primary has a connected replica in its in-sync set.

@@ -4,6 +4,7 @@
 //! so nothing is promoted in its place. Each wait that only a person can end is reported with its remedy.
 
 use cluster_admin::{Node, planner};
+use discovery::DurabilityReason::{self, AwaitingMembers, Behind, NoMajority, NotMember, OtherGroup};
 use roster::{CopyInfo, best_copy};
 
 use super::cluster;
@@ -18,7 +19,7 @@ const ELECTION_SECONDS: u64 = 20;
 /// After this time without a primary, a person is asked.
 const STALLED_SECONDS: u64 = 45;
 /// The values of `durability_reason` that only other pods can end.
-const CANNOT_LEAD: [&str; 5] = ["not-a-member", "other-group", "no-witness-majority", "awaiting-members", "behind"];
+const CANNOT_LEAD: [DurabilityReason; 5] = [NotMember, OtherGroup, NoMajority, AwaitingMembers, Behind];
 
 /// Whether a pod is known to have no data without asking it: no server has started in it, and its volume is new.
 fn is_blank(observed: &Observed, group: Group, name: &str) -> bool {
@@ -71,7 +72,7 @@ fn awaits_first_sync(observed: &Observed, member: &Member) -> bool {
 }
 
 fn is_durable(member: &Member) -> bool {
-    member.report.info.get("durability_state").is_some_and(|state| state != "off")
+    cluster_admin::health::is_durable(&member.report.info)
 }
 
 /// Promotes the best replica of each primary that is gone for good. That cannot leave two primaries.
@@ -178,7 +179,8 @@ fn foreign_volume(observed: &Observed) -> Option<Problem> {
 fn without_primary(observed: &Observed, group: Group) -> Option<Problem> {
     let is_orphan = |it: &Member| orphaned_seconds(it) >= Some(STALLED_SECONDS);
     let is_stuck = |it: &Member| {
-        is_electable(it) && (is_orphan(it) || CANNOT_LEAD.contains(&it.report.info.text("durability_reason")))
+        is_electable(it)
+            && (is_orphan(it) || it.report.info.durability_reason().is_some_and(|it| CANNOT_LEAD.contains(&it)))
     };
     let command = |it: &Member| match (is_durable(it), it.node()) {
         (true, _) => "DURABILITY FORCE",

@@ -9,6 +9,8 @@
 //! 2. A founder joins only if no other copy of its slots answers.
 //! 3. Only the sole copy of a shard is forced.
 
+use discovery::DurabilityReason;
+
 use super::input::{bad_input, bad_layout, describe, lacking, unreported};
 use super::survey::Survey;
 use crate::planner::{Cause, Kind, Member, Next, Step, step};
@@ -99,8 +101,8 @@ impl Survey {
         let unattached = self.cluster.lines.iter().filter(|line| line.iter().all(Member::is_primary));
         let is_outside = |it: &&Member| it.slots() > 0 && !it.report.info.is("durability_member", "1");
         let founder = unattached.flatten().find(is_outside)?;
-        match founder.report.info.text("durability_reason") {
-            "not-a-member" | "other-group" => {
+        match founder.report.info.durability_reason() {
+            Some(DurabilityReason::NotMember | DurabilityReason::OtherGroup) => {
                 let message = format!("making {} the leader of its shard", founder.name);
                 step(Kind::Promoting, message, [founder.send(&["DURABILITY", "FORCE"])])
             }

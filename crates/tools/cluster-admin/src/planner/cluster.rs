@@ -84,7 +84,7 @@ impl Member {
     pub(crate) fn can_commit(&self) -> bool {
         let info = &self.report.info;
         let linked = 1 + info.numbered("durability_replica").filter(|(_, it)| it.is("member", "1")).count() as u64;
-        !self.is_durable() || info.is("durability_state", "leading") && linked >= info.number("durability_min_copies")
+        !self.is_durable() || info.is_leading() && linked >= info.number("durability_min_copies")
     }
 
     /// Whether a primary has a connected replica in its roster.

@@ -1,5 +1,7 @@
 //! Whether a cluster is settled: all nodes agree, every copy is in sync, and every slot takes writes.
 
+use discovery::DurabilityReason;
+
 use super::cluster::{Cluster, Member, is_leaving};
 use crate::Slot;
 use crate::health::{self, Needs, Service};
@@ -41,9 +43,9 @@ fn unsynced_replica(line: &[Member], leader: &Member) -> Option<String> {
             && health::fault(&it.report.info, Some(info), Needs::of_layout(info, false)).is_none()
     };
     let replica = line.iter().find(|it| !it.is_leaving && it.name != *name && !is_synced(it))?;
-    Some(match info.text("durability_reason") {
-        "" | "none" | "too-few-copies" => format!("{} is not in sync with {name}", replica.name),
-        reason => format!("{name} takes no writes: {reason}"),
+    Some(match info.durability_reason() {
+        None | Some(DurabilityReason::TooFewCopies) => format!("{} is not in sync with {name}", replica.name),
+        _ => format!("{name} takes no writes: {}", info.text("durability_reason")),
     })
 }
 

@@ -1,5 +1,7 @@
 //! Shards that have lost their primary in a way that no election repairs.
 
+use discovery::DurabilityReason;
+
 use super::cluster::{Cluster, Member};
 use super::step::{Cause, Command, Kind, Next, command, step};
 use crate::Node;
@@ -72,7 +74,7 @@ pub fn promote(cluster: &Cluster) -> Option<Next> {
 /// A primary that restarts during its first roster may never lead. Without slots or keys, it can start over as a new node.
 pub fn restart_empty_shard(cluster: &Cluster) -> Option<Next> {
     cluster.leaders().into_iter().find_map(|(line, leader)| {
-        let leader = leader.filter(|it| it.report.info.is("durability_reason", "not-a-member"))?;
+        let leader = leader.filter(|it| it.report.info.durability_reason() == Some(DurabilityReason::NotMember))?;
         let is_empty = |it: &Member| it.report.info.keys() == 0 && it.report.info.is("loading", "0");
         let is_unused = cluster.is_vacant(line) && !cluster.has_slots(leader.id()?) && line.iter().all(is_empty);
         let is_idle =

@@ -143,7 +143,7 @@ impl Layout {
 }
 
 pub fn leads(server: &Server) -> bool {
-    server.info.is("durability_state", "leading")
+    server.info.is_leading()
 }
 
 pub fn is_stopped(server: &Server) -> bool {

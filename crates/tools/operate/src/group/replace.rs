@@ -1,6 +1,7 @@
 //! `replace`: another server takes the place of a member. The list in effect shows how far an earlier run has come.
 
 use client::Address;
+use discovery::{GroupReason, GroupState};
 use inspect::group;
 use inspect::picture::Server;
 
@@ -66,8 +67,8 @@ pub fn run(request: &Request, old: &Address, new: &Address) -> Result<()> {
                     let counts = ["durability_copies", "durability_witnesses"].map(|name| it.info.number(name));
                     leads(it) && counts == [members.len() as u64; 2]
                 };
-                let has_left =
-                    fleet.read_all().data().any(is_final) && !leaver.read(0).info.is("group_state", "leaving");
+                let has_left = fleet.read_all().data().any(is_final)
+                    && leaver.read(0).info.group_state() != Some(GroupState::Leaving);
                 Ok(if has_left { Seen::Is(()) } else { Seen::NotYet(format!("{old} still has a copy or a vote")) })
             })?;
             // This ends the local override.
@@ -96,7 +97,8 @@ fn check_new(layout: &Layout, server: &Server) -> Result<()> {
     );
     let cut_off = Vec::from_iter(group::awaited(info).filter(|it| layout.picture.find(it).is_some_and(leads)));
     let reason = info.text("group_reason");
-    let is_cut_off = ["unreachable", "login-refused"].contains(&reason) && !cut_off.is_empty();
+    let is_cut_off = matches!(info.group_reason(), Some(GroupReason::Unreachable | GroupReason::LoginRefused))
+        && !cut_off.is_empty();
     ensure!(!is_cut_off, "{address} reports {reason} for the primary; see its log");
     Ok(())
 }

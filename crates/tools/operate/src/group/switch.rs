@@ -7,6 +7,7 @@
 //! The fence is a shared setting. So it outlasts failovers and restarts, and the standby has it too until its role is in its
 //! file. A standby that is a primary without the record was promoted in another way, and may lack writes.
 
+use discovery::ServingState;
 use inspect::picture::Server;
 
 use super::archive::{TAKE_OVER, take_over};
@@ -136,7 +137,7 @@ fn open(request: &Request, operation: &mut Operation) -> Result<()> {
     }
     operation.wait("waiting for the standby to serve", |fleet| {
         let server = fleet.read(0);
-        let serves = !server.is_replica() && server.info.is("serving_state", "open");
+        let serves = !server.is_replica() && server.info.serving_state() == Some(ServingState::Open);
         Ok(if serves { Seen::Is(()) } else { Seen::NotYet(server.info.text("serving_reason").to_owned()) })
     })
 }

@@ -1,5 +1,6 @@
 //! `wait`: until every member has its copy and its vote, and the named server is in sync.
 
+use discovery::GroupState;
 use inspect::access::Failure;
 use inspect::survey::Gap;
 
@@ -33,7 +34,7 @@ pub fn run(request: &Request) -> Result<()> {
         // A new standby may begin with another member.
         it.wait("waiting for the standby", |fleet| {
             let picture = fleet.read_all();
-            let mut standbys = picture.data().filter(|it| it.info.is("group_state", "unlisted"));
+            let mut standbys = picture.data().filter(|it| it.info.group_state() == Some(GroupState::Unlisted));
             Ok(match standbys.find(|it| !picture.primary_of(it).is_some_and(leads)) {
                 Some(standby) => Seen::NotYet(format!("{} does not follow the primary", standby.address)),
                 None => Seen::Is(()),

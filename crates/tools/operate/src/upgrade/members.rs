@@ -3,7 +3,7 @@
 use cluster_admin::Node;
 use cluster_admin::health::{self, Needs, open_slots, uncovered};
 use cluster_admin::order::{Keeps, Member, Members, Part, Way};
-use discovery::Unready;
+use discovery::{GroupState, Unready};
 use inspect::picture::{Picture, Server};
 use inspect::text::shown;
 use inspect::{durability, group};
@@ -92,7 +92,7 @@ fn problem(picture: &Picture, server: &Server, primary: Option<&Server>, is_old:
         _ if program != "Rubellite" => format!("is {program} {version}: `rubellite adopt` replaces it"),
         _ if is_stopping(server) => "is shutting down".to_owned(),
         _ if server.is_sentinel() => return group_problem(picture, server),
-        _ if server.is_member() && !(info.is("group_state", "member") && info.is("group_reason", "none")) => {
+        _ if server.is_member() && (info.group_state(), info.group_reason()) != (Some(GroupState::Member), None) => {
             let fields = ["group_state", "group_reason", "group_waiting_for"].map(|name| info.text(name));
             let words: Vec<&str> = fields.into_iter().filter(|it| !["", "none"].contains(it)).collect();
             format!("reports in INFO group: {}", shown(&words.join(", ")))

@@ -7,6 +7,7 @@
 mod tests;
 
 use config::directives::group::GROUP_DEFAULTS;
+use discovery::DurabilityState;
 
 use super::directives::Directives;
 use super::secrets::Secrets;
@@ -79,5 +80,6 @@ pub fn check(spec: &Spec, file: &Directives, secrets: &Secrets, observed: &Obser
 
 fn is_unprepared(server: &Member) -> bool {
     let info = &server.report.info;
-    info.is("durability_state", "off") || server.slots() > 0 && info.int("durability_copies").is_some_and(|it| it < 2)
+    info.durability_state() == Some(DurabilityState::Off)
+        || server.slots() > 0 && info.int("durability_copies").is_some_and(|it| it < 2)
 }

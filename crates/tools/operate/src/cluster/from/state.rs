@@ -1,7 +1,7 @@
 //! What the group and the nodes report. The move keeps no other record.
 
 use cluster_admin::planner::{Member, Report};
-use discovery::Fields;
+use discovery::{DurabilityState, Fields};
 
 use crate::fence::{Fence, WriteLimit};
 
@@ -21,7 +21,7 @@ pub trait Reading {
     }
 
     fn leads(&self) -> bool {
-        self.info().is("durability_state", "leading")
+        self.info().is_leading()
     }
 
     fn has_list(&self) -> bool {
@@ -72,8 +72,8 @@ impl State {
     /// The group's leader, or its primary after the dissolution.
     pub fn primary(&self) -> Option<&Member> {
         let is_plain = |it: &Member| {
-            let fields = [("role", "master"), ("durability_state", "off"), ("loading", "0")];
-            !it.has_list() && fields.iter().all(|(name, value)| it.info().is(name, value))
+            let is_off = it.info().durability_state() == Some(DurabilityState::Off);
+            !it.has_list() && is_off && it.info().is("role", "master") && it.info().is("loading", "0")
         };
         self.members().filter(|it| it.leads() || is_plain(it)).max_by_key(|it| it.info().number("durability_version"))
     }
