@@ -200,6 +200,7 @@ impl<'a> Directory<'a> {
         let data = self.data_files();
         let script = format!(
             r#"test -d "$work/new"
+            test -e "$work/valid" || {{ echo "another restore has replaced the data" >&2; exit 1; }}
             for mark in restore-*/valid; do
                 test "$mark" -ef "$work/valid" || (rm "$mark"; sync "$(dirname "$mark")")
             done

@@ -8,11 +8,14 @@
 //! No group is founded while a member has the former roster, and no shard takes writes before its replicas are attached. So
 //! until every directory is exchanged there is no new write, and the exchange is repeated whole: a host may have rebooted.
 //! Afterwards it is never repeated. The directories show that too, in case the record is behind or elsewhere. Until a server
-//! is stopped, a rerun makes a new plan.
+//! is stopped, a rerun makes a new plan. For `latest` it does so until files have moved, because the others may have taken writes.
+//!
+//! An exchange removes the `valid` marks of all other restores. So of two concurrent runs, at most one gets past its next check.
 //!
 //! `--lost-shards` takes the same steps, but stops only the founders, which are blank.
 
 use std::fs::{self, DirBuilder};
+use std::ops::Range;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 
@@ -82,10 +85,18 @@ pub fn run(request: &Request, typed: Option<&str>, backups: Backups) -> Result<(
         );
     }
     let replaced = |record: &Record| if time.is_some() { record.addresses("servers").len() } else { founders(record) };
-    if record.is_at("done")
-        || record.is_at("prepared") && !has_begun(request, &Directory::all(shell, &record, &name), replaced(&record))?
-        || time.is_none() && !record.is_new() && shards::are_lost(request)?
-    {
+    let mut has_begun = true;
+    if record.is_at("prepared") {
+        let (stopped, has_moved) = progress(request, &Directory::all(shell, &record, &name), replaced(&record))?;
+        has_begun = has_moved || !stopped.is_empty() && typed != Some(LATEST);
+        if !has_begun && !stopped.is_empty() {
+            start_again(request, &stopped)?;
+            if !request.apply {
+                return Ok(());
+            }
+        }
+    }
+    if record.is_at("done") || !has_begun || time.is_none() && !record.is_new() && shards::are_lost(request)? {
         record.reset(request);
     }
     let readings = record.is_new().then(|| describe(request, &mut record, time.is_none(), backups)).transpose()?;
@@ -121,11 +132,16 @@ impl Restore<'_> {
         let resync = format!("replace the data of {}", joined(&standbys, ", "));
         let titles = [&prepare, &stop, &exchange, &start, TAKE_OVER, &resync];
         let first = if is_exchanged { 3 } else { usize::from(readings.is_none()) };
-        let note = match self.time {
+        let mut note = match self.time {
             _ if is_exchanged => String::new(),
             Some(_) => format!("This discards all writes since {time}. Users and settings stay.\n"),
             None => "The other shards keep serving. Writes that were not archived are lost.\n".to_owned(),
         };
+        if readings.is_some() && self.time.as_deref().is_none_or(|it| it == LATEST) {
+            let newest = (self.backups.last_uploads)(&url).ok().and_then(|all| all.into_values().max());
+            let newest = newest.and_then(|ms| (self.backups.past_time)(&(ms / 1000).to_string()).ok());
+            note.extend(newest.map(|time| format!("The archive's newest log is from {time}.\n")));
+        }
         let (titles, servers) = (&titles[first..6 - usize::from(standbys.is_empty())], self.servers.clone());
         carry_out(self.request, &servers, titles, &note, |operation| {
             if let Some(readings) = &readings {
@@ -186,18 +202,22 @@ impl Restore<'_> {
         let marks = directories.iter().map(Directory::is_exchanged).collect::<Result<Vec<_>>>()?;
         let is_exchanged = self.record.is_at("exchanged") || !marks.contains(&false);
         // After the exchange, the others get the data from the founders.
-        let needed = if is_exchanged { founders(&self.record) } else { self.replaced };
+        self.check_valid(0..if is_exchanged { founders(&self.record) } else { self.replaced }).map(|()| is_exchanged)
+    }
+
+    /// Fails if the directory of one of these servers was wiped, or another restore has replaced its data.
+    fn check_valid(&self, servers: Range<usize>) -> Result<()> {
         let remedy = match self.time.as_deref() {
             Some(time) if time != LATEST => AGAIN.to_owned(),
             _ => format!("To begin again, remove {}", self.record.path.display()),
         };
-        for (address, directory) in self.servers.iter().zip(directories).take(needed) {
+        for directory @ Directory { at: address, .. } in &self.directories[servers] {
             ensure!(
                 directory.is_valid()?,
-                "this restore cannot resume: {address} has lost its files, or was restored to another time. {remedy}"
+                "this restore cannot continue: {address} has lost its files, or was restored to another time. {remedy}"
             );
         }
-        Ok(is_exchanged)
+        Ok(())
     }
 
     fn prepare(&mut self, operation: &mut Operation, Readings { servers, lost }: &Readings) -> Result<()> {
@@ -239,6 +259,7 @@ impl Restore<'_> {
         // The primaries are last, which avoids failovers.
         order.sort_by_key(|at| !servers[*at].is_replica());
         order.into_iter().try_for_each(|at| {
+            self.check_valid(at..at + 1)?;
             operation.fleet.service(at, "stop", operation.within)?;
             operation.wait("waiting for the stop", |fleet| match is_stopped(&fleet.read(at)) {
                 true => Ok(Seen::Is(())),
@@ -248,6 +269,7 @@ impl Restore<'_> {
     }
 
     fn exchange(&self) -> Result<()> {
+        self.check_valid(0..self.replaced)?;
         let (directories, donor) = (&self.directories[..self.replaced], self.record.fields.number("donor") as usize);
         // The leadership may have moved since the plan. Of equal versions, the last one is chosen.
         let sources = (0..self.replaced).rev().filter(|at| *at != donor).chain([donor]);
@@ -265,6 +287,7 @@ impl Restore<'_> {
 
     /// Returns the primary of a group.
     fn start(&self, operation: &mut Operation) -> Result<Option<usize>> {
+        self.check_valid(0..founders(&self.record))?;
         let is_former = |id: &str| self.record.fields.text("history").split(' ').any(|it| it == id);
         let check = |is_former: bool, address: &Address| {
             ensure!(!is_former, "{address} continues the former data. Was it stopped, and has it stayed so?");
@@ -312,6 +335,7 @@ impl Restore<'_> {
         self.directories[..self.replaced].iter().try_for_each(Directory::clean_up)?;
         let servers = self.shards().concat().into_iter().map(|at| operation.read(at)).collect::<Result<Vec<_>>>()?;
         servers.iter().filter(|it| !it.is_replica()).try_for_each(check_writes)?;
+        self.check_valid(0..founders(&self.record))?;
         let time = self.record.fields.get("time").or(self.time.as_deref()).unwrap_or_default().to_owned();
         if self.time.is_none() {
             return self
@@ -358,17 +382,30 @@ fn is_absolute(time: &str) -> bool {
     time.split_once(':').is_none_or(has_offset)
 }
 
-/// Whether a prepared restore has a server that is stopped, or whose files have begun to move.
-fn has_begun(request: &Request, directories: &[Directory<'_>], replaced: usize) -> Result<bool> {
+/// The stopped servers of a prepared restore, and whether the files of any server have begun to move.
+fn progress(request: &Request, directories: &[Directory<'_>], replaced: usize) -> Result<(Vec<Address>, bool)> {
     let picture = request.fleet(&Vec::from_iter(directories.iter().take(replaced).map(|it| it.at.clone()))).read_all();
-    let listed = picture.listed();
+    let (listed, mut stopped, mut has_moved) = (picture.listed(), Vec::new(), false);
     for (server, directory) in picture.servers.iter().zip(directories) {
-        let is_replaced = !listed.is_empty() && !listed.contains(&server.address);
-        if !is_replaced && (is_stopped(server) || directory.has_former()?) {
-            return Ok(true);
+        if listed.is_empty() || listed.contains(&server.address) {
+            stopped.extend(is_stopped(server).then(|| server.address.clone()));
+            has_moved = has_moved || directory.has_former()?;
         }
     }
-    Ok(false)
+    Ok((stopped, has_moved))
+}
+
+/// Undoes the stops of an earlier run, so that a new plan can read all servers.
+fn start_again(request: &Request, stopped: &[Address]) -> Result<()> {
+    let title = format!("start {}", joined(stopped, ", "));
+    let note = "The archive may have newer writes than the unfinished restore has prepared, so it then begins again.\n";
+    carry_out(request, stopped, &[&title], note, |operation| {
+        operation.step(&title, |it| {
+            (0..stopped.len()).try_for_each(|at| it.fleet.service(at, "start", it.within))?;
+            (0..stopped.len()).try_for_each(|at| it.read(at).map(drop))
+        })?;
+        Ok("The restore begins again.".to_owned())
+    })
 }
 
 /// An ID that the next restore changes: that of a cluster node, or the one that a member's group got when it was founded.

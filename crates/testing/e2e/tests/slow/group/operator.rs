@@ -178,6 +178,19 @@ impl Operator {
 
     /// Carries out a task that stops and starts servers, and returns its output.
     pub fn complete(&mut self, task: &str, at: usize, options: &str) -> String {
+        let (is_done, text) = self.attempt(task, at, options, |_, _| ());
+        assert!(is_done, "{text}");
+        text
+    }
+
+    /// The same for a task that may fail. `before` gets each action of `--service`. Also returns whether it has succeeded.
+    pub fn attempt(
+        &mut self,
+        task: &str,
+        at: usize,
+        options: &str,
+        before: impl Fn(&Operator, &str),
+    ) -> (bool, String) {
         let (output, writer) = std::io::pipe().unwrap();
         let mut command = self.task(task, at, &format!("{options} --apply --shell sh"));
         command.args(["--service", SERVICE]).stderr(writer.try_clone().unwrap()).stdout(writer);
@@ -186,11 +199,11 @@ impl Operator {
         for line in BufReader::new(output).lines().map(Result::unwrap) {
             text += &format!("{line}\n");
             if let Some((action, port)) = line.strip_prefix('@').and_then(|call| call.split_once(' ')) {
+                before(self, action);
                 self.answer(action, port, false);
             }
         }
-        assert!(child.wait().unwrap().success(), "{text}");
-        text
+        (child.wait().unwrap().success(), text)
     }
 
     /// Kills a task at each step and at each call of a command, and runs it again until it completes. `after_kill`

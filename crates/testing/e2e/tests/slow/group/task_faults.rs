@@ -183,6 +183,36 @@ fn a_restore_plans_anew_and_keeps_the_owner_of_the_files() {
 }
 
 #[test]
+fn a_rerun_of_latest_keeps_the_writes_since_the_first_run() {
+    let mut group = Operator::start();
+    backed_up(&group);
+    let failed = group.run("restore", 0, "--to-time latest --apply --shell sh --service false");
+    assert!(failed.stdout.contains("The archive's newest log is from 20"), "{failed:?}");
+    let primary = group.primary();
+    group.set_running((primary + 1) % 3, false);
+    group.servers[primary].connect().expect("SET key late", "OK");
+    group.servers[primary].connect().expect("ARCHIVE FLUSH", "OK");
+    group.complete("restore", 0, "--to-time latest");
+    group.servers[group.primary()].connect().expect("GET key", "\"late\"");
+}
+
+#[test]
+fn a_restore_fails_if_another_replaces_it_while_it_runs() {
+    for moment in ["stop", "start"] {
+        let mut group = Operator::start();
+        let time = backed_up(&group);
+        // This is how the exchange of another restore marks it.
+        let replace = |group: &Operator, action: &str| {
+            let marks = group.servers.iter().filter_map(work_directory).map(|it| it.join("valid"));
+            marks.filter(|_| action == moment).for_each(|mark| drop(fs::remove_file(mark)));
+        };
+        let (is_done, text) = group.attempt("restore", 0, &time, replace);
+        assert!(!is_done && text.contains("was restored to another time"), "{text}");
+        assert_eq!(text.matches("@stop").count(), if moment == "stop" { 1 } else { 3 }, "{text}");
+    }
+}
+
+#[test]
 fn a_restore_stops_no_member_if_one_could_not_start_again() {
     let group = Operator::start();
     let (options, file) = (backed_up(&group), group.servers[1].file("main.conf"));
