@@ -23,6 +23,7 @@ pub enum Cause {
     RecoveryNeeded,
     PersistenceFailing,
     MemoryFull,
+    WritesRefused,
     CertificateExpiring,
 }
 

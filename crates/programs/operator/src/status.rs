@@ -1,5 +1,7 @@
 //! The resource's status, from what was observed and decided.
 
+use cluster_admin::defect::can_evict;
+
 use crate::desired::memory;
 use crate::domain;
 use crate::names::Group;
@@ -134,14 +136,12 @@ fn expired(observed: &Observed) -> Option<String> {
 /// A server that refuses writes is often just below its limit, after the buffers of the last request were freed.
 fn full(primary: &Member) -> Option<Problem> {
     let info = &primary.report.info;
-    let (limit, policy) = (info.number("maxmemory"), info.text("maxmemory_policy"));
-    let has_volatile_keys = info.numbered("db").any(|(_, db)| db.number("expires") > 0);
-    let can_evict = policy.starts_with("allkeys-") || policy.starts_with("volatile-") && has_volatile_keys;
+    let limit = info.number("maxmemory");
     let message = format!(
         "{} uses over 95% of maxmemory and can evict nothing, so writes get OOM at the limit",
         primary.pod.name
     );
-    (limit > 0 && !can_evict && info.number("mem_counted_for_evict") > limit / 100 * 95)
+    (limit > 0 && !can_evict(info) && info.number("mem_counted_for_evict") > limit / 100 * 95)
         .then(|| Cause::MemoryFull.with(message))
 }
 
@@ -305,6 +305,39 @@ mod tests {
             info.set("db0", format!("keys=1,expires={expires}"));
             assert_eq!(of(&resource, &model.observed, &Next::Done, "").conditions[2].reason, reason);
         }
+    }
+
+    #[test]
+    fn a_defect_degrades_a_deployment_that_stays_ready() {
+        for (field, value, reason) in [
+            ("archive_state", "failing", "PersistenceFailing"),
+            ("serving_write_error", "NOREPLICAS", "WritesRefused"),
+            ("archive_state", "starting", "NoProblem"),
+        ] {
+            let mut model = Model::settled(json!({"topology": "sentinel"}));
+            let resource = Rubellite::new("db", serde_json::from_value(model.spec.clone()).unwrap());
+            model.member("db-shard-0-0").report.info.set(field, value);
+            let conditions = of(&resource, &model.observed, &Next::Done, "").conditions;
+            assert_eq!([&*conditions[0].status, &conditions[2].reason], ["True", reason]);
+        }
+    }
+
+    #[test]
+    fn a_rollout_stops_at_a_replica_that_is_worse_than_its_primary() {
+        let mut model = Model::settled(json!({"topology": "sentinel"}));
+        model.member("db-shard-0-0").pod.is_restart_due = true;
+        let mut next = |failing: &[&str]| {
+            for member in &mut model.observed.members {
+                let state = if failing.contains(&&*member.pod.name) { "failing" } else { "standby" };
+                member.report.info.set("archive_state", state);
+            }
+            model.with_desired("first", |model, desired, _| crate::plan::next(desired, &model.observed)).unwrap()
+        };
+        let is_named = |text: &str| text.contains("db-shard-0-1 cannot back up to archive-url");
+        let stop = next(&["db-shard-0-1"]);
+        assert!(matches!(&stop, Next::Blocked(it) if is_named(&it.message)), "{stop:?}");
+        assert!(matches!(next(&["db-shard-0-1", "db-shard-0-0"]), Next::Step(_)));
+        assert!(matches!(next(&[]), Next::Step(_)));
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! Whether servers are healthy: the one verdict of `upgrade` and `group`, the planner, the operator and `up`.
+//! Whether servers run and are in sync: the one verdict of `upgrade` and `group`, the planner, the operator and `up`. To be
+//! healthy, they must also have no [defect](crate::defect).
 //!
 //! A caller states what it [`Needs`], and adds only its own facts, such as the state of a pod.
 
@@ -46,10 +47,10 @@ pub enum Witnesses {
 }
 
 impl Needs {
-    /// Before `upgrade` or `group` restarts a server. An outdated replica is restarted before it is promoted, and may be unable to
-    /// become ready until then. `can_join`: the settings of a replica let it be in its primary's in-sync set.
+    /// Before `upgrade` or `group` restarts a server. An outdated replica, or a primary that cannot save, may be unable to
+    /// become ready until its restart. `can_join`: the settings of a replica let it be in its primary's in-sync set.
     pub fn of_restart(info: &Fields, is_outdated: bool, can_join: bool) -> Needs {
-        let is_excused = is_outdated && info.kind() == Some(Kind::Replica);
+        let is_excused = is_outdated && (info.kind() == Some(Kind::Replica) || write_error(info) == Some("MISCONF"));
         let roster = Roster { copies: 0, witnesses: Witnesses::Majority };
         Needs {
             service: if is_excused { Service::Loaded } else { Service::Ready },
@@ -230,6 +231,13 @@ mod tests {
         durability_replica0:copy=c,member=1";
     const REPLICA: &str =
         "role:slave ready:yes master_link_status:up durability_state:following durability_member:1 durability_copy:c";
+
+    #[test]
+    fn a_primary_that_cannot_save_may_be_restarted() {
+        let info = Fields::of_lines(&format!("{PRIMARY} ready:no serving_write_error:MISCONF").replace(' ', "\n"));
+        let has_fault = |is_outdated| fault(&info, None, Needs::of_restart(&info, is_outdated, false)).is_some();
+        assert_eq!([true, false].map(has_fault), [false, true]);
+    }
 
     /// The letters are the callers that see the fault: `upgrade`, the planner of a layout, the operator, and the start by `up`.
     #[test]

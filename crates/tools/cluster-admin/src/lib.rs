@@ -1,6 +1,6 @@
 //! Planning for `redis-cli --cluster` and the operator: create, fix, reshard, rebalance, the [`order`] of restarts,
 //! and a planned [`failover`]. The [`planner`] works differently: it names one step at a time towards the wanted shards, and
-//! [`apply`] runs it on a [`layout`]. [`health`] is the verdict that all tools share.
+//! [`apply`] runs it on a [`layout`]. [`health`] and [`defect`] are the verdict that all tools share.
 //!
 //! ```text
 //!   CLUSTER NODES of every node ─► Picture ─► create │ fix │ reshard │ rebalance ─► Plan ─► printed, confirmed
@@ -31,6 +31,7 @@ pub mod capacity;
 pub mod check;
 pub mod command;
 pub mod create;
+pub mod defect;
 pub mod execute;
 pub mod failover;
 pub mod fix;

@@ -92,6 +92,9 @@ pub enum Error {
     Stopped { cause: Box<Error>, table: String },
     #[error("{0}\nThe task has stopped. Rerun the command to resume.")]
     Unfinished(Box<Error>),
+    /// All steps were taken, and the result is not healthy.
+    #[error("the task has finished, but {0}. See `rubellite doctor`")]
+    Finished(Box<Error>),
 }
 
 impl Error {

@@ -1,6 +1,7 @@
 //! Whether a deployment serves clients, and whether it could lose a pod.
 
 use cluster_admin::Slot;
+use cluster_admin::defect::{self, Area, Defect};
 use cluster_admin::health::{self, Needs};
 use discovery::sentinel::Instance;
 
@@ -108,17 +109,38 @@ pub fn failure(observed: &Observed) -> Option<Problem> {
     }
     let mut pods = observed.members.iter().map(|member| &member.pod).chain(&observed.proxies);
     let pod = pods.find_map(|pod| Some(format!("{}: {}", pod.name, pod.failure.as_ref()?)));
-    let persistence = |member: &Member| {
-        let (name, info) = (&member.pod.name, &member.report.info);
-        let disk = ["aof_last_write_status", "aof_last_bgrewrite_status", "rdb_last_bgsave_status"];
-        if let Some(field) = disk.iter().find(|field| info.is(field, "err")) {
-            return Some(format!("{name} cannot write to its volume: {field} is err"));
-        }
-        let state = info.get("archive_state").filter(|state| matches!(*state, "failing" | "fenced"))?;
-        Some(format!("the archive of {name} is {state}: {}", info.text("archive_last_error")))
-    };
     match pod.or_else(|| observed.proxy_failure.clone()).or_else(|| observed.refusal.clone()) {
         Some(message) => Some(Cause::PodFailing.with(message)),
-        None => observed.servers().find_map(persistence).map(|message| Cause::PersistenceFailing.with(message)),
+        None => observed.servers().find_map(|member| {
+            // A server that restarts can interrupt writes.
+            let is_lasting = |it: &Problem| it.cause != Cause::WritesRefused || unsettled(observed).is_none();
+            defects(member).iter().filter_map(|defect| problem(member, defect)).find(is_lasting)
+        }),
     }
+}
+
+/// Why a rollout must stop: a replica that has the new settings is worse than its primary, which still has the former ones.
+pub fn regression(observed: &Observed, is_outdated: impl Fn(&Member) -> bool) -> Option<Problem> {
+    observed.servers().filter(|member| !is_outdated(member)).find_map(|member| {
+        let former = defects(observed.primary(member.group).filter(|primary| is_outdated(primary))?);
+        let defect = defects(member).into_iter().find(|defect| defect.is_new(&former))?;
+        Some(Cause::PodFailing.with(format!("the rollout has stopped, because {} {defect}", member.pod.name)))
+    })
+}
+
+/// No replica is compared with its primary, because a spec may remove the archive.
+fn defects(member: &Member) -> Vec<Defect> {
+    defect::defects(&member.report.info, &member.report.config, None)
+}
+
+fn problem(member: &Member, defect: &Defect) -> Option<Problem> {
+    let cause = match defect.area {
+        Area::Fence | Area::Writes => Cause::WritesRefused,
+        Area::Memory => Cause::MemoryFull,
+        Area::Disk | Area::Backups => Cause::PersistenceFailing,
+        Area::Certificate => Cause::PodFailing,
+        // Both are part of every failover.
+        Area::Pause | Area::FirstBackup => return None,
+    };
+    Some(cause.with(format!("{} {defect}", member.pod.name)))
 }

@@ -127,6 +127,9 @@ pub fn roll_out(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
     };
     let members = Members(all.iter().map(describe).collect());
     let next = members.next(&[])?;
+    if let Some(problem) = health::regression(observed, |member| is_outdated(desired, member)) {
+        return Some(Next::Blocked(problem));
+    }
     if let Some(loss) = members.dangers(&[next]).pop() {
         let message = format!(
             "{} has the only copy of its keys and no volume to keep. Delete the pod to restart it empty",

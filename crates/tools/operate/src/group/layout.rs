@@ -1,6 +1,7 @@
 //! The servers of the group or the named cluster that the named server belongs to.
 
 use client::Address;
+use cluster_admin::defect::{Area, defects};
 use inspect::access::Failure;
 use inspect::group;
 use inspect::picture::{Picture, Server, order};
@@ -9,10 +10,10 @@ use inspect::text::shown;
 
 use super::options::Request;
 use super::plan::{WAIT, ensure};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::screen::say;
 use crate::upgrade::fleet::{DEPTH, address_of};
-use crate::upgrade::members::lost_node;
+use crate::upgrade::members::{lost_node, silence};
 
 pub struct Layout {
     /// The named server comes first.
@@ -113,7 +114,7 @@ impl Layout {
         for server @ Server { address, .. } in &servers {
             let is_standby = self.stale.contains(address) || self.standbys.contains(address);
             let remedy = if is_standby { FORGET } else { "This task needs it" };
-            ensure!(server.failure().is_none(), "{address} is unreachable: {}. {remedy}", server.silence());
+            ensure!(server.failure().is_none(), "{address} {}. {remedy}", silence(server));
             let follows = server.is_replica()
                 && !server.is_member()
                 && (self.standbys.contains(address) || group::list(&server.info).any(|it| self.members.contains(&it)));
@@ -161,18 +162,7 @@ pub fn check_release(server: &Server) -> Result<()> {
 }
 
 /// Fails if a primary refuses all writes. One that is out of memory passes, since it still serves deletes.
-pub fn check_writes(primary: &Server) -> Result<()> {
-    let (Server { address, info, .. }, needed) = (primary, primary.config.number("min-replicas-to-write"));
-    let is_fenced = info.get("min_slaves_good_slaves").is_some() && needed > info.number("connected_slaves");
-    ensure!(!is_fenced, "{address} refuses writes, as after a switch: min-replicas-to-write is {needed}");
-    let error = info.text("serving_write_error");
-    ensure!(["", "none"].contains(&error), "{address} refuses writes with {error}; see `rubellite doctor`");
-    Ok(())
-}
-
-/// A member that cannot write its state files cannot vote.
-pub fn check_directory(Server { address, info, .. }: &Server) -> Result<()> {
-    let status = info.get("dir_status").unwrap_or("ok");
-    ensure!(status == "ok", "{address} reports dir_status:{status}");
-    Ok(())
+pub fn check_writes(Server { address, info, config, .. }: &Server) -> Result<()> {
+    let refusal = defects(info, config, None).into_iter().find(|it| matches!(it.area, Area::Fence | Area::Writes));
+    refusal.map_or(Ok(()), |it| Err(Error::Check(shown(&format!("{address} {it}; see `rubellite doctor`")))))
 }

@@ -36,7 +36,11 @@ pub fn carry_out(
         return say("Nothing was changed. Rerun with --apply to carry out the plan.");
     }
     let mut operation = Operation::new(request.fleet(servers), Outdated::NONE, request.within)?;
-    say(&work(&mut operation).map_err(|cause| Error::Unfinished(Box::new(cause)))?)
+    match work(&mut operation) {
+        Ok(result) => say(&result),
+        Err(error @ Error::Finished(_)) => Err(error),
+        Err(cause) => Err(Error::Unfinished(Box::new(cause))),
+    }
 }
 
 pub fn joined(addresses: &[Address], separator: &str) -> String {

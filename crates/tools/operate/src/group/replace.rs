@@ -79,6 +79,7 @@ pub fn run(request: &Request, old: &Address, new: &Address) -> Result<()> {
             files::update_copy(request, &layout, GROUP, Some(&list))?;
             it.settle()
         })?;
+        operation.conclude()?;
         Ok(format!("{name} is whole: {}. {old} is no member, and can be switched off.", joined(&members, ", ")))
     })
 }

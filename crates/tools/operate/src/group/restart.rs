@@ -1,21 +1,24 @@
 //! `restart`: an upgrade in which the outdated servers are the processes that run when it begins.
 //!
 //! Each run restarts every server, because the files may have changed since an earlier one. The record only permits
-//! starting a server that such a run may have left stopped, or waiting for one that is restarting itself.
+//! starting a server that such a run may have left stopped, and restarting or waiting for the one that it restarted last.
 
 use client::Address;
 use cluster_admin::order::Step;
+use config::Directive;
+use inspect::picture::Server;
 
 use super::files;
-use super::layout::{Layout, is_stopped};
+use super::layout::{Layout, is_stopped, leads};
 use super::options::Request;
 use super::plan::{carry_out, ensure};
 use super::record::Record;
 use crate::error::{Error, Result};
+use crate::link::Link;
 use crate::upgrade::effects;
 use crate::upgrade::members::{self, Outdated};
 use crate::upgrade::operation::{Operation, line};
-use crate::upgrade::preflight::Findings;
+use crate::upgrade::preflight::{Findings, check_configuration};
 use crate::wait::Seen;
 
 /// A rolling restart that has passed its checks.
@@ -35,6 +38,8 @@ pub fn run(request: &Request) -> Result<()> {
     let (mut stopped, mut running, has_hook) = (layout.all(), layout.running(), request.fleet(&[]).has_hook());
     stopped.retain(|address| has_hook && layout.picture.find(address).is_some_and(is_stopped));
     running.retain(|address| !stopped.contains(address));
+    let stuck = record.addresses("current").pop().filter(|it| may_restart(&layout, it, has_hook));
+    let is_silent = |address: &Address| layout.picture.find(address).is_some_and(|it| it.failure().is_some());
     if stopped.is_empty() {
         match Roll::plan(request) {
             Ok(roll) => return roll.carry_out(request, record),
@@ -42,21 +47,42 @@ pub fn run(request: &Request) -> Result<()> {
             Err(Error::Unhealthy { .. }) => {}
             Err(Error::Survey(_) | Error::Connect { .. } | Error::Connection { .. }) if !has_hook => {}
             // With `--apply`, the checks are repeated after the wait.
-            Err(Error::Check(_)) if !has_hook && request.apply => {}
+            Err(Error::Check(_)) if request.apply && (!has_hook || stuck.as_ref().is_some_and(is_silent)) => {}
             Err(error) => return Err(error),
         }
     }
-    let (starts, wait) = (Vec::from_iter(stopped.iter().map(|it| format!("start {it}"))), layout.wait_title());
+    if let Some(server) = stuck.as_ref().filter(|it| has_hook && !is_silent(it)).and_then(|it| layout.picture.find(it))
+    {
+        check_configuration(&mut Link::open(&request.access, &server.address)?, server)?;
+    }
+    [&mut stopped, &mut running].into_iter().for_each(|list| list.retain(|it| Some(it) != stuck.as_ref()));
+    let starts = stuck.iter().map(|it| format!("restart {it}")).chain(stopped.iter().map(|it| format!("start {it}")));
+    let (starts, wait) = (Vec::from_iter(starts), layout.wait_title());
     let titles = [&starts[..], &[wait, "restart all servers in turn"].map(str::to_owned)].concat();
-    let advice = if has_hook { "" } else { " If a server stays down, start it, or give --service." };
+    let advice = if has_hook { "" } else { " If a server stays unreachable, restart it yourself, or give --service." };
     let note = format!("An earlier restart has not finished.{advice}\n");
-    carry_out(request, &[stopped, running].concat(), &titles, &note, |operation| {
+    carry_out(request, &[stuck.as_slice(), &stopped, &running].concat(), &titles, &note, |operation| {
         for (at, title) in starts.iter().enumerate() {
-            operation.step(title, |it| it.fleet.service(at, "start", it.within))?;
+            operation.step(title, |it| match (at == 0 && stuck.is_some(), has_hook) {
+                (true, false) => it.restart(at),
+                (is_stuck, _) => it.fleet.service(at, if is_stuck { "restart" } else { "start" }, it.within),
+            })?;
         }
         operation.step(wait, Operation::settle)?;
         Roll::plan(request)?.run(request, operation, record)
     })
+}
+
+/// Whether a server that has not rejoined may restart again, to read its corrected files. The others must serve without it, and it
+/// must not be on its way back.
+fn may_restart(layout: &Layout, address: &Address, has_hook: bool) -> bool {
+    let Some(server @ Server { info, .. }) = layout.picture.find(address) else { return false };
+    let is_loading = info.is("loading", "1") || server.silence().contains("LOADING");
+    let is_busy =
+        is_loading || info.is("master_sync_in_progress", "1") || members::is_stopping(server) || leads(server);
+    let is_ready = |it: &Address| layout.picture.find(it).is_some_and(|it| it.readiness().is_ok());
+    let are_others_ready = layout.members.iter().all(|it| it == address || is_ready(it));
+    (has_hook || server.failure().is_none()) && !is_busy && are_others_ready && layout.running().contains(address)
 }
 
 /// The deployment as the servers of an unfinished run see it now.
@@ -75,7 +101,7 @@ impl Roll {
         let mut fleet = request.fleet(&servers);
         let picture = fleet.read_all();
         let run_ids = Vec::from_iter(picture.servers.iter().map(|it| it.info.text("run_id").to_owned()));
-        let outdated = Outdated::Processes(run_ids.clone());
+        let outdated = Outdated { processes: run_ids.clone(), ..Outdated::NONE };
         let members = members::read(&fleet.names, &picture, &outdated)
             .map_err(|problems| Error::Unhealthy { problems, hint: "" })?;
         let steps = members.steps(&[]);
@@ -100,8 +126,11 @@ impl Roll {
         record.fields.set("processes", self.run_ids.join(" "));
         record.save("restarting")?;
         operation.fleet = request.fleet(&self.servers);
-        operation.outdated = Outdated::Processes(self.run_ids.clone());
-        operation.roll(&[], &self.steps)?;
+        operation.outdated.processes.clone_from(&self.run_ids);
+        operation.roll(&[], &self.steps, |at| {
+            record.set_addresses("current", &self.servers[at..=at]);
+            record.save("restarting")
+        })?;
         // A member shares the edits of its files after its start.
         operation.wait("waiting for the shared configuration", |fleet| {
             let picture = fleet.read_all();
@@ -116,7 +145,14 @@ impl Roll {
                 items.is_empty(),
                 "these edits in the files of {address} have no effect: {items}. See `rubellite doctor`"
             );
+            let is_common = |it: &Directive| !it.flags.per_host && !server.shares(it.name) && it.name != "group";
+            let names = effects::unlike_profile(&operation.fleet, &server, is_common).join(", ");
+            ensure!(
+                names.is_empty() || effects::is_standby(&server),
+                "{address} has restarted with other values than the profile has: {names}. Copy the file to its host"
+            );
         }
+        operation.conclude()?;
         Ok(format!("All {} servers have restarted, and are in sync.", self.servers.len()))
     }
 }

@@ -83,6 +83,7 @@ pub fn run(mut request: Request, file: &Path) -> Result<()> {
             it.settle()
         })?;
         layout.warn_of_stale()?;
+        operation.conclude()?;
         Ok(format!("Only the new password is valid on {names}, also after a restart. {proxies}").trim_end().to_owned())
     })
 }

@@ -1,17 +1,19 @@
 //! `status`: the role, state and release of each server, and whether the deployment is whole. It asks once, and does not wait.
 
 use client::Address;
+use cluster_admin::defect::Area;
+use discovery::Kind;
 use inspect::picture::{Picture, Server, order};
 use inspect::survey::Surveyor;
 use inspect::text::{several, shown};
 
-use super::layout::{Layout, check_directory, check_writes};
+use super::layout::Layout;
 use super::options::Request;
 use super::plan::ensure;
 use crate::error::Result;
 use crate::screen::{self, say};
 use crate::upgrade::fleet::{DEPTH, address_of};
-use crate::upgrade::members::{self, Outdated};
+use crate::upgrade::members::{self, Outdated, defects};
 
 pub fn run(request: &Request) -> Result<()> {
     // The listed servers are asked too, because the others do not know a blank or forgotten node.
@@ -29,44 +31,41 @@ pub fn run(request: &Request) -> Result<()> {
     picture.servers = servers;
 
     let mut problems = members::read(&names, &picture, &Outdated::NONE).err().unwrap_or_default();
-    let mut rows = vec![["SERVER", "ROLE", "RELEASE", "STATE"].map(str::to_owned)];
+    let (mut rows, mut warnings) = (vec![["SERVER", "ROLE", "RELEASE", "STATE"].map(str::to_owned)], String::new());
+    let (mut silent, mut all_serve) = (Vec::new(), picture.data().any(|it| it.kind() == Some(Kind::Primary)));
     for (server, name) in picture.servers.iter().zip(&names) {
         let own = problems.iter().position(|it| it.starts_with(&format!("{name} "))).map(|at| problems.remove(at));
-        let problem = own.or_else(|| check(server).err().map(|error| error.to_string()));
-        let state = problem.map_or("ok".to_owned(), |it| it.split_once(' ').unwrap_or_default().1.to_owned());
+        let mut defect = defects(&picture, server).into_iter().next();
+        // It is part of every failover, and `status` does not wait.
+        if let Some(defect) = defect.take_if(|it| it.area == Area::FirstBackup) {
+            warnings += &format!("Warning: {name} {defect}.\n");
+        }
+        let is_removed = server.info.is("cluster_node_state", "removed") || inspect::group::is_removed(&server.info);
+        match server.failure() {
+            Some(failure) if failure.is_down() => silent.push(name.as_str()),
+            _ => all_serve &= server.readiness().is_ok() && defect.is_none() && !is_removed,
+        }
+        let own = own.map(|it| it[name.len() + 1..].to_owned());
+        let own = own.or(is_removed.then(|| "has been removed, but is still listed".to_owned()));
+        let state = own.or(defect.map(|it| shown(&it.to_string()))).unwrap_or("ok".to_owned());
         let role = if server.info.is_empty() { "-" } else { server.role() };
         rows.push([name.clone(), role.to_owned(), shown(server.program().1), state]);
     }
-    screen::print(&screen::table(&rows))?;
+    screen::print(&(screen::table(&rows) + &warnings))?;
     layout.iter().try_for_each(|layout| layout.warn_of_stale().and_then(|()| layout.warn_of_weak_settings()))?;
     inspect::doctor::outlook(&picture).iter().try_for_each(|text| say(text))?;
 
     let troubled = rows[1..].iter().filter(|row| row[3] != "ok").count();
     match troubled {
         0 => problems.extend(members::transition(&names, &picture)),
+        _ if all_serve && (1..names.len()).contains(&silent.len()) && problems.is_empty() => {
+            problems.push(format!("{} cannot be reached, but the other nodes serve", silent.join(", ")));
+        }
         _ => problems.insert(0, format!("{} of {} not ok", troubled, several(names.len() as i64, "server"))),
     }
     let name = layout.map_or("The deployment".to_owned(), |layout| shown(&layout.name));
     ensure!(problems.is_empty(), "{name} is not whole: {}. See `rubellite doctor`", problems.join("; "));
     say(&format!("{name} is whole."))
-}
-
-/// What the checks before a restart leave out. An error begins with the server's address.
-fn check(server: &Server) -> Result<()> {
-    let Server { address, info, .. } = server;
-    let is_removed = info.is("cluster_node_state", "removed") || inspect::group::is_removed(info);
-    ensure!(!is_removed, "{address} has been removed, but is still listed");
-    if server.is_member() || server.is_in_cluster() {
-        check_directory(server)?;
-    }
-    if !server.holds_data() || server.is_replica() {
-        return Ok(());
-    }
-    let counted = info.number("used_memory").saturating_sub(info.number("mem_not_counted_for_evict"));
-    let is_full = (1..counted).contains(&info.number("maxmemory")) && info.is("maxmemory_policy", "noeviction");
-    ensure!(!is_full, "{address} has reached maxmemory, and refuses writes with OOM");
-    ensure!(["", "none"].contains(&info.text("paused_actions")), "{address} has paused its clients");
-    check_writes(server)
 }
 
 /// A cluster's nodes know each other by IP address, and the operator knows them by name.

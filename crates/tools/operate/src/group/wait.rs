@@ -1,15 +1,17 @@
-//! `wait`: until every member has its copy and its vote, and the named server is in sync.
+//! `wait`: until every member has its copy and its vote and no defect, and the named server is in sync.
 
+use cluster_admin::defect::{Area, Defect};
 use discovery::GroupState;
 use inspect::access::Failure;
 use inspect::survey::Gap;
+use inspect::text::shown;
 
-use super::layout::{Layout, check_directory, check_writes, leads, survey};
+use super::layout::{Layout, leads, survey};
 use super::options::Request;
 use super::plan::{WAIT, ensure, joined};
 use crate::error::{Error, Result};
 use crate::screen::say;
-use crate::upgrade::members::Outdated;
+use crate::upgrade::members::{Outdated, defects};
 use crate::upgrade::operation::Operation;
 use crate::wait::Seen;
 
@@ -40,14 +42,21 @@ pub fn run(request: &Request) -> Result<()> {
                 None => Seen::Is(()),
             })
         })?;
+        it.settle()?;
+        // A switch away from a group in trouble waits for its standby. That needs only the group's writes.
+        it.await_health(|_, server, defect| {
+            named.is_member() || server.is_member() && matches!(defect.area, Area::Fence | Area::Writes | Area::Disk)
+        })?;
         let primary = it.settle()?.leader(0);
         it.read(primary)
     })?;
-    check_writes(&primary)?;
     let layout = Layout::of(survey(request)?)?;
     layout.warn_of_stale()?;
     layout.warn_of_weak_settings()?;
-    layout.picture.data().filter(|it| it.is_member()).try_for_each(check_directory)?;
+    for server in layout.picture.data() {
+        let warn = |defect: &Defect| say(&shown(&format!("Warning: {} {defect}.", server.address)));
+        defects(&layout.picture, server).iter().try_for_each(warn)?;
+    }
     say(&format!("{} is whole: {}. The primary is {}.", layout.name, joined(&layout.members, ", "), primary.address))
 }
 

@@ -9,7 +9,7 @@ use acl::{Declared, Users, Vocabulary};
 use cluster_admin::capacity::Memory;
 use cluster_admin::order::{Members, Part, Step, Way};
 use command::registry::{Mode as CommandMode, Registry};
-use config::{Config, Effect, Included, Mode, Reason, Surroundings, directives};
+use config::{Config, Directive, Effect, Included, Mode, Reason, Surroundings, directives};
 use inspect::picture::Server;
 use inspect::text::{bytes, shown, shown_bytes};
 
@@ -40,9 +40,15 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
             continue;
         }
         // A server that refuses CONFIG GET has nothing to compare.
-        let Ok(told) = settings::ask(&mut fleet.connect(at)?, servers[at].is_here()) else { continue };
-        let file = servers[at].info.text("config_file");
+        let Ok(mut told) = settings::ask(&mut fleet.connect(at)?, servers[at].is_here()) else { continue };
+        let mut file = servers[at].info.text("config_file").to_owned();
         let can_read = servers[at].is_here() && told.file.unreadable.is_empty();
+        // The profile is a copy of the files that cannot be read here.
+        let copy = fleet.profile().filter(|_| !can_read && !file.is_empty() && !is_standby(&servers[at]));
+        let has_lines = can_read || copy.is_some();
+        if let Some((path, lines)) = copy {
+            (file, told.file) = (path.display().to_string(), lines);
+        }
         let is_kept = |item: &str| match item {
             // A member does not start without its line.
             "group" if can_read && servers[at].is_member() => told.file.arguments("group").next().is_some(),
@@ -77,12 +83,12 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
         if unsaved.is_empty() {
             continue;
         }
-        let what = match (file, can_read) {
+        let what = match (file.as_str(), has_lines) {
             ("", _) => "has no configuration file, and these are not at their defaults".to_owned(),
-            (_, true) => format!("runs with other values than {} gives", shown(file)),
+            (_, true) => format!("runs with other values than {} gives", shown(&file)),
             (_, false) => format!(
                 "has a configuration that cannot be read here ({}), and these are not at their defaults",
-                shown(file)
+                shown(&file)
             ),
         };
         text.push_str(&format!(
@@ -92,6 +98,30 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
         ));
     }
     Ok(text)
+}
+
+/// It has a file of its own, which the profile does not describe.
+pub fn is_standby(server: &Server) -> bool {
+    server.is_replica() && !server.is_member() && !server.is_in_cluster()
+}
+
+/// The chosen directives to which the profile gives another value than a server has from its own files.
+pub fn unlike_profile(fleet: &Fleet, server: &Server, is_chosen: impl Fn(&Directive) -> bool) -> Vec<String> {
+    let Some((_, file)) = fleet.profile() else { return Vec::new() };
+    let list = |field| Vec::from_iter(server.info.text(field).split(','));
+    // A reading has only digests of secrets.
+    let named = file.lines.iter().filter_map(|words| directives::find(&words[0])).filter(|it| !it.flags.sensitive);
+    let named = named.filter(|it| is_chosen(it) && !list("config_arguments").contains(&it.name));
+    let settings = named.filter_map(|it| Some((it.name.to_owned(), server.config.get(it.name)?.into()))).collect();
+    unsaved(&Told { settings, file, ..Told::default() }, &list("config_ignored"), |_| false)
+}
+
+/// The settings and certificates that differ between two readings of a server.
+pub fn changes(before: &Server, after: &Server) -> Vec<String> {
+    let settings = directives::all().map(|it| it.name).filter(|name| !DERIVED.contains(name));
+    let settings = settings.filter(|name| before.config.get(name).is_some_and(|it| !after.config.is(name, it)));
+    let is_new = |(name, value): (&str, &str)| name.ends_with("_cert_serial") && !after.info.is(name, value);
+    settings.chain(before.info.iter().any(is_new).then_some("a certificate")).map(str::to_owned).collect()
 }
 
 /// Whether a directive, or `users`, may have been changed on this server alone since its start.

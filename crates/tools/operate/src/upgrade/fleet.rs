@@ -1,8 +1,10 @@
 //! The servers of an upgrade: a connection to each, and how each is restarted.
 
 use std::net::ToSocketAddrs;
+use std::path::PathBuf;
 use std::time::Duration;
 
+use arguments::profile::Profile;
 use client::{Address, Value};
 use cluster_admin::progress::Progress;
 use discovery::Node;
@@ -15,6 +17,7 @@ use inspect::text::{shown, shown_bytes};
 use super::command::Hook;
 use super::directory::{Directory, OpenDirectory};
 use super::options::Target;
+use crate::config_file::ConfigFile;
 use crate::error::{Error, Result};
 use crate::link::Link;
 
@@ -120,6 +123,14 @@ impl Fleet {
             }
             Ok(reply) => Ok(reply),
         }
+    }
+
+    /// The profile's path and lines, if it has supplied the servers.
+    pub fn profile(&self) -> Option<(PathBuf, ConfigFile)> {
+        let is_used = matches!(self.starter, Starter::Command(_)) && !self.seats.first()?.access.server.is_named;
+        let path = Profile::from_environment().ok()?.filter(|_| is_used)?.files.into_iter().next()?;
+        let file = ConfigFile::read(path.to_str()?, path.parent()?);
+        Some((path, file))
     }
 
     pub fn is_member_user(&self, at: usize) -> bool {

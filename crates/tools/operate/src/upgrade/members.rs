@@ -1,9 +1,11 @@
 //! From the model of a deployment to the members of a rolling restart, and to what must be repaired or awaited first.
 
 use cluster_admin::Node;
+use cluster_admin::defect::{self, Defect};
 use cluster_admin::health::{self, Needs, open_slots, uncovered};
 use cluster_admin::order::{Keeps, Member, Members, Part, Way};
-use discovery::{GroupState, Unready};
+use discovery::{GroupReason, GroupState, Unready};
+use inspect::access::Failure;
 use inspect::picture::{Picture, Server};
 use inspect::text::shown;
 use inspect::{durability, group};
@@ -12,21 +14,19 @@ use super::release::Release;
 
 /// Which servers are to be restarted.
 #[derive(Clone)]
-pub enum Outdated {
+pub struct Outdated {
     /// Those that run another program.
-    OtherThan(Release),
+    pub other_than: Option<Release>,
     /// Those with these run IDs.
-    Processes(Vec<String>),
+    pub processes: Vec<String>,
 }
 
 impl Outdated {
-    pub const NONE: Outdated = Outdated::Processes(Vec::new());
+    pub const NONE: Outdated = Outdated { other_than: None, processes: Vec::new() };
 
-    fn includes(&self, server: &Server) -> bool {
-        match self {
-            Outdated::OtherThan(ours) => ours.replaces(server),
-            Outdated::Processes(ids) => ids.iter().any(|id| server.info.is("run_id", id)),
-        }
+    pub fn includes(&self, server: &Server) -> bool {
+        self.other_than.as_ref().is_some_and(|ours| ours.replaces(server))
+            || self.processes.iter().any(|id| server.info.is("run_id", id))
     }
 }
 
@@ -88,14 +88,12 @@ fn problem(picture: &Picture, server: &Server, primary: Option<&Server>, is_old:
     let has = |name: &str| !server.config.text(name).is_empty();
     let needs = Needs::of_restart(info, is_old, primary.is_some_and(|it| can_join(server, it)));
     Some(match health::fault(info, primary.map(|it| &it.info), needs) {
-        _ if server.failure().is_some() => format!("is unreachable: {}", server.silence()),
+        _ if server.failure().is_some() => silence(server),
         _ if program != "Rubellite" => format!("is {program} {version}: `rubellite adopt` replaces it"),
         _ if is_stopping(server) => "is shutting down".to_owned(),
         _ if server.is_sentinel() => return group_problem(picture, server),
         _ if server.is_member() && (info.group_state(), info.group_reason()) != (Some(GroupState::Member), None) => {
-            let fields = ["group_state", "group_reason", "group_waiting_for"].map(|name| info.text(name));
-            let words: Vec<&str> = fields.into_iter().filter(|it| !["", "none"].contains(it)).collect();
-            format!("reports in INFO group: {}", shown(&words.join(", ")))
+            member_problem(server)
         }
         Some(fault) => fault.to_string(),
         _ if server.is_replica() && primary.is_none() => "replicates from a server outside this deployment".to_owned(),
@@ -110,6 +108,29 @@ fn problem(picture: &Picture, server: &Server, primary: Option<&Server>, is_old:
     })
 }
 
+/// What a server fails to do, or would as the primary. In a group or a named cluster, any replica may take over.
+pub fn defects(picture: &Picture, server: &Server) -> Vec<Defect> {
+    let is_peer = server.is_member() || server.info.get("cluster_name").is_some();
+    defect::defects(&server.info, &server.config, picture.primary_of(server).filter(|_| is_peer).map(|it| &it.info))
+}
+
+/// Why a server has given no reading, as a clause after its name.
+pub fn silence(server: &Server) -> String {
+    let what = if matches!(server.failure(), Some(Failure::Login(_))) { "refuses the login" } else { "is unreachable" };
+    format!("{what}: {}", server.silence())
+}
+
+fn member_problem(Server { info, .. }: &Server) -> String {
+    let others = info.text("group_waiting_for").replace(',', ", ");
+    shown(&match info.group_reason() {
+        None => format!("is {}", info.text("group_state")),
+        Some(GroupReason::Unreachable) => format!("cannot reach {others}"),
+        Some(GroupReason::LoginRefused) => format!("cannot log in at {others}: compare their member-password"),
+        Some(GroupReason::ListsDiffer) => format!("has another `group` line than {others}"),
+        Some(_) => format!("reports group_reason:{} {others}", info.text("group_reason")).trim_end().to_owned(),
+    })
+}
+
 pub fn is_stopping(server: &Server) -> bool {
     server.info.is("shutdown_in_progress", "1")
 }
@@ -119,7 +140,7 @@ fn sentinel_problem(member: &Server) -> Option<String> {
     let sentinel = member.sentinel.as_deref()?;
     let is_current = |entry: &&discovery::Fields| entry.address("ip", "port") == group::primary(&member.info);
     let what = match sentinel.watched.iter().find(is_current) {
-        _ if sentinel.failure().is_some() => format!("is unreachable: {}", sentinel.silence()),
+        _ if sentinel.failure().is_some() => silence(sentinel),
         Some(entry) if !entry.is("usable", "yes") => format!("cannot fail over: {}", entry.text("usable")),
         Some(entry) if entry.is("flags", "master") => return None,
         _ => "does not see the current primary".to_owned(),
@@ -200,7 +221,7 @@ mod tests {
     fn members(servers: &[Server]) -> Result<Vec<Member>, Vec<String>> {
         let ours = Release { version: "2".to_owned(), ..Release::of(&server(0, "")) };
         let (names, picture) = picture(servers);
-        read(&names, &picture, &Outdated::OtherThan(ours)).map(|members| members.0)
+        read(&names, &picture, &Outdated { other_than: Some(ours), ..Outdated::NONE }).map(|members| members.0)
     }
 
     #[test]
@@ -239,7 +260,7 @@ mod tests {
             let member = server(2, &format!("{replica} durability_copy:c group_state:{state} group_reason:none"));
             members(&[primary, member, server(3, &format!("{replica} group_state:unlisted"))])
         };
-        assert_eq!(group("joining").unwrap_err(), ["b reports in INFO group: joining"]);
+        assert_eq!(group("joining").unwrap_err(), ["b is joining"]);
         let all = group("member").unwrap();
         assert_eq!((&all[0].way, all[0].remembers), (&Way::Sentinels("shop".to_owned()), true));
         assert_eq!([all[1].may_lead, all[2].may_lead], [true, false]);

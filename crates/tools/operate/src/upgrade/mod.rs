@@ -27,6 +27,7 @@ pub(crate) mod operation;
 pub(crate) mod options;
 pub(crate) mod preflight;
 mod release;
+mod roll;
 mod run;
 
 use arguments::Arguments;

@@ -1,4 +1,4 @@
-//! What `upgrade` and the tasks of a group have in common: waiting for servers, and restarting them in turn.
+//! What `upgrade` and the tasks of a group have in common: waiting for servers, and restarting one.
 
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use cluster_admin::order::{Members, Step, Way};
 use cluster_admin::progress::Progress;
 use discovery::Unready;
+use inspect::access::Failure;
 use inspect::picture::Server;
 
 use super::fleet::Fleet;
@@ -57,32 +58,11 @@ impl Operation {
         result
     }
 
-    /// Restarts the outdated servers, one at a time.
-    pub fn roll(&mut self, homes: &[usize], planned: &[Step]) -> Result<()> {
-        let mut members = self.settle()?;
-        while let Some(step) = members.next(homes) {
-            if let Some(danger) = members.dangers(&[step]).pop() {
-                return Err(Error::DataLoss(danger));
-            }
-            if matches!(step, Step::Pause(_)) && !planned.contains(&step) {
-                return Err(Error::Unplanned(line(&members, step, homes)));
-            }
-            members = self.step(&line(&members, step, homes), |it| {
-                match step {
-                    Step::Restart(at) | Step::Pause(at) => it.restart(at)?,
-                    Step::HandOver { from, to } => it.hand_over(&members, from, to, homes.contains(&to))?,
-                }
-                it.settle()
-            })?;
-        }
-        Ok(())
-    }
-
     /// Waits until all servers are ready, and every replica has reached the offset that its primary had then.
     pub fn settle(&mut self) -> Result<Members> {
         let outdated = self.outdated.clone();
         let mut goals: Option<Vec<u64>> = None;
-        self.wait("waiting for all servers to be healthy", |fleet| {
+        self.wait("waiting for all servers to be in sync", |fleet| {
             let (picture, earlier) = (fleet.read_all(), goals.take());
             let members =
                 match (members::transition(&fleet.names, &picture), members::read(&fleet.names, &picture, &outdated)) {
@@ -103,7 +83,7 @@ impl Operation {
     }
 
     /// Restarts a server, and waits until it is back in its role.
-    fn restart(&mut self, at: usize) -> Result<()> {
+    pub fn restart(&mut self, at: usize) -> Result<()> {
         let process = |server: &Server| (server.info.text("run_id").to_owned(), server.info.int("process_id"));
         let (name, outdated) = (self.fleet.names[at].clone(), self.outdated.clone());
         let before = self.read(at)?;
@@ -121,7 +101,7 @@ impl Operation {
                 }
                 Seen::NotYet(state) => return Ok(Seen::NotYet(state)),
             };
-            if let Outdated::OtherThan(ours) = &outdated
+            if let Some(ours) = &outdated.other_than
                 && ours.replaces(&server)
             {
                 let (found, expected) = (Release::of(&server).to_string(), ours.to_string());
@@ -199,7 +179,7 @@ impl Waiter for Operation {
 pub fn answer(fleet: &mut Fleet, at: usize) -> Seen<Server> {
     match fleet.read(at) {
         server if server.failure().is_none() => Seen::Is(server),
-        server => Seen::NotYet(format!("{} is unreachable: {}", fleet.names[at], server.silence())),
+        server => Seen::NotYet(format!("{} {}", fleet.names[at], members::silence(&server))),
     }
 }
 
@@ -208,6 +188,7 @@ pub fn attempt(fleet: &mut Fleet, at: usize, words: &[&str]) -> Result<Seen<()>>
     let Err(error) = fleet.ask(at, words) else { return Ok(Seen::Is(())) };
     match &error {
         Error::Refused { reply, .. } if !is_transient(reply) => Err(error),
+        Error::Connect { reason: Failure::Login(reply), .. } if reply.starts_with("WRONGPASS") => Err(error),
         _ => Ok(Seen::NotYet(error.to_string())),
     }
 }

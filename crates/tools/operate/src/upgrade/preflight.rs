@@ -32,15 +32,21 @@ impl Findings {
         outdated: &Outdated,
     ) -> Result<Findings> {
         let mut findings = Findings::default();
-        let ours = if let Outdated::OtherThan(ours) = outdated { Some(ours) } else { None };
+        let ours = outdated.other_than.as_ref();
         for step in steps {
             let (Step::Restart(at) | Step::Pause(at)) = *step else { continue };
             let (name, is_sentinel) = (&members.0[at].name, members.0[at].part == Part::Sentinel);
-            match ours {
-                _ if fleet.restarts_itself() && is_sentinel => findings.need_hook.push(format!("{name} is a Sentinel")),
-                _ if fleet.restarts_itself() => findings.add(&mut fleet.connect(at)?, name, &servers[at], ours)?,
-                Some(ours) if fleet.has_hook() && !is_sentinel => {
-                    findings.blockers.extend(refused_files(&mut fleet.connect(at)?, name, &servers[at], ours)?);
+            match (fleet.restarts_itself(), is_sentinel) {
+                (true, true) => findings.need_hook.push(format!("{name} is a Sentinel")),
+                (true, false) => findings.add(&mut fleet.connect(at)?, name, &servers[at], ours)?,
+                (false, false) if fleet.has_hook() => {
+                    let report = refusal(&mut fleet.connect(at)?, &servers[at])?;
+                    // The hook may install the release that knows a directive.
+                    let is_void = |report: &Fields| {
+                        let is_old = |ours| Release::of_check(report).is_replaced_by(ours, servers[at].is_here());
+                        report.is("result", "invalid") && ours.is_some_and(is_old)
+                    };
+                    findings.blockers.extend(report.filter(|it| !is_void(it)).map(|it| cannot_restart(name, &it)));
                 }
                 _ => {}
             }
@@ -86,26 +92,31 @@ impl Findings {
     }
 }
 
-/// A hook may install a binary, or change the arguments and the environment. So only the new release's refusal of the files
-/// shows that the start would fail.
-fn refused_files(link: &mut Link, name: &str, server: &Server, ours: &Release) -> Result<Option<Error>> {
+/// The report of a failed check that also holds for a start by a hook. Such a start gets new arguments and new pipes.
+fn refusal(link: &mut Link, server: &Server) -> Result<Option<Fields>> {
     let report = Fields::of_reply(&link.try_ask(&CHECK)?);
-    let is_certain =
-        report.is("result", "invalid") && !Release::of_check(&report).is_replaced_by(ours, server.is_here());
-    Ok(is_certain.then(|| cannot_restart(name, &report)))
+    let has_run = !report.text("rubellite_version").is_empty() && !report.text("reason").contains("regular file");
+    let has_files = report.is("result", "invalid") || !server.info.text("config_file").is_empty();
+    Ok((has_run && has_files && !report.is("result", "ok")).then_some(report))
 }
 
 /// Before a task that replaces a server's state files, which may be damaged. It also passes if no check is possible.
 pub fn check_configuration(link: &mut Link, server: &Server) -> Result<()> {
-    let report = Fields::of_reply(&link.try_ask(&CHECK)?);
-    let has_run = !report.text("rubellite_version").is_empty() && !server.info.text("config_file").is_empty();
-    let is_in_state = ["Group: ", "Cluster: ", "Shared configuration: ", "the users, the cluster"]
-        .iter()
-        .any(|start| report.text("reason").starts_with(start));
-    if has_run && !report.is("result", "ok") && !is_in_state {
-        return Err(cannot_restart(&server.address.to_string(), &report));
+    let topics = ["Group: ", "Cluster: ", "Shared configuration: ", "the users, the cluster"];
+    let is_in_state = |report: &Fields| topics.iter().any(|start| report.text("reason").starts_with(start));
+    let report = refusal(link, server)?.filter(|it| !is_in_state(it));
+    report.map_or(Ok(()), |report| Err(cannot_restart(&server.address.to_string(), &report)))
+}
+
+/// Fails if a server's path leads to another release than this program, which the server still runs.
+pub fn check_installed(link: &mut Link, name: &str, ours: &Release) -> Result<()> {
+    let found = Release::of_check(&Fields::of_reply(&link.try_ask(&CHECK)?));
+    if found.version.is_empty() || !found.is_replaced_by(ours, false) {
+        return Ok(());
     }
-    Ok(())
+    Err(Error::Check(shown(&format!(
+        "{name} runs this version, but has {found} installed. Run `upgrade` with that one"
+    ))))
 }
 
 fn cannot_restart(name: &str, report: &Fields) -> Error {

@@ -1,15 +1,15 @@
 //! Prints the plan of an upgrade, and carries it out.
 
 use cluster_admin::order::{Members, Step, Way};
-use inspect::picture::Picture;
+use inspect::picture::{Picture, Server};
 
 use super::directory::OpenDirectory;
 use super::effects;
 use super::fleet::Fleet;
-use super::members::{self, Outdated};
+use super::members::{self, Outdated, defects};
 use super::operation::{Operation, line};
 use super::options::{Request, Target};
-use super::preflight::Findings;
+use super::preflight::{Findings, check_installed};
 use super::release::Release;
 use crate::error::{Error, Result};
 use crate::screen;
@@ -25,12 +25,14 @@ pub fn run(request: &Request, ours: Release, open_directory: OpenDirectory) -> R
     }
     let is_down = picture.servers.iter().any(|it| it.away.is_some()) && matches!(request.target, Target::Folder(_));
     let hint = if is_down { "\n`rubellite up` starts the servers that are down." } else { "" };
-    let outdated = Outdated::OtherThan(ours.clone());
+    let outdated = Outdated { other_than: Some(ours.clone()), processes: stopped_at(&picture, &ours) };
     let members =
         members::read(&fleet.names, &picture, &outdated).map_err(|problems| Error::Unhealthy { problems, hint })?;
     let homes = members.homes(request.same_primaries);
     let steps = members.steps(&homes);
     if steps.is_empty() {
+        let mut servers = (0..fleet.names.len()).filter(|_| !matches!(request.target, Target::Folder(_)));
+        servers.try_for_each(|at| check_installed(&mut fleet.connect(at)?, &fleet.names[at], &ours))?;
         return screen::print("All servers already run this version.\n");
     }
     screen::print(&plan(&members, &steps, &homes))?;
@@ -52,11 +54,22 @@ pub fn run(request: &Request, ours: Release, open_directory: OpenDirectory) -> R
     }
     screen::print("\n")?;
     let mut upgrade = Operation::new(fleet, outdated, request.within)?;
-    upgrade.roll(&homes, &steps).map_err(|cause| {
+    upgrade.roll(&homes, &steps, |_| Ok(())).map_err(|cause| {
         let picture = upgrade.fleet.read_all();
         Error::Stopped { cause: Box::new(cause), table: table(&upgrade.fleet.names, &picture) }
     })?;
-    screen::print(&format!("All servers run {ours} now.\n"))
+    screen::print(&format!("All servers run {ours} now.\n"))?;
+    upgrade.conclude()
+}
+
+/// The replicas at which an earlier run has stopped, because they are worse than their outdated primary. They restart again, to
+/// read their corrected files.
+fn stopped_at(picture: &Picture, ours: &Release) -> Vec<String> {
+    let is_worse = |server: &&Server| {
+        let former = picture.primary_of(server).filter(|it| ours.replaces(it)).map(|it| defects(picture, it));
+        former.is_some_and(|former| defects(picture, server).iter().any(|it| it.is_new(&former)))
+    };
+    picture.servers.iter().filter(is_worse).map(|it| it.info.text("run_id").to_owned()).collect()
 }
 
 /// The role and release of each server.

@@ -16,3 +16,4 @@ mod released_records;
 mod shards;
 mod task_faults;
 mod tasks;
+mod worse;

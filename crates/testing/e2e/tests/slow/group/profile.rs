@@ -34,6 +34,7 @@ fn status_and_cli_work_while_any_member_is_down() {
         let row = status.stdout.lines().find(|line| line.starts_with(&group.address(at))).unwrap().to_owned();
         assert!(row.contains("is unreachable"), "{}", status.stdout);
         assert_fails(status, 1, "is not whole");
+        e2e::wait::until("the summary", || run(&group, "status").stderr.contains("but the other nodes serve"));
         group.set_running(at, true);
         run(&group, "group wait").success();
     }
@@ -44,6 +45,41 @@ fn status_and_cli_work_while_any_member_is_down() {
     let status = run(&group, "status");
     assert!(status.stdout.contains("refuses writes"), "{}", status.stdout);
     assert_fails(status, 1, "is not whole");
+}
+
+#[test]
+fn a_restart_reports_the_host_that_a_push_has_missed() {
+    let group = with_profile();
+    let add =
+        |path: std::path::PathBuf| fs::write(&path, fs::read_to_string(&path).unwrap() + "maxclients 777\n").unwrap();
+    [group.file("main.conf"), group.servers[0].file("main.conf"), group.servers[2].file("main.conf")]
+        .into_iter()
+        .for_each(add);
+    let text = format!("{} has restarted with other values than the profile has: maxclients.", group.address(1));
+    assert_fails(run(&group, "restart --apply"), 1, &text);
+    add(group.servers[1].file("main.conf"));
+    run(&group, "restart --apply").success();
+}
+
+#[test]
+fn the_profile_stands_in_for_files_on_other_hosts() {
+    e2e::require::root();
+    let group = with_profile();
+    let member = &group.servers[0];
+    member.connect().expect("CONFIG SET maxclients 777", "OK");
+    let mut command = std::process::Command::new("unshare");
+    command.args(["--mount", "sh", "-c", r#"mount -t tmpfs none "$0" && exec "$1" restart"#]).arg(member.folder());
+    command.arg(Program::ours().by_own_name().get_program()).env("RUBELLITE_CONFIG", group.file("main.conf"));
+    let plan = Output::of(command).success();
+    assert!(plan.contains("main.conf gives: maxclients.\n"), "{plan}");
+}
+
+#[test]
+fn a_wrong_password_is_not_called_unreachable() {
+    let group = with_profile();
+    group.servers[1].connect().expect("CONFIG SET member-password other", "OK");
+    let status = run(&group, "status").stdout;
+    assert!(status.contains("refuses the login: WRONGPASS"), "{status}");
 }
 
 #[test]

@@ -166,9 +166,29 @@ fn a_hook_is_not_run_if_the_new_release_refuses_a_file() {
     group.append_to_file(0, "maxclient 5");
     // The hook may still install a release that knows the directive.
     group.assert_blocked("upgrade SERVER --apply --restart false", "--restart has failed");
-    group.assert_blocked("restart SERVER --apply --service false", "--service has failed");
+    group.assert_blocked("restart SERVER --apply --service false", "cannot restart: line");
     group.install();
     group.assert_blocked("upgrade SERVER --apply --restart false", "cannot restart: line");
+}
+
+#[test]
+fn an_upgrade_stops_at_a_worse_replica_and_a_rerun_restarts_it() {
+    let group = Deployment::group();
+    group.install();
+    let (older, texts) =
+        (group.all("redis_build_id"), [0, 1, 2].map(|at| group.append_to_file(at, "min-replicas-to-write 3")));
+    let upgraded = || group.all("redis_build_id").iter().filter(|id| !older.contains(id)).count();
+    let output = Output::of(group.command("upgrade SERVER --apply"));
+    assert!(
+        output.status.code() == Some(1) && output.stderr.contains("min-replicas-to-write") && upgraded() == 1,
+        "{output:?}"
+    );
+    group.servers.iter().zip(texts).for_each(|(server, text)| fs::write(server.file("server.conf"), text).unwrap());
+    Output::of(group.command("upgrade SERVER --apply")).success();
+    assert_eq!(upgraded(), 3);
+    for server in &group.servers {
+        assert_eq!(server.run("CONFIG GET min-replicas-to-write").field("min-replicas-to-write"), "0");
+    }
 }
 
 #[test]

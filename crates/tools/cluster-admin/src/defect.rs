@@ -1,0 +1,172 @@
+//! What a server that runs and is in sync may still fail to do: accept writes, keep its files, and back them up.
+//!
+//! A deployment is healthy if no server has a [fault](crate::health::fault) or a defect. The two differ in what they permit:
+//!
+//! | | A fault | A defect |
+//! |---|---|---|
+//! | `status`, `wait`, the end of a task, the operator's `Degraded` | counts | counts |
+//! | A rolling restart | does not begin | begins, since it may be the repair, and stops at a [new](Defect::is_new) one |
+//!
+//! A replica has the defects that it would have as the primary, as far as they show. So a roll stops before the failover.
+
+use std::fmt;
+
+use discovery::{Fields, Kind};
+
+use crate::capacity::Memory;
+use crate::health::write_error;
+
+/// The start of `archive_last_error` on a replica that finds no log of its primary, as after a change of `archive-url`.
+const NO_WRITER: &str = "no server is archiving";
+
+/// Those that need a correction come before those that [may pass](Area::may_pass).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Area {
+    /// `min-replicas-to-write` cannot be met.
+    Fence,
+    Memory,
+    Disk,
+    Certificate,
+    /// Writes get another error.
+    Writes,
+    Backups,
+    Pause,
+    /// A new primary does not write the archive yet.
+    FirstBackup,
+}
+
+impl Area {
+    /// Whether such a defect can also be a moment in a failover, or one failed request to the archive.
+    pub fn may_pass(self) -> bool {
+        self >= Area::Writes
+    }
+}
+
+/// It is printed after the server's name, and names the setting to correct.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Defect {
+    pub area: Area,
+    text: String,
+}
+
+impl Defect {
+    /// Whether a server with this defect is worse than one with the `former` defects.
+    pub fn is_new(&self, former: &[Defect]) -> bool {
+        !former.iter().any(|it| it.area == self.area || (it.area, self.area) == (Area::Backups, Area::FirstBackup))
+    }
+}
+
+impl fmt::Display for Defect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+/// From a server's `INFO` and `CONFIG GET`, in the order of their areas. `primary` is the `INFO` of the server that a replica
+/// must be able to replace.
+pub fn defects(info: &Fields, config: &Fields, primary: Option<&Fields>) -> Vec<Defect> {
+    let is_primary = info.kind() == Some(Kind::Primary);
+    let (shard, refuses) = if is_primary { (Some(info), "refuses") } else { (primary, "would refuse") };
+    let (needed, Memory { used, limit, .. }) = (config.number("min-replicas-to-write"), Memory::of(info));
+    let is_fenced =
+        shard.and_then(|it| it.int("connected_slaves")).is_some_and(|replicas| needed > replicas.unsigned_abs())
+            && !config.is("min-replicas-max-lag", "0");
+    let fence = || format!("{refuses} writes, as after a switch: min-replicas-to-write is {needed}");
+    let is_full = (1..used).contains(&limit) && !can_evict(info);
+    let full = || format!("has reached maxmemory, and {refuses} writes with OOM: it uses {used} of {limit} bytes");
+    let reload = || format!("has refused its certificate files: {}", info.text("tls_last_reload_error"));
+    let is_paused = is_primary && info.get("paused_actions").is_some_and(|it| it != "none");
+    let is_starting = info.is("archive_state", "starting")
+        || info.is("archive_state", "archiving") && info.is("archive_writer_epoch", "0");
+    let all = [
+        (Area::Fence, is_fenced.then(fence)),
+        (Area::Memory, is_full.then(full)),
+        (Area::Disk, disk(info)),
+        (Area::Certificate, info.is("tls_last_reload_status", "err").then(reload)),
+        (Area::Writes, write_error(info).filter(|_| is_primary).map(|code| format!("refuses writes with {code}"))),
+        (Area::Backups, backups(info, primary)),
+        (Area::Pause, is_paused.then(|| "has paused its clients".to_owned())),
+        (Area::FirstBackup, (is_primary && is_starting).then(|| "is beginning its backups at archive-url".to_owned())),
+    ];
+    all.into_iter().filter_map(|(area, text)| Some(Defect { area, text: text? })).collect()
+}
+
+/// Whether `maxmemory-policy` has keys to evict.
+pub fn can_evict(info: &Fields) -> bool {
+    let (policy, has_expiry) =
+        (info.text("maxmemory_policy"), info.numbered("db").any(|it| it.1.number("expires") > 0));
+    policy.starts_with("allkeys-") || policy.starts_with("volatile-") && has_expiry
+}
+
+fn disk(info: &Fields) -> Option<String> {
+    // These nodes cannot vote without their state files. Another may never write a file.
+    let dir = (info.group_state().is_some() || info.is_cluster()).then_some("dir_status");
+    let fields =
+        dir.into_iter().chain(["aof_last_write_status", "aof_last_bgrewrite_status", "rdb_last_bgsave_status"]);
+    let (field, value) = fields.filter_map(|it| Some((it, info.get(it)?))).find(|(_, value)| *value != "ok")?;
+    Some(format!("cannot write to its dir, and reports {field}:{value}"))
+}
+
+fn backups(info: &Fields, primary: Option<&Fields>) -> Option<String> {
+    let (url, error) = (info.text("archive_url"), info.text("archive_last_error"));
+    match info.get("archive_state") {
+        None => primary?.get("archive_state").map(|_| "has no archive-url, unlike its primary".to_owned()),
+        Some(state @ ("failing" | "fenced")) if !error.starts_with(NO_WRITER) => {
+            Some(format!("cannot back up to archive-url {url}, which is {state}: {error}"))
+        }
+        Some(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PRIMARY: &str = "role:master connected_slaves:2 serving_write_error:none paused_actions:none dir_status:ok \
+        group_state:member archive_state:archiving archive_writer_epoch:1 mem_counted_for_evict:9 maxmemory:0";
+    const REPLICA: &str = "role:slave serving_write_error:READONLY archive_state:standby mem_counted_for_evict:9";
+
+    /// `changes` has the directives too.
+    fn of(base: &str, changes: &str) -> Vec<Defect> {
+        let fields = |text: &str| Fields::of_lines(&text.replace(' ', "\n").replace('+', " "));
+        let own = fields(&format!("{base} {changes}"));
+        defects(&own, &own, Some(&fields(PRIMARY)).filter(|_| base != PRIMARY))
+    }
+
+    #[test]
+    fn a_defect_names_its_setting() {
+        for (base, changes, expected) in [
+            (PRIMARY, "", ""),
+            (PRIMARY, "min-replicas-to-write:2", ""),
+            (PRIMARY, "min-replicas-to-write:3 min-replicas-max-lag:0", ""),
+            (PRIMARY, "min-replicas-to-write:3", "refuses writes, as after a switch: min-replicas-to-write is 3"),
+            (PRIMARY, "serving_write_error:MISCONF", "refuses writes with MISCONF"),
+            (PRIMARY, "maxmemory:8", "has reached maxmemory, and refuses"),
+            (PRIMARY, "maxmemory:8 maxmemory_policy:volatile-lru db0:expires=0", "has reached maxmemory"),
+            (PRIMARY, "maxmemory:8 maxmemory_policy:volatile-lru db0:expires=1", ""),
+            (PRIMARY, "maxmemory:8 maxmemory_policy:allkeys-lru", ""),
+            (PRIMARY, "dir_status:deleted", "dir_status:deleted"),
+            (PRIMARY, "archive_state:fenced archive_url:u", "archive-url u, which is fenced"),
+            (PRIMARY, "archive_state:starting", "is beginning its backups"),
+            (PRIMARY, "archive_writer_epoch:0", "is beginning its backups"),
+            (PRIMARY, "paused_actions:write", "has paused"),
+            (REPLICA, "", ""),
+            (REPLICA, "min-replicas-to-write:3", "would refuse writes"),
+            (REPLICA, "maxmemory:8", "has reached maxmemory, and would refuse"),
+            (REPLICA, "archive_state:failing archive_last_error:denied", "which is failing: denied"),
+            (REPLICA, "archive_state:failing archive_last_error:no+server+is+archiving+this+shard", ""),
+            (REPLICA, "tls_last_reload_status:err tls_last_reload_error:a.crt", "its certificate files: a.crt"),
+            ("role:slave", "", "has no archive-url"),
+        ] {
+            let text = String::from_iter(of(base, changes).iter().map(Defect::to_string));
+            assert!(text.contains(expected) && text.is_empty() == expected.is_empty(), "{changes}: {text}");
+        }
+    }
+
+    #[test]
+    fn only_a_defect_in_another_area_is_new() {
+        let (failing, starting) = (of(PRIMARY, "archive_state:failing"), of(PRIMARY, "archive_state:starting"));
+        assert!(!of(REPLICA, "archive_state:failing")[0].is_new(&failing) && !starting[0].is_new(&failing));
+        assert!(of(REPLICA, "maxmemory:8")[0].is_new(&failing) && failing[0].is_new(&starting));
+    }
+}
