@@ -14,6 +14,7 @@ mod profile;
 mod relay;
 mod released_records;
 mod shards;
+mod slips;
 mod task_faults;
 mod tasks;
 mod worse;
