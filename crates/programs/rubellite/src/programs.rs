@@ -47,7 +47,7 @@ const CLIENTS: &[Program] = &[
     row("cli", "command-line client", Redis(cli::main)),
     row("benchmark", "benchmark a server", Redis(benchmark::main)),
     row("status", "show each server's role and state", Own(&operate::STATUS, targets::status)),
-    row("doctor", "diagnose a deployment", Own(&inspect::DOCTOR, inspect::doctor_main)),
+    row("doctor", "diagnose a deployment", Own(&inspect::DOCTOR, doctor)),
     row("top", "show live statistics", Own(&inspect::TOP, inspect::top_main)),
     row("console", "serve the web console", Own(&console::GRAMMAR, console::main)),
 ];
@@ -96,6 +96,13 @@ const BACKUPS: operate::Backups = operate::Backups {
 
 fn task(name: &str, arguments: Arguments) -> Result<(), Failure> {
     operate::task_main(name, arguments, BACKUPS)
+}
+
+fn doctor(arguments: Arguments) -> Result<(), Failure> {
+    inspect::doctor_main(arguments, |path| {
+        let servers = topology::open_directory(path).and_then(|directory| directory.servers());
+        Ok(servers.map_err(|error| error.to_string())?.into_iter().map(|(_, access)| access).collect())
+    })
 }
 
 fn upgrade(arguments: Arguments) -> Result<(), Failure> {

@@ -22,6 +22,7 @@
 mod flag;
 mod grammar;
 mod help;
+pub mod hooks;
 mod invocation;
 pub mod login;
 pub mod number;

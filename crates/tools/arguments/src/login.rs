@@ -68,7 +68,7 @@ impl Arguments {
     }
 
     pub fn profile(&self) -> Result<Option<Profile>, String> {
-        if self.reads_profile { Profile::from_environment() } else { Ok(None) }
+        if self.reads_profile { Profile::despite_mistakes() } else { Ok(None) }
     }
 
     pub fn sentinel_login(&mut self) -> SentinelLogin {

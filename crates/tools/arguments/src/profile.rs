@@ -4,9 +4,10 @@
 //! The file is written for the servers' hosts, so its paths need not exist here. It may hold passwords, so no error quotes it.
 
 use std::ffi::OsStr;
-use std::io::{ErrorKind, Read};
+use std::io::{ErrorKind, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 use std::time::Duration;
 
 use client::{Address, Client, Options, os_text};
@@ -23,6 +24,8 @@ const MAX_FILE_BYTES: u64 = 16 << 20;
 /// How long a server may take to connect or reply while one is chosen, and how many are asked at once.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const PROBES_AT_ONCE: usize = 16;
+/// With more invalid lines than this, a file is no profile.
+const MAX_MISTAKES: usize = 8;
 
 pub struct Profile {
     /// The named file, and then those that it includes.
@@ -43,21 +46,50 @@ enum Rank {
 }
 
 impl Profile {
-    /// An empty variable counts as unset.
     pub fn is_set() -> bool {
-        std::env::var_os(VARIABLE).is_some_and(|path| !path.is_empty())
+        Profile::path().is_some()
+    }
+
+    /// An empty variable counts as unset.
+    fn path() -> Option<PathBuf> {
+        std::env::var_os(VARIABLE).filter(|path| !path.is_empty()).map(PathBuf::from)
     }
 
     pub fn from_environment() -> Result<Option<Profile>, String> {
-        let Some(path) = std::env::var_os(VARIABLE).filter(|_| Profile::is_set()) else { return Ok(None) };
-        Profile::read(Path::new(&path)).map(Some).map_err(|reason| format!("{VARIABLE}: {reason}"))
+        Profile::path()
+            .map(|path| Profile::read(&path, &mut Vec::new()))
+            .transpose()
+            .map_err(|reason| format!("{VARIABLE}: {reason}"))
     }
 
-    fn read(path: &Path) -> Result<Profile, String> {
-        let mut includes = Includes { files: vec![path.to_owned()], missing: None };
-        let loaded = config::load(&read_file(path)?, Mode::Server, &mut includes).map_err(|error| {
+    /// For a tool that only connects, and so is needed most after a bad edit. It warns of invalid lines, and skips them.
+    pub fn despite_mistakes() -> Result<Option<Profile>, String> {
+        static WARNING: Once = Once::new();
+        Profile::from_environment().or_else(|error| {
+            let Some(profile) = Profile::path().and_then(|path| Profile::salvage(&path)) else { return Err(error) };
+            WARNING
+                .call_once(|| drop(writeln!(std::io::stderr(), "Warning: {error}. A server would refuse this file.")));
+            Ok(Some(profile))
+        })
+    }
+
+    /// A skipped line may have named the deployment, or turned TLS on. Then the password would go astray.
+    fn salvage(path: &Path) -> Option<Profile> {
+        let mut invalid = Vec::new();
+        let profile = (0..=MAX_MISTAKES).find_map(|_| Profile::read(path, &mut invalid).ok())?;
+        let tls = &profile.config.tls;
+        let has_no_tls = tls.port == 0 && tls.cert_file.is_none();
+        (profile.name().is_some() && (profile.uses_tls() || has_no_tls)).then_some(profile)
+    }
+
+    /// Skips the `invalid` lines, and adds the next one that it meets.
+    fn read(path: &Path, invalid: &mut Vec<(PathBuf, usize)>) -> Result<Profile, String> {
+        let mut includes = Includes { files: vec![path.to_owned()], missing: None, invalid: invalid.clone() };
+        let loaded = config::load(&includes.text(path)?, Mode::Server, &mut includes).map_err(|error| {
             let file = if let Place::Included { path, .. } = &error.place { as_path(path) } else { path };
-            let line = error.line.as_ref().map(|(number, _)| format!(", line {number}")).unwrap_or_default();
+            let number = error.line.as_ref().map(|(number, _)| *number);
+            invalid.extend(number.map(|number| (file.to_owned(), number)));
+            let line = number.map(|number| format!(", line {number}")).unwrap_or_default();
             format!("{}{line}: {}", file.display(), error.reason)
         })?;
         let profile = Profile { files: includes.files, config: loaded.config };
@@ -210,6 +242,17 @@ fn rank(server: &Server, address: &Address, name: Option<String>) -> Option<Rank
 struct Includes {
     files: Vec<PathBuf>,
     missing: Option<PathBuf>,
+    /// The lines to skip, by file and number.
+    invalid: Vec<(PathBuf, usize)>,
+}
+
+impl Includes {
+    fn text(&self, path: &Path) -> Result<Vec<u8>, String> {
+        let text = read_file(path)?;
+        let is_invalid = |number| self.invalid.iter().any(|it| it.0 == path && it.1 == number);
+        let lines = text.split(|byte| *byte == b'\n').zip(1..);
+        Ok(Vec::from_iter(lines.map(|(line, number)| if is_invalid(number) { &[] } else { line })).join(&b'\n'))
+    }
 }
 
 impl Surroundings for Includes {
@@ -228,7 +271,7 @@ impl Surroundings for Includes {
             return Ok(Vec::new());
         };
         self.files.extend_from_slice(&paths);
-        let read = |path: &PathBuf| Ok(Included { path: path.as_os_str().as_bytes().into(), text: read_file(path)? });
+        let read = |path: &PathBuf| Ok(Included { path: path.as_os_str().as_bytes().into(), text: self.text(path)? });
         paths.iter().map(read).collect::<Result<_, String>>().map_err(Reason::new)
     }
 
@@ -269,7 +312,7 @@ mod tests {
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, text).unwrap();
         }
-        let profile = Profile::read(&directory.path().join(files[0].0));
+        let profile = Profile::read(&directory.path().join(files[0].0), &mut Vec::new());
         (directory, profile)
     }
 
@@ -306,6 +349,20 @@ mod tests {
             let error = listed(&[("p", "include i"), ("i", &format!("\n{line}"))]).unwrap_err();
             assert!(error.contains("/i, line 2: ") && !error.contains("SECRET"), "{error}");
         }
+    }
+
+    #[test]
+    fn invalid_lines_are_skipped_unless_the_password_could_go_astray() {
+        let is_salvaged = |text: &str| {
+            let (directory, strict) = read(&[("p", text), ("i", "\nmaxmemory 4gib")]);
+            assert!(strict.is_err(), "{text}");
+            Profile::salvage(&directory.path().join("p")).is_some()
+        };
+        assert!(is_salvaged(&format!("maxclient 5\r\n{GROUP}include i\nsave \"\n")));
+        assert!(is_salvaged(&format!("{GROUP}{TLS}maxclient 5")));
+        assert!(!is_salvaged(&GROUP.replace("group", "grup")));
+        assert!(!is_salvaged(&format!("{GROUP}{}", TLS.replace("tls-port", "tls-prot"))));
+        assert!(!is_salvaged(&format!("{GROUP}{}", "x\n".repeat(MAX_MISTAKES + 1))));
     }
 
     #[test]

@@ -109,7 +109,7 @@ fn run(mut options: Options, vocabulary: Vocabulary, command: Vec<Vec<u8>>) -> R
 
 /// Completes the options from `RUBELLITE_CONFIG`. Without an address, commands go to the primary, or that of their key.
 fn follow_profile(options: &mut Options) -> Result<(), String> {
-    let Some(profile) = Profile::from_environment()? else { return Ok(()) };
+    let Some(profile) = Profile::despite_mistakes()? else { return Ok(()) };
     profile.complete(&mut options.server);
     options.server.prepare()?;
     if options.manager.command.is_some() {

@@ -19,15 +19,16 @@ pub use repeat::{Glance, repeat};
 pub use verdict::Verdict;
 
 use crate::options::Request;
-use crate::sites;
 use crate::survey::Surveyor;
 use crate::text::shown;
+use crate::{hosts, sites};
 
 /// The text for standard output and the exit code. The error says why the server could not be inspected.
 pub(crate) fn run(request: &Request) -> Result<(String, i32), String> {
     let access = &request.access;
-    let verdict =
-        Verdict::of(sites::survey(&mut Surveyor::single_use(access).measuring_slots(), &[access.server.address()]));
+    let mut sites = sites::survey(&mut Surveyor::single_use(access).measuring_slots(), &[access.server.address()]);
+    sites.iter_mut().for_each(|site| hosts::name_nodes(&mut site.picture));
+    let verdict = Verdict::of(sites);
     let asked = verdict.servers().next().ok_or("no server to check")?;
     if asked.info.is_empty() {
         return Err(format!("{}: {}", shown(&asked.address.to_string()), asked.silence()));

@@ -4,10 +4,12 @@
 //! answers at both. Containers and pods with addresses of their own count as separate machines.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::ToSocketAddrs;
 
 use client::Address;
+use discovery::Node;
 
-use crate::picture::Server;
+use crate::picture::{Picture, Server, order};
 
 const LOCAL: &str = "127.0.0.1";
 
@@ -47,6 +49,31 @@ impl Hosts {
     }
 }
 
+/// A cluster node under the host name that it announces, which is what `ssh` knows. A name that leads elsewhere, as that
+/// of a load balancer does, would restart the wrong server.
+pub fn address_of(node: &Node) -> Address {
+    let resolve = |host: &str| Vec::from_iter((host, 0).to_socket_addrs().into_iter().flatten().map(|it| it.ip()));
+    let is_its_name = resolve(&node.host).first().filter(|_| !node.hostname.is_empty()).is_some_and(|ip| {
+        let found = Vec::from_iter(resolve(&node.hostname).into_iter().filter(|it| it.is_ipv4() == ip.is_ipv4()));
+        !found.is_empty() && found.iter().all(|other| other == ip)
+    });
+    Address::tcp(if is_its_name { &node.hostname } else { &node.host }, node.port)
+}
+
+/// Gives the nodes of a cluster those names, also the ones that are down.
+pub(crate) fn name_nodes(picture: &mut Picture) {
+    let nodes = picture.data().find(|it| !it.nodes.is_empty()).map(|it| it.nodes.clone()).unwrap_or_default();
+    for node in nodes {
+        let (announced, named) = (Address::tcp(&node.host, node.port), address_of(&node));
+        if let Some(server) = picture.servers.iter_mut().find(|it| it.address == announced && named != announced) {
+            server.aliases.push(std::mem::replace(&mut server.address, named));
+        }
+    }
+    if let Some((_, others)) = picture.servers.split_first_mut() {
+        others.sort_by_key(|server| order(&server.address));
+    }
+}
+
 fn name(address: &Address) -> &str {
     match address {
         Address::Tcp { host, .. } => canonical(host),
@@ -60,7 +87,9 @@ fn canonical(host: &str) -> &str {
 
 /// The names that other servers use come first.
 fn names(server: &Server) -> impl Iterator<Item = String> {
+    let announced = server.myself().map(|node| &node.hostname).filter(|it| *it == name(&server.address)).cloned();
     let addresses = server.aliases.iter().chain([&server.address]).map(|address| name(address).to_owned());
+    let addresses = announced.into_iter().chain(addresses);
     addresses.chain(server.ips.iter().map(|ip| canonical(&ip.to_string()).to_owned()))
 }
 

@@ -46,11 +46,11 @@ use std::io::Write;
 
 use arguments::{Arguments, Failure};
 
-pub use options::{DOCTOR, TOP};
+pub use options::{DOCTOR, ServersIn, TOP};
 
 /// Runs `rubellite doctor`.
-pub fn doctor_main(arguments: Arguments) -> Result<(), Failure> {
-    let (text, code) = doctor::run(&options::doctor(arguments)?).map_err(|line| Failure::Error(2, line))?;
+pub fn doctor_main(arguments: Arguments, servers_in: ServersIn) -> Result<(), Failure> {
+    let (text, code) = doctor::run(&options::doctor(arguments, servers_in)?).map_err(|line| Failure::Error(2, line))?;
     print(&text);
     if code == 0 { Ok(()) } else { Err(Failure::Reported(code)) }
 }

@@ -1,11 +1,20 @@
 //! The command lines of `doctor` and `top`.
 
+use std::path::Path;
 use std::time::Duration;
 
 use arguments::login::{LOGIN, ONE_SERVER, SENTINEL, SERVER, TLS};
 use arguments::{Arguments, Flags, Grammar, flag};
 
 use crate::access::Access;
+
+/// How each server in a directory of `rubellite up` is reached.
+pub type ServersIn = fn(&Path) -> Result<Vec<Access>, String>;
+
+const REPORT: Flags = &[
+    flag!("--json", "Print the findings as JSON."),
+    flag!("--dir", "<directory>", "Check the servers of this directory of `rubellite up`."),
+];
 
 /// What the user wants to see, and of which server.
 #[derive(Debug)]
@@ -21,11 +30,12 @@ pub struct Request {
 pub const DOCTOR: Grammar = Grammar {
     usage: "\
 Usage: rubellite doctor [HOST:PORT] [options]
+       rubellite doctor --dir <directory> [--json]
 
 Checks a running Redis, Valkey or Rubellite server with its replicas, Sentinels and cluster nodes, and the host if the
 server is local. Reports each problem with its impact and a suggested fix. It changes nothing.
 ",
-    flags: &[&[flag!("--json", "Print the findings as JSON.")], SERVER, LOGIN, SENTINEL, TLS],
+    flags: &[REPORT, SERVER, LOGIN, SENTINEL, TLS],
     notes: "Exit code: 0 if no problems were found, 1 if any were, 2 if the server could not be checked.\n",
     operands: ONE_SERVER,
     usage_code: 2,
@@ -47,8 +57,16 @@ Shows live statistics of a Redis, Valkey or Rubellite server, its replicas and i
     ..DOCTOR
 };
 
-pub fn doctor(mut arguments: Arguments) -> Result<Request, String> {
-    let access = Access::from_arguments(&mut arguments, Duration::from_secs(10))?;
+pub fn doctor(mut arguments: Arguments, servers_in: ServersIn) -> Result<Request, String> {
+    let access = match (arguments.path("--dir")?, arguments.take_server()?) {
+        (Some(_), true) => return Err("give a directory or a server, not both".to_owned()),
+        (Some(path), false) => {
+            let servers = servers_in(&path)?;
+            let running = servers.iter().find(|it| it.connect(&it.server.address()).is_ok());
+            running.or(servers.first()).ok_or("the directory has no servers")?.clone()
+        }
+        (None, _) => Access::from_arguments(&mut arguments, Duration::from_secs(10))?,
+    };
     Ok(Request { access, json: arguments.is_set("--json"), once: false, interval: Duration::from_secs(1) })
 }
 
@@ -64,7 +82,7 @@ mod tests {
     use super::*;
 
     fn read(line: &str) -> Result<Request, String> {
-        doctor(DOCTOR.arguments(line.split(' '))?)
+        doctor(DOCTOR.arguments(line.split(' '))?, |_| Ok(Vec::new()))
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! `rubellite doctor` and `rubellite top`, as those use them who run a server: ours, Valkey, Redis.
 
-use e2e::{Builder, Server};
+use e2e::{Builder, Connection, Server, wait};
 
 use crate::support::doctor::{rubellite, run};
 use crate::support::terminal::Terminal;
+use crate::support::topology::Topology;
 
 #[test]
 fn what_may_not_be_seen_is_told_and_who_cannot_be_seen_at_all() {
@@ -160,4 +161,63 @@ fn a_replica_that_waits_for_its_first_sync_is_a_notice() {
     let Some((_, text)) = run(&["doctor", &primary.port().to_string()]) else { return };
     assert!(text.contains("NOTICE   A replica is in its first sync"), "{text}");
     assert!(["[link-down]", "[replica-late]", "[no-successor]"].iter().all(|name| !text.contains(name)), "{text}");
+}
+
+/// Findings may concern the machine that runs the test, so only they may decide the exit code.
+fn report(server: &Server) -> serde_json::Value {
+    let (code, text) = run(&["doctor", &server.port().to_string(), "--json"]).expect("our program");
+    let report: serde_json::Value = serde_json::from_str(&text).unwrap();
+    assert_eq!(code, i32::from(report["findings"] != serde_json::json!([])), "{report}");
+    report
+}
+
+#[test]
+fn a_server_with_the_defaults_gets_a_notice_that_is_no_finding() {
+    e2e::rubellite_only!("doctor");
+    let server = Server::start(&[]);
+    let found = report(&server);
+    assert_eq!(found["notices"][0]["cases"][0]["fact"], "no password, no memory limit, no AOF");
+    assert!(!found["findings"].to_string().contains("unsafe-defaults"), "{found}");
+    let (_, text) = run(&["doctor", &server.port().to_string()]).expect("our program");
+    assert!(text.contains("NOTICE   A server has defaults") && text.contains("CONFIG SET appendonly yes"), "{text}");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_client_that_writes_at_the_own_port_of_a_member_is_named() {
+    e2e::rubellite_only!("groups");
+    let group = Builder::ours().members(3);
+    let primary = &group.servers[group.primary()];
+    let front = |member| Connection::open_at(e2e::members::front(member)).ok();
+    let mut clients = Vec::from_iter(group.servers.iter().map(|it| wait::until_some("the group port", || front(it))));
+    clients.iter_mut().for_each(|client| client.expect("SET key value", "OK"));
+    let mut direct = primary.connect();
+    direct.expect("CLIENT SETNAME direct", "OK");
+    assert!(!report(primary)["notices"].to_string().contains("writes-at-own-port"));
+    direct.expect("SET key value", "OK");
+    let address = direct.reader().get_ref().local_addr().unwrap();
+    assert_eq!(report(primary)["notices"][1]["cases"][0]["fact"], format!("{address} (direct)"));
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn cluster_nodes_have_the_names_that_they_announce() {
+    e2e::rubellite_only!("doctor");
+    let mut cluster = Builder::ours().config("cluster-announce-hostname localhost").cluster(3, 0);
+    wait::until("the names", || cluster.nodes[0].run("CLUSTER NODES").text().matches(",localhost").count() == 3);
+    cluster.nodes[2].kill();
+    let found = report(&cluster.nodes[0]);
+    for node in &cluster.nodes {
+        assert!(found["servers"].to_string().contains(&format!("localhost:{}", node.port())), "{found}");
+        assert!(!found.to_string().contains(&format!("127.0.0.1:{}", node.port())), "{found}");
+    }
+}
+
+#[test]
+fn a_directory_of_up_is_checked_through_a_server_that_runs() {
+    let Some(topology) = Topology::new() else { return };
+    topology.up().success();
+    assert!(topology.connect(0).call(&["SHUTDOWN", "NOSAVE"]).is_err());
+    let output = topology.run(&["doctor"]);
+    assert!(output.status.code() == Some(1) && output.stdout.contains("[out-of-reach]"), "{output:?}");
 }

@@ -14,6 +14,7 @@ mod group;
 mod logins;
 mod machine;
 mod memory;
+mod notices;
 mod persistence;
 mod proxy;
 mod recovery;
@@ -174,6 +175,15 @@ pub fn examine(picture: &Picture) -> Vec<Finding> {
     findings
 }
 
+/// What may be intended, and so is no finding.
+pub fn notices<'p>(pictures: impl Iterator<Item = &'p Picture> + Clone) -> Vec<Finding> {
+    let all = notices::CHECKS.iter().map(|check| {
+        let cases = pictures.clone().flat_map(|picture| cases(check, picture, &[])).collect();
+        Finding { check, gravity: check.gravity, cases }
+    });
+    all.filter(|notice| !notice.cases.is_empty()).collect()
+}
+
 fn cases<'g>(check: &Check, picture: &Picture, risks: &[(&'g Group<'g>, Risk<'g>)]) -> Vec<Case> {
     let at = |server: &Server, case: Option<Case>| case.map(|case| Case { place: server.address.to_string(), ..case });
     match &check.look {
@@ -201,8 +211,9 @@ fn cases<'g>(check: &Check, picture: &Picture, risks: &[(&'g Group<'g>, Risk<'g>
 
 /// An address, and why the server there could not be read, if so.
 fn with_failure(picture: &Picture, address: &Address) -> String {
-    let place = shown(&address.to_string());
-    match picture.find(address).filter(|server| server.info.is_empty()) {
+    let server = picture.find(address);
+    let place = shown(&server.map_or(address, |it| &it.address).to_string());
+    match server.filter(|server| server.info.is_empty()) {
         Some(server) => format!("{place} ({})", server.silence()),
         None => place,
     }

@@ -41,6 +41,14 @@ pub fn text(verdict: &Verdict) -> String {
         out.push('\n');
         write(&mut out, finding, is_bold);
     }
+    let notices = verdict.notices();
+    if !notices.is_empty() {
+        out.push_str("\nThe following may be intended, and does not change the exit code.\n");
+    }
+    for notice in &notices {
+        out.push('\n');
+        write(&mut out, notice, is_bold);
+    }
     let unseen = verdict.unchecked();
     if !unseen.is_empty() {
         out.push_str("\nNot checked:\n");
@@ -123,7 +131,15 @@ fn end(verdict: &Verdict) -> String {
     let outlook = verdict.outlook().map(|it| it + "\n").unwrap_or_default();
     let mut text = format!("\n{outlook}{}\n", verdict.summary());
     let sets = |remedy: &Remedy| matches!(remedy, Remedy::Run(command) if command.contains(" CONFIG SET "));
-    if verdict.findings.iter().flat_map(|finding| &finding.cases).flat_map(|case| &case.remedies).any(sets) {
+    let notices = verdict.notices();
+    if verdict
+        .findings
+        .iter()
+        .chain(&notices)
+        .flat_map(|finding| &finding.cases)
+        .flat_map(|case| &case.remedies)
+        .any(sets)
+    {
         text.push_str(match verdict.servers().any(|server| server.shares_config()) {
             true => "Shared directives are saved at once. Run CONFIG REWRITE to keep a change to any other.\n",
             false => "CONFIG SET changes are lost on restart. Run CONFIG REWRITE to keep them.\n",
@@ -166,27 +182,29 @@ pub fn json(verdict: &Verdict) -> String {
             "unseen": Value::from_iter(unseen),
         })
     });
-    let findings = verdict.findings.iter().map(|Finding { check, gravity, cases }| {
-        let gravity = match gravity {
-            Gravity::Danger => "danger",
-            Gravity::Warning => "warning",
-            Gravity::Advice => "advice",
-        };
-        let cases = Value::from_iter(cases.iter().map(case));
-        json!({ "check": check.name, "gravity": gravity, "title": check.title, "why": check.why, "cases": cases })
-    });
-    let (servers, findings) = (Value::from_iter(servers), Value::from_iter(findings));
+    let (servers, findings) = (Value::from_iter(servers), Value::from_iter(verdict.findings.iter().map(finding)));
     let sites = Value::from_iter(verdict.sites().map(site));
     let points = verdict.single_points_of_failure.iter().map(|(kind, name)| json!({ "kind": kind, "name": name }));
     let report = json!({
         "servers": servers,
         "left_out": verdict.left_out(),
         "findings": findings,
+        "notices": Value::from_iter(verdict.notices().iter().map(finding)),
         "sites": sites,
         "single_points_of_failure": Value::from_iter(points),
         "unchecked": verdict.unchecked(),
     });
     printable(&report.to_string()) + "\n"
+}
+
+fn finding(Finding { check, gravity, cases }: &Finding) -> Value {
+    let gravity = match gravity {
+        Gravity::Danger => "danger",
+        Gravity::Warning => "warning",
+        Gravity::Advice => "advice",
+    };
+    let cases = Value::from_iter(cases.iter().map(case));
+    json!({ "check": check.name, "gravity": gravity, "title": check.title, "why": check.why, "cases": cases })
 }
 
 fn site(site: &Site) -> Value {

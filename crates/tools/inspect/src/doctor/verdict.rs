@@ -58,6 +58,11 @@ impl Verdict {
         self.sites.iter().flat_map(|site| &site.picture.servers)
     }
 
+    /// Settings and habits that are often mistakes, but do not count as problems.
+    pub(super) fn notices(&self) -> Vec<Finding> {
+        checks::notices(self.sites.iter().map(|site| &site.picture))
+    }
+
     /// The number of servers beyond the limit of a survey.
     pub fn left_out(&self) -> usize {
         self.sites.iter().map(|site| site.picture.left_out).sum()

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use arguments::hooks::Hooks;
 use arguments::login::{LOGIN, ONE_SERVER, SENTINEL, SERVER, TLS};
 use arguments::profile::Profile;
 use arguments::{Arguments, Flags, Grammar, flag};
@@ -61,7 +62,7 @@ pub struct Request {
 impl Request {
     /// With the server, the login and the profile, and no other option.
     pub fn of(arguments: &mut Arguments) -> Result<Request, String> {
-        let (access, profile) = (Access::from_arguments(arguments, REPLY_TIMEOUT)?, Profile::from_environment()?);
+        let (access, profile) = (Access::from_arguments(arguments, REPLY_TIMEOUT)?, arguments.profile()?);
         let listed = profile.as_ref().filter(|_| !access.server.is_named).map(Profile::addresses).transpose()?;
         Ok(Request {
             access,
@@ -119,7 +120,8 @@ const OWN: Flags = &[
 
 const NOTES: &str = "\
 HOST:PORT is any running server, and can be left out with RUBELLITE_CONFIG. Without that, log in with --user _member if there is a
-member-password. The commands get RUBELLITE_HOST and RUBELLITE_PORT in their environment.
+member-password. The commands get RUBELLITE_HOST and RUBELLITE_PORT in their environment. Their defaults are the lines `service COMMAND`
+and `shell COMMAND` of NAME.hooks, if RUBELLITE_CONFIG is NAME.conf.
 Exit code: 0 if the result was checked, or the plan has no blocker; 1 on a blocker or a failed step; 2 on bad arguments or an
 unreachable server.
 ";
@@ -211,8 +213,9 @@ pub fn read(name: &str, mut arguments: Arguments) -> Result<(Task, Request), Str
         return Err(format!("{name}{} does not take {option}", if is_lost_shards { " --lost-shards" } else { "" }));
     }
     let (apply, within) = (arguments.is_set("--apply"), within(&mut arguments)?);
+    let Hooks { service, shell } = Hooks::of(&mut arguments)?;
     let [service, shell] =
-        ["--service", "--shell"].map(|option| arguments.value(option).map(|text| Hook { option, text }));
+        [("--service", service), ("--shell", shell)].map(|(option, text)| text.map(|text| Hook { option, text }));
     let (config, records) = (arguments.path("--config")?, arguments.path("--dir")?);
     // A switch names the standby, which no profile lists.
     let has_default = Profile::is_set() && !matches!(task, Task::Switch { .. });

@@ -1,6 +1,5 @@
 //! The servers of an upgrade: a connection to each, and how each is restarted.
 
-use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use client::{Address, Value};
 use cluster_admin::progress::Progress;
 use discovery::Node;
 use inspect::access::Access;
+pub use inspect::hosts::address_of;
 use inspect::picture::{Picture, Server};
 use inspect::probe::{Depth, Probe, read_all};
 use inspect::survey::{Survey, survey};
@@ -74,7 +74,7 @@ impl Fleet {
                     let aliases = server.addresses().filter(|it| **it != address).cloned().collect();
                     seats.push(seat(access, address, aliases));
                 }
-                Starter::Command(restart.clone().map(|text| Hook { option: "--restart", text }))
+                Starter::Command(restart.clone())
             }
         };
         Ok(Fleet { names, vanished, progress: Progress::default(), seats, starter })
@@ -171,17 +171,6 @@ impl Fleet {
             self.progress.take()
         })
     }
-}
-
-/// A cluster node under the host name that it announces, which is what `ssh` knows. A name that leads elsewhere, as that
-/// of a load balancer does, would restart the wrong server.
-pub fn address_of(node: &Node) -> Address {
-    let resolve = |host: &str| Vec::from_iter((host, 0).to_socket_addrs().into_iter().flatten().map(|it| it.ip()));
-    let is_its_name = resolve(&node.host).first().filter(|_| !node.hostname.is_empty()).is_some_and(|ip| {
-        let found = Vec::from_iter(resolve(&node.hostname).into_iter().filter(|it| it.is_ipv4() == ip.is_ipv4()));
-        !found.is_empty() && found.iter().all(|other| other == ip)
-    });
-    Address::tcp(if is_its_name { &node.hostname } else { &node.host }, node.port)
 }
 
 fn named_address(server: &Server) -> Option<Address> {

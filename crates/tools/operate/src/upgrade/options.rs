@@ -1,14 +1,15 @@
 //! The command line of `upgrade`.
 
-use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use arguments::hooks::Hooks;
 use arguments::login::{LOGIN, ONE_SERVER, SENTINEL, SERVER, TLS};
 use arguments::profile::Profile;
 use arguments::{Arguments, Flags, Grammar, flag};
 use inspect::access::Access;
 
+use super::command::Hook;
 use super::directory;
 
 #[derive(Debug)]
@@ -28,17 +29,22 @@ pub enum Target {
     /// Those that `rubellite up` started in a folder.
     Folder(PathBuf),
     /// Those that belong to a server, and the command that restarts one of them.
-    Servers(Box<Access>, Option<OsString>),
+    Servers(Box<Access>, Option<Hook>),
 }
+
+const HOOKS: Flags = &[
+    flag!(
+        "--service",
+        "<command>",
+        "Shell command that restarts the server at RUBELLITE_HOST and RUBELLITE_PORT. Without it, each server restarts itself."
+    ),
+    flag!("--restart", "<command>", "The same as --service."),
+    flag!("--shell", "<command>", "Accepted as by the other tasks. An upgrade edits no files."),
+];
 
 const OWN: Flags = &[
     flag!("--apply", "Carry out the plan. Without this option nothing is changed."),
     flag!("--dir", "<directory>", "The directory given to `rubellite up` (./rubellite-topology)."),
-    flag!(
-        "--restart",
-        "<command>",
-        "Shell command that restarts the server at RUBELLITE_HOST and RUBELLITE_PORT. Without it, each server restarts itself."
-    ),
     flag!(
         "--within",
         "<seconds>",
@@ -52,20 +58,21 @@ const OWN: Flags = &[
 
 pub const GRAMMAR: Grammar = Grammar {
     usage: "\
-Usage: rubellite upgrade [HOST:PORT] [--restart <command>] [--apply] [options]
+Usage: rubellite upgrade [HOST:PORT] [--service <command>] [--apply] [options]
        rubellite upgrade [--dir <directory>] [--apply] [options]
 
 Rolling upgrade of running Rubellite servers to this version. Sentinels and replicas are restarted first, each after the previous one is in
 sync; then each primary fails over and is restarted as a replica. It prints the versions, the plan and any blockers; --apply carries out
 the plan. It stops at the first error; rerun the command to resume.
 ",
-    flags: &[OWN, SERVER, LOGIN, SENTINEL, TLS],
+    flags: &[OWN, HOOKS, SERVER, LOGIN, SENTINEL, TLS],
     notes: "\
 Example:
-  rubellite upgrade db1:6379 --restart 'ssh \"$RUBELLITE_HOST\" sudo systemctl restart \"rubellite@$RUBELLITE_PORT\"'
+  rubellite upgrade db1:6379 --service 'ssh \"$RUBELLITE_HOST\" sudo systemctl restart \"rubellite@$RUBELLITE_PORT\"'
 
 Without HOST:PORT it upgrades the deployment of RUBELLITE_CONFIG, or else that of `rubellite up`.
-The command must restart that one process. This one suits units that are named after their port.
+The command must restart that one process. This one suits units that are named after their port. Its default is the line
+`service COMMAND` of NAME.hooks, if RUBELLITE_CONFIG is NAME.conf.
 
 An older version loads the files of this one unless they hold data types that it lacks; see docs/guide/upgrade.md.
 Exit code: 0 on success, or if the plan has no blocker; 1 on a blocker or a failed step; 2 on bad arguments or an unreachable server.
@@ -81,13 +88,15 @@ pub fn within(arguments: &mut Arguments) -> Result<Duration, String> {
 
 pub fn read(mut arguments: Arguments) -> Result<Request, String> {
     let [apply, same_primaries] = ["--apply", "--same-primaries"].map(|flag| arguments.is_set(flag));
-    let (within, restart) = (within(&mut arguments)?, arguments.value("--restart"));
+    let (within, given) = (within(&mut arguments)?, arguments.unread(HOOKS));
     let target = match (arguments.path("--dir")?, arguments.take_server()?) {
         (Some(_), true) => return Err("give a directory or a server, not both".to_owned()),
         (None, is_named) if is_named || Profile::is_set() => {
-            Target::Servers(Box::new(Access::from_arguments(&mut arguments, Duration::from_secs(10))?), restart)
+            let service = Hooks::of(&mut arguments)?.service.map(|text| Hook { option: "--service", text });
+            let hook = arguments.value("--restart").map(|text| Hook { option: "--restart", text }).or(service);
+            Target::Servers(Box::new(Access::from_arguments(&mut arguments, Duration::from_secs(10))?), hook)
         }
-        _ if restart.is_some() => return Err("--restart is for servers that are named as HOST:PORT".into()),
+        _ if let Some(flag) = given => return Err(format!("{flag} is for servers that are named as HOST:PORT")),
         (folder, _) => Target::Folder(folder.unwrap_or_else(|| directory::DEFAULT.into())),
     };
     Ok(Request { target, apply, within, same_primaries })
@@ -107,8 +116,10 @@ mod tests {
         assert!(matches!(read("--dir /d --apply").unwrap().target, Target::Folder(path) if *path == *"/d"));
         let request = read("db:7000 --restart ./again --within 5 --apply").unwrap();
         assert!(matches!(request.target, Target::Servers(access, Some(command))
-            if access.server.address().to_string() == "db:7000" && command == "./again"));
+            if access.server.address().to_string() == "db:7000" && command.text == "./again"));
         assert_eq!(request.within, Duration::from_secs(5));
+        let request = read("db:7000 --service ./again --shell sh").unwrap();
+        assert!(matches!(request.target, Target::Servers(_, Some(command)) if command.text == "./again"));
         assert!(matches!(read("-p 7000").unwrap().target, Target::Servers(_, None)));
     }
 
@@ -117,6 +128,7 @@ mod tests {
         for (line, expect) in [
             ("db --dir /d", "not both"),
             ("--restart x", "HOST:PORT"),
+            ("--dir /d --service x", "HOST:PORT"),
             ("a b", "expected one server"),
             ("--within 0", "from 1 to"),
             ("--nosuch", "--nosuch"),

@@ -1,6 +1,7 @@
 //! `RUBELLITE_CONFIG` is enough for the tools, and never sends a command to a server that the user has not meant.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 
 use e2e::{Output, Program, Server};
 
@@ -100,6 +101,46 @@ fn an_address_or_a_directory_outranks_the_profile() {
     let name = format!("group {} ", group.servers[0].info("group_name"));
     fs::write(group.file("main.conf"), text.replace(&name, "group staging ")).unwrap();
     assert_fails(run(&group, "restart --apply"), 2, "a deployment with another name");
+}
+
+#[test]
+fn an_invalid_line_stops_the_tasks_but_not_the_tools_that_look() {
+    let group = with_profile();
+    let text = fs::read_to_string(group.file("main.conf")).unwrap();
+    fs::write(group.file("main.conf"), format!("maxclient 5\n{text}")).unwrap();
+    for tool in ["status", "cli PING"] {
+        let output = run(&group, tool);
+        assert_eq!(output.stderr.matches("main.conf, line 1: ").count(), 1, "{output:?}");
+        output.success();
+    }
+    for task in ["restart --apply", "upgrade --apply", "rotate-password --new-password-file password --apply"] {
+        assert_fails(run(&group, task), 2, "main.conf, line 1: ");
+    }
+}
+
+#[test]
+fn every_task_takes_the_hooks_beside_the_profile() {
+    let (group, hooks) = (with_profile(), "service echo $RUBELLITE_ACTION >called; false\nshell sh\n");
+    let store = |text: &str, mode| {
+        fs::write(group.file("main.hooks"), text).unwrap();
+        fs::set_permissions(group.file("main.hooks"), fs::Permissions::from_mode(mode)).unwrap();
+    };
+    store(hooks, 0o666);
+    for task in ["restart --apply", "upgrade --apply", "restore --to-time latest --apply"] {
+        assert_fails(run(&group, task), 2, "main.hooks: its commands run as you");
+    }
+    run(&group, "status").success();
+    assert!(!group.file("called").exists());
+
+    store("shell false", 0o644);
+    assert_fails(run(&group, "rotate-password --new-password-file password"), 1, "--shell has failed");
+    run(&group, "rotate-password --new-password-file password --shell sh").success();
+    // The last word is empty.
+    run(&group, "rotate-password --new-password-file password --shell ").success();
+
+    store(hooks, 0o644);
+    assert_fails(run(&group, "restart --apply"), 1, "--service has failed");
+    assert_eq!(fs::read_to_string(group.file("called")).unwrap(), "restart\n");
 }
 
 #[test]

@@ -94,7 +94,7 @@ pub fn is_protected(server: &Server) -> bool {
 }
 
 /// Whether the default user needs no password. `None` when that cannot be seen.
-fn has_open_default(server: &Server) -> Option<bool> {
+pub fn has_open_default(server: &Server) -> Option<bool> {
     match server.acl_users().find(|user| user.name == "default") {
         Some(user) => Some(user.is_on && user.is_nopass),
         None => server.config.get("requirepass").map(str::is_empty),

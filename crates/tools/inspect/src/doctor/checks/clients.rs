@@ -121,7 +121,7 @@ pub const CHECKS: &[Check] = &[
 ];
 
 /// How a client is told from the others.
-fn who(client: &Fields) -> String {
+pub fn who(client: &Fields) -> String {
     match client.text("name") {
         "" => shown(client.text("addr")),
         name => format!("{} ({})", shown(client.text("addr")), shown(name)),

@@ -219,7 +219,8 @@ impl<'p> Finder<'p> {
             self.picture.data().filter_map(|it| Some((&it.myself()?.id, &it.address))).collect();
         let member = |node: &'p Node| {
             let announced = Address::tcp(&node.host, node.port);
-            let address = by_id.get(&node.id).copied().unwrap_or(&announced);
+            let tried = || self.picture.find(&announced).map_or(&announced, |it| &it.address);
+            let address = by_id.get(&node.id).copied().unwrap_or_else(tried);
             let is_down = suspected.contains(&node.id) || !node.connected && self.is_silent(address);
             self.member(address, node.id.as_str(), is_down)
         };
