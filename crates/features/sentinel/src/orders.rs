@@ -130,10 +130,14 @@ impl Sentinel {
         vec![self.renamed(id, "CLIENT"), b"UNPAUSE".to_vec()]
     }
 
-    /// The member of a group keeps its role in a state file.
+    /// The member of a group keeps its role in a state file, and a standby that has the list finds the primary by itself. A
+    /// rewrite would copy the shared users into their files, so that deploying those again would cause a conflict.
     fn rewrite(&self, id: InstanceId) -> Option<Vec<Vec<u8>>> {
-        let is_member = field(self.instance(id), b"group_state").is_some_and(|state| state != b"unlisted");
-        (!is_member).then(|| vec![self.renamed(id, "CONFIG"), b"REWRITE".to_vec()])
+        let server = self.instance(id);
+        let is_member = field(server, b"group_state").is_some_and(|state| state != b"unlisted");
+        let has_list = field(server, b"group_name").is_some_and(|name| !name.is_empty());
+        let is_standby = has_list && self.is_unlisted(server) && server.role_reported == Role::Replica;
+        (!is_member && !is_standby).then(|| vec![self.renamed(id, "CONFIG"), b"REWRITE".to_vec()])
     }
 
     fn kill(&self, id: InstanceId) -> impl Iterator<Item = Vec<Vec<u8>>> {

@@ -84,6 +84,18 @@ fn only_an_unlisted_server_is_forgotten_when_it_is_down() {
 }
 
 #[test]
+fn the_file_of_a_standby_is_rewritten_only_if_it_lacks_the_list() {
+    for name in ["shop", ""] {
+        let mut universe = with_roster();
+        universe.set_membership(0, &membership(&[1, 2, 4], 1));
+        universe.server(3).extra_info = format!("group_name:{name}\r\ngroup_state:unlisted\r\n");
+        universe.server(3).primary = Some(server_at(2));
+        universe.run_until(600_000, |it| it.servers[&server_at(3)].primary == Some(server_at(1)));
+        assert_eq!(universe.servers[&server_at(3)].rewrites, usize::from(name.is_empty()), "{}", universe.story());
+    }
+}
+
+#[test]
 fn an_empty_server_at_a_listed_address_gets_orders_only_as_a_member() {
     let mut universe = started();
     universe.server(1).extra_info =

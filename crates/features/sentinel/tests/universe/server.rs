@@ -60,6 +60,8 @@ pub struct Server {
     pub watchers: BTreeMap<String, usize>,
     /// Role changes that it was told, in order.
     pub orders: Vec<String>,
+    /// How often it has run `CONFIG REWRITE`.
+    pub rewrites: usize,
     /// How often a Sentinel has offered to be its witness.
     pub witness_calls: usize,
     /// The run IDs of the witnesses in the roster that it announces.
@@ -92,6 +94,7 @@ impl Server {
             failing_over: false,
             paused: false,
             loses_orders: 0,
+            rewrites: 0,
             loading: false,
             guards: true,
             waits: false,
@@ -340,6 +343,10 @@ fn run(servers: &mut BTreeMap<Place, Server>, place: Place, args: &[Vec<u8>]) ->
             let mut reply: Vec<Value> = reply.into_iter().map(Value::Bulk).collect();
             reply.insert(1, Value::Integer(1));
             Value::Array(reply)
+        }
+        ["CONFIG", "REWRITE"] => {
+            servers.get_mut(&place).expect("a server").rewrites += 1;
+            ok()
         }
         ["CLIENT" | "CONFIG" | "SCRIPT", ..] => ok(),
         _ => error("ERR unknown command"),
