@@ -18,12 +18,17 @@ install_seaweedfs() {
 }
 
 # Unpacked, because installing Debian's package would start a Prometheus. From Debian 13 on, promtool has its own package.
-install_promtool() {
+install_prometheus() {
   export PATH=$PATH:$tools/prometheus/usr/bin
-  command -v promtool >/dev/null && return
+  command -v prometheus >/dev/null && command -v promtool >/dev/null && return
   as_root apt-get -qq update
   mkdir -p "$tools/prometheus"
-  (cd "$tools/prometheus" && { apt-get -qq download promtool 2>/dev/null || apt-get -qq download prometheus; } && dpkg-deb -x ./*.deb .)
+  (
+    cd "$tools/prometheus"
+    apt-get -qq download prometheus
+    apt-get -qq download promtool 2>/dev/null || true
+    for package in ./*.deb; do dpkg-deb -x "$package" .; done
+  )
 }
 
 # The C library of AlmaLinux 9 with its NSS modules.
@@ -72,14 +77,15 @@ install_for() {
       ;;
     console) install_command chromium chromium ;;
     group)
-      install_packages haproxy python3-venv
+      install_packages adduser binutils git haproxy libseccomp2 mount python3-venv systemd
       export PATH=$PATH:/usr/sbin
       install_job_queues
+      install_prometheus
       install_seaweedfs
       ;;
     persistence) install_seaweedfs ;;
-    tools) install_promtool ;;
-    server) install_packages libseccomp2 systemd ;;
+    tools) install_prometheus ;;
+    server) install_packages libseccomp2 ;;
     active_active | proxy)
       install_packages python3-django python3-django-redis python3-venv ruby-sidekiq
       install_job_queues

@@ -1,12 +1,12 @@
 #!/bin/bash
-# The first process of a machine: `boot.sh NAME`, in new namespaces. It ends with its input.
+# The first process of a machine without services: `boot.sh NAME`, in new namespaces. It ends with its input.
 set -e
 home=$MACHINES/$1
 # /proc is still the test's, so this is the process ID that the test sees.
 read -r pid _ </proc/self/stat
 [ $$ != 1 ] || mount -t proc proc /proc
 hostname "$1"
-for directory in /etc /usr/local/bin; do
+for directory in /etc /usr/share; do
   mkdir -p "$home/files$directory" "$home/work$directory"
   mount -t overlay overlay -o "lowerdir=$directory,upperdir=$home/files$directory,workdir=$home/work$directory" $directory
 done

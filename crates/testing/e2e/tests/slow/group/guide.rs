@@ -12,6 +12,7 @@ use crate::support::archive::instant;
 /// `app HOST COMMAND...` sends a command to a host's group port. `verified` also checks the host's name, as libraries do.
 const DEFINITIONS: &str = r#"
 password=APP-PASSWORD
+hosts="db1 db2 db3"
 app() { REDISCLI_AUTH=$password rubellite cli -e --user app -p 16379 -h "$@"; }
 eventually() { until "$@"; do sleep 0.5; done; }
 everywhere() { for host in $hosts; do test "$(app $host GET $1)" = "$2"; done; }
@@ -43,7 +44,11 @@ fn the_guide_runs_as_it_is_printed() {
     for host in ["db1", "db2", "db3"].map(|name| deployment.machine(name)) {
         assert_eq!(fs::read_to_string(host.file("/etc/rubellite/rubellite.conf")).unwrap(), configuration);
         assert_eq!(Output::of(host.command("pgrep -c rubellite")).success(), "1\n", "on {}", host.name);
+        assert_eq!(host.run("ps -o user:20= -p $(systemctl show -p MainPID --value rubellite)"), "rubellite\n");
     }
+    deployment.run("test $(stat -c %a .) = 700; test $(stat -c %a rubellite.conf) = 600");
+    deployment.monitor(3);
+    deployment.run("expect_metric 'sum(redis_durability_leading{group=\"shop\"})' 1");
 
     deployment.follow_and_compare("Connect");
     deployment.run("everywhere greeting hello; test \"$(app db1 FLUSHALL 2>&1 | cut -c-6)\" = NOPERM");
@@ -70,21 +75,23 @@ fn the_guide_runs_as_it_is_printed() {
     deployment.run("eventually app db2 SET failover survived; test $(rubellite cli ROLE | head -1) = master");
     deployment
         .run("status=0; rubellite status >shown || status=$?; test $status = 1; grep 'db1:6379.*unreachable' shown");
+    deployment.run("expect_metric 'count(ALERTS{instance=\"db1:9121\"}) > bool 0' 1");
     deployment.bring_back("db1");
 
     deployment.lose("db3", Loss::Silent);
     deployment.run("eventually app db1 SET before-replacement yes");
     deployment.follow_and_compare("Replace a host");
-    deployment.run("everywhere before-replacement yes; eventually verified db4 16379");
+    deployment.run("hosts='db1 db2 db4'; everywhere before-replacement yes; eventually verified db4 16379");
+    deployment.run("expect_metric 'count(up{instance=~\"(db1|db2|db4|dr1):9121\"} == 1)' 4");
 
-    let binary = Program::ours().by_own_name().get_program().display().to_string();
-    deployment.run(&format!(
-        "for host in $hosts dr1; do ssh $host ln -sf {binary} /usr/local/bin/rubellite; done
-         test $(field db1 rubellite_source_id) != {source_id}"
-    ));
+    deployment.upgrade_packages(&["db1", "db2", "db4", "dr1"]);
+    deployment.run(&format!("for host in $hosts; do test $(field $host rubellite_source_id) != {source_id}; done"));
     deployment.follow_and_compare("Upgrade");
+    deployment.run("for host in $hosts; do echo availability-zone zone-$host >$host.conf; done");
     deployment.follow_and_compare("Change a setting");
-    deployment.run("for host in $hosts; do test $(field $host maxclients) = 2000; done");
+    deployment.run("for host in $hosts dr1; do test $(field $host maxclients) = 2000; done");
+    deployment
+        .run("rubellite status | tee /dev/stderr | grep -x 'The group survives the loss of any one zone or host.'");
     deployment.run(&format!("for host in $hosts; do test $(field $host rubellite_source_id) = {source_id}; done"));
     deployment.run("everywhere failover survived");
 

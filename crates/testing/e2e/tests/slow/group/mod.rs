@@ -9,6 +9,7 @@ mod guide;
 mod impaired;
 mod machine;
 mod operator;
+mod package;
 mod planned;
 mod profile;
 mod relay;

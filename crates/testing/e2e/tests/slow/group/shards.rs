@@ -24,7 +24,6 @@ fn binary() -> PathBuf {
 
 fn prepare(hosts: &[&'static str], binary: &Path) -> Deployment {
     let mut deployment = Deployment::prepare(PAGE, hosts, binary);
-    deployment.follow("Define the commands");
     deployment.run(&format!(". {HERE}/shards.sh"));
     deployment
 }
@@ -94,6 +93,7 @@ fn the_cluster_guide_runs_as_it_is_printed() {
         deployment.follow_and_compare(heading);
     }
     deployment.run("check_formed");
+    deployment.monitor(9);
     let balancer = balancer_of_proxies();
     let mut applications = Applications::start(&deployment, &["cluster", "plain"], &balancer, None);
     let errors_before = applications.work_after("forming");
@@ -114,7 +114,8 @@ fn the_cluster_guide_runs_as_it_is_printed() {
     applications.work_after("the loss of a primary and a proxy");
     deployment.power_on("db1");
     deployment.follow_and_compare("Refill a host");
-    deployment.run(&format!("check_shards 3; install_binary {}", binary().display()));
+    deployment.run("check_shards 3");
+    deployment.upgrade_packages(&["db1", "db2", "db3", "db4", "db5", "db6", "db8", "db9", "db13"]);
     deployment.follow_and_compare("Upgrade");
     deployment.run(&format!("check_upgraded {source_id}"));
     applications.work_after("the upgrade");
@@ -148,6 +149,8 @@ fn three_shards_on_three_hosts_survive_each_host_vanishing() {
     fs::write(deployment.on_workstation("example.py"), file_in(PAGE, "redis-py")).unwrap();
     fs::write(deployment.on_workstation("example.js"), file_in(PAGE, "ioredis")).unwrap();
     deployment.run(&format!("check_examples {}", require::virtual_environment("celery").get_program().display()));
+    deployment.monitor(9);
+    deployment.run("rubellite restart --apply");
     let balancer = balancer_of_proxies();
     let mut applications = Applications::start(&deployment, &["cluster", "plain"], &balancer, Some("15"));
     for host in &HOSTS[..3] {

@@ -23,7 +23,8 @@ check_formed() {
   app db1 FLUSHALL 2>&1 | grep NOPERM
   # Warnings may concern the machine that runs the test.
   rubellite doctor | tee findings
-  test "$(grep -c -e CRITICAL -e certificate findings)" = 0
+  test "$(grep -c -e CRITICAL -e certificate -e unsafe-defaults findings)" = 0
+  test "$(grep -c '^db[1-9]:6379 ' findings)" = 9
 }
 
 check_examples() {
@@ -40,7 +41,6 @@ check_rotated() {
   done
 }
 
-install_binary() { for host in $(listed_hosts); do ssh $host ln -sf $1 /usr/local/bin/rubellite; done; }
 check_upgraded() { for host in $(listed_hosts); do test "$(field $host rubellite_source_id)" = $1; done; }
 flush_archive() { rubellite cli -e --cluster call db1:6379 ARCHIVE FLUSH --cluster-only-masters; }
 
@@ -63,9 +63,8 @@ check_restored() {
   check_backed_up s3://backups/shop
 }
 
-# Starts the services of one of three hosts, and waits until it has a primary again.
+# Waits until one of three hosts has a primary again.
 rejoin() {
-  for unit in rubellite@{6379..6381} rubellite-cluster-proxy; do ssh $1 systemctl start $unit; done
   until for port in {6379..6381}; do field $1 durability_state $port; done | grep leading; do sleep 0.5; done
   rubellite cluster --apply
 }
@@ -74,7 +73,7 @@ start_group() {
   rubellite certificates tls old1 old2 old3
   mv rubellite.conf cluster.conf
   sed 's/ db/ old/g' group.conf >rubellite.conf
-  start old1 old2 old3
+  ./start old1 old2 old3
   mv cluster.conf rubellite.conf
   rubellite group wait old1:6379
   rubellite cli -e -h old1 ACL SETUSER app on '>APP-PASSWORD' '~*' '&*' +@all -@dangerous +info +role

@@ -11,4 +11,3 @@ mod slow_resolver;
 mod stalled_disk;
 mod stalled_readers;
 mod syscall_filter;
-mod systemd;
