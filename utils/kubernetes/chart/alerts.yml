@@ -272,8 +272,18 @@ groups:
           description: Check maxclients, maxclients-per-address, protected-mode and maxmemory-clients.
 
       - alert: RubelliteCertificateExpires
-        expr: redis_tls_certificate_expires_in_seconds{job="rubellite"} < 14 * 86400
+        expr: >-
+          redis_tls_certificate_expires_in_seconds{job="rubellite"} < 14 * 86400
+          unless redis_tls_certificate_expires_in_seconds{job="rubellite"} > redis_tls_certificate_lifetime_seconds{job="rubellite"} / 10
         labels: { severity: warning }
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: Replace the files and reload them with CONFIG SET. Existing connections stay open.
+
+      - alert: RubelliteCertificateRefused
+        expr: redis_tls_last_reload_status{job="rubellite"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has refused new TLS files, and still uses the previous ones"
+          description: tls_last_reload_error in INFO names the file and the reason. Correct it before the next restart.

@@ -203,11 +203,14 @@ impl Reading<'_> {
         server.ips.extend(client.stream().peer_addr().ok().flatten().map(|peer| peer.ip().to_canonical()));
         traffic.identify(&server.address, server.info.text("run_id"));
         server.certified = client.stream().peer().map(|names| names.hosts);
-        // Redis does not report how long its certificate is valid, but has presented it.
-        let is_unreported = !server.info.is_empty() && server.info.get("tls_server_cert_serial").is_none();
+        // Redis reports nothing of its certificate, and Valkey and 0.8.0 not its lifetime. But they have presented it.
+        let is_unreported = !server.info.is_empty() && server.info.get("tls_server_cert_lifetime_seconds").is_none();
         if let Some(presented) = client.stream().peer_validity().filter(|_| is_unreported) {
-            server.info.set("tls_server_cert_serial", presented.serial);
-            server.info.set("tls_server_cert_expires_in_seconds", presented.until - unix_ms() / 1000);
+            server.info.set("tls_server_cert_lifetime_seconds", presented.lifetime());
+            if server.info.get("tls_server_cert_serial").is_none() {
+                server.info.set("tls_server_cert_expires_in_seconds", presented.until - unix_ms() / 1000);
+                server.info.set("tls_server_cert_serial", presented.serial);
+            }
         }
         self.probe.client = Some(client);
         Ok(())

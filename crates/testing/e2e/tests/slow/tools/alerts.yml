@@ -119,3 +119,23 @@ tests:
         exp_samples:
           - { labels: '{alertname="RubelliteWritesRefused"}', value: 1 }
           - { labels: '{alertname="RubelliteWritesStalled"}', value: 1 }
+
+  - name: certificates alarm in the last tenth of their lifetime and the last 14 days, and a reload was refused
+    interval: 1m
+    input_series:
+      - { series: 'redis_tls_certificate_lifetime_seconds{job="rubellite", instance="fresh"}', values: 86400+0x10 }
+      - { series: 'redis_tls_certificate_expires_in_seconds{job="rubellite", instance="fresh"}', values: 10000-60x10 }
+      - { series: 'redis_tls_certificate_lifetime_seconds{job="rubellite", instance="due"}', values: 86400+0x10 }
+      - { series: 'redis_tls_certificate_expires_in_seconds{job="rubellite", instance="due"}', values: 8000-60x10 }
+      - { series: 'redis_tls_certificate_lifetime_seconds{job="rubellite", instance="long"}', values: 315360000+0x10 }
+      - { series: 'redis_tls_certificate_expires_in_seconds{job="rubellite", instance="long"}', values: 2000000-60x10 }
+      - { series: 'redis_tls_certificate_expires_in_seconds{job="rubellite", instance="0.8.0"}', values: 1000000-60x10 }
+      - { series: 'redis_tls_last_reload_status{job="rubellite", instance="fresh"}', values: 1+0x10 }
+      - { series: 'redis_tls_last_reload_status{job="rubellite", instance="long"}', values: 0+0x10 }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="RubelliteCertificateExpires", instance="due"}', value: 1 }
+          - { labels: '{alertname="RubelliteCertificateExpires", instance="0.8.0"}', value: 1 }
+          - { labels: '{alertname="RubelliteCertificateRefused", instance="long"}', value: 1 }

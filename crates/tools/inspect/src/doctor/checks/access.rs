@@ -7,6 +7,7 @@ use crate::login::Login;
 use crate::picture::{Picture, Server};
 use crate::text::{listed, shown, span};
 
+/// A certificate alarms in the last tenth of its lifetime, but not earlier than this before its end.
 const SOON: i64 = 30 * 86_400;
 
 pub const CHECKS: &[Check] = &[
@@ -37,12 +38,26 @@ pub const CHECKS: &[Check] = &[
             names.into_iter().find_map(|(whose, field)| {
                 let has = server.info.get(&format!("{field}_serial"))? != "none";
                 let left = server.info.int(&format!("{field}_expires_in_seconds"))?;
-                (has && left < SOON).then(|| {
+                let lifetime = server.info.int(&format!("{field}_lifetime_seconds"));
+                (has && left <= lifetime.map_or(SOON, |lifetime| (lifetime / 10).clamp(0, SOON))).then(|| {
                     let when = if left <= 0 { "has expired".to_owned() } else { format!("expires in {}", span(left)) };
                     Case::new(format!("the {whose} certificate {when}"))
                         .say("Replace the certificate file, then reload it:")
                         .tell(server, &format!("CONFIG SET tls-cert-file {}", file(server)))
                 })
+            })
+        }),
+    },
+    Check {
+        name: "certificate-refused",
+        gravity: Warning,
+        title: "A server has refused new TLS files",
+        why: "It still uses the previous ones, which will expire. A restart would meet the refused files.",
+        look: Look::Data(|server| {
+            let case = Case::new(shown(server.info.text("tls_last_reload_error")));
+            server.info.is("tls_last_reload_status", "err").then(|| {
+                case.say("Correct the files, then reload them:")
+                    .tell(server, &format!("CONFIG SET tls-cert-file {}", file(server)))
             })
         }),
     },
@@ -117,6 +132,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("open-to-all", "bind=; protected-mode=no; user default on nopass ~* +@all"),
     ("certificate-expires", "tls_server_cert_serial:1f; tls_server_cert_expires_in_seconds:90000"),
     ("certificate-expires", "tls_ca_cert_serial:1f; tls_ca_cert_expires_in_seconds:0"),
+    ("certificate-refused", "tls_last_reload_status:err"),
     ("wrong-passwords", "acl_access_denied_auth:5000"),
     ("two-member-passwords", "login _member #1 #2"),
     ("debug-allowed", "enable-debug-command=yes"),

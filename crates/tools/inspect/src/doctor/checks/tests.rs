@@ -142,6 +142,19 @@ fn nothing_is_wrong_with_the_healthy() {
 }
 
 #[test]
+fn a_certificate_alarms_in_the_last_tenth_of_its_lifetime_and_of_the_last_month() {
+    for (lifetime_hours, left_hours, alarms) in
+        [(24, 23, false), (24, 3, false), (24, 2, true), (24, -1, true), (87_600, 750, false), (87_600, 700, true)]
+    {
+        let [lifetime, left] = [lifetime_hours, left_hours].map(|hours| hours * 3600);
+        let example = format!(
+            "tls_ca_cert_serial:1; tls_ca_cert_lifetime_seconds:{lifetime}; tls_ca_cert_expires_in_seconds:{left}"
+        );
+        assert_eq!(found(&example) == ["certificate-expires"], alarms, "{example}");
+    }
+}
+
+#[test]
 fn a_replica_needs_compression_or_room_for_the_plain_data() {
     let pair = "value_compression:yes; compression_saved_bytes:3500000000; \
                 another; role:slave; master_host:10.0.0.1; master_port:7000";
