@@ -26,11 +26,14 @@ cgroup)
     echo $BASHPID >$own/cgroup.procs
     STAGE=init exec setpriv --pdeathsig KILL unshare --mount --cgroup --pid --fork --kill-child "$0" "$@"
   ) </dev/null &
-  read -r _ || true
   disown
-  kill -KILL $! || true
-  until grep -q 'populated 0' $own/cgroup.events; do sleep 0.02; done
-  find $own -depth -type d -delete
+  power_off() {
+    kill -KILL $! || true
+    until grep -q 'populated 0' $own/cgroup.events; do sleep 0.02; done
+    find $own -depth -type d -delete
+  }
+  trap power_off EXIT
+  read -r _ || true
   ;;
 init)
   [ $$ = 1 ]
