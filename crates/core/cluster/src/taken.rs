@@ -85,11 +85,14 @@ impl Cluster {
             if may_bid && is_giver && claimed.contains(*slot) && !is_left_behind {
                 (bids, taken.bids) = (true, taken.bids + 1);
             }
+            // A release is undone if both primaries are replaced before a majority has heard the taker's claim.
+            let is_in_doubt = is_left_behind || !self.health.ok || !self.nodes[primary].is_normal();
+            let is_final = t.now > taken.until && !(self.config.is_named && is_in_doubt);
             let has_let_go =
                 is_giver && itself && !claimed.contains(*slot) || self.nodes.same_shard(taken.from, primary);
             (self.slots.owner(*slot) == Some(primary) || is_left_behind)
                 && taken.bids < BIDS
-                && !(has_let_go && t.now > taken.until)
+                && !(has_let_go && is_final)
         });
         self.slots.taken = taken;
         if bids {

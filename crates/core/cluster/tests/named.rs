@@ -332,7 +332,7 @@ fn the_claim_of_the_former_primary_ends_a_reopened_import() {
 
 #[test]
 fn an_import_that_only_a_replaced_primary_had_ended_continues_at_the_givers_claim() {
-    for is_promoted in [false, true] {
+    for (is_promoted, is_cut_off) in [(false, false), (true, false), (true, true)] {
         let (mut net, slot) = (named(3, 1), Slot::new(SLOT).unwrap());
         let (from, to) = (SetSlot::Importing(net.id(0)), SetSlot::Node(net.id(1)));
         bump(&mut net, 1);
@@ -343,18 +343,28 @@ fn an_import_that_only_a_replaced_primary_had_ended_continues_at_the_givers_clai
             net.ask(at, |cluster, now, out| cluster.set_slot(now, slot, what, &Data::default(), true, out)).unwrap();
         }
         net.kill(1);
+        if is_cut_off {
+            // On its side, the giver releases the slot. The giver's successor never hears of that.
+            net.partition(&[0, 7]);
+            net.ask(0, |cluster, now, out| cluster.set_slot(now, slot, to, &Data::default(), false, out)).unwrap();
+            successor(&mut net, 0);
+            net.run(5 * TIMEOUT);
+            net.kill(0);
+            net.heal();
+        }
         assert_eq!(successor(&mut net, 1), 4);
         net.run(TIMEOUT);
+        let giver = if is_cut_off { successor(&mut net, 0) } else { 0 };
         if is_promoted {
             net.kill(4);
             net.until(10 * TIMEOUT, "the second failover", |net| net.is_primary(7));
         }
-        assert_eq!(net.owner(7, SLOT), Some(1));
-        bump(&mut net, 0);
+        assert!(is_cut_off || net.owner(7, SLOT) == Some(1));
+        bump(&mut net, giver);
         net.run(TIMEOUT);
         let open =
             Vec::from_iter(net.nodes[7].cluster.view().open_slots().map(|(slot, leaves, id)| (slot, leaves, *id)));
-        assert_eq!((net.owner(7, SLOT), open), (Some(0), vec![(slot, false, net.id(0))]));
+        assert_eq!((net.owner(7, SLOT), open), (Some(giver), vec![(slot, false, net.id(giver))]));
     }
 }
 
