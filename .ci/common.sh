@@ -92,6 +92,20 @@ use_memory_for_tests() {
 # On a terminal there is no limit, because `timeout` would keep Ctrl-C from the command.
 bounded() { if [ -t 0 ]; then "${@:2}"; else timeout --verbose "$@"; fi; }
 
+# Usage: cargo test --config "$timed"
+# Makes each test print its duration. The variable that unlocks the flag is set for the test binary alone, because cargo would rebuild for it.
+# shellcheck disable=SC2034
+timed="target.'cfg(all())'.runner = ['sh', '-c', 'RUSTC_BOOTSTRAP=1 exec \"\$0\" -Zunstable-options --report-time \"\$@\"']"
+
+# Usage: report_times LOG
+report_times() {
+  echo "Test binaries that took a second or more:"
+  awk '$1 == "Running" { name = $NF; gsub(/^.*\/|-[0-9a-f]+\)$/, "", name) } $1 == "Doc-tests" { name = $2 " (doc)" }
+    /^test result: / && $NF + 0 >= 1 { printf "%8.1f s  %s\n", $NF, name }' "$1" | sort -rn
+  echo "The 20 slowest tests:"
+  awk '/^test .* <[0-9.]+s>$/ { printf "%8.1f s  %s\n", substr($NF, 2), $2 }' "$1" | sort -rn | sed -n 1,20p
+}
+
 # Usage: count_tests LOG
 count_tests() {
   awk '/^test result: / { passed += $4; failed += $6; ignored += $8 }

@@ -7,7 +7,7 @@
 
 `run` goes on until the targets have had so many minutes of a processor in sum, those of earlier runs included. A target that
 has found something rests until the next build; the input and the fuzzer's words are in `fuzz/artifacts/<target>/`. `build`
-may be called meanwhile. To begin anew, remove `fuzz/corpus`.
+may be called meanwhile. `run` exits with 1 if a target has a finding. To begin anew, remove `fuzz/corpus`.
 """
 
 from __future__ import annotations
@@ -208,6 +208,8 @@ def main() -> None:
         sow_pages()
         run(targets, options.minutes, options.jobs)
     table(targets)
+    if options.what == "run" and (failed := [target for target in targets if not is_ready(target)]):
+        sys.exit(f"these targets have a finding in {ARTIFACTS}: {' '.join(failed)}")
 
 
 if __name__ == "__main__":

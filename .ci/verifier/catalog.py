@@ -19,6 +19,8 @@ SHARES = {"group": MACHINE, "operations": MACHINE, "stress": MACHINE, "kubernete
 # Each of these tests starts up to a dozen hosts with the default failure timeouts, so it needs the machine for itself.
 SHARDS = "group::shards::"
 
+ASSERTED = ("group", "power")
+
 # The checks whose tests depend on a seed.
 SEEDED = ("simulator", "quick-crates", "operations", "quick-e2e", "comparisons", "stress", "replication", "cluster", "persistence")
 
@@ -66,6 +68,10 @@ def catalog(root: Path, server: dict[str, str], server_build: tuple[str, ...]) -
     tests, testing = ("test-build",), ("crates/testing/",)
     areas = [area(directory.name, "--skip", SHARDS) for directory in sorted((root / SLOW).iterdir()) if directory.is_dir()]
     areas.append(replace(area("group", SHARDS), name="shards", environment=server | {"RUST_TEST_THREADS": "1"}))
+    # A release build has no assertions, so the failovers also run once on the test build.
+    if server_build != tests:
+        for check in [check for check in areas if check.name in ASSERTED]:
+            areas.append(replace(check, name=f"assertions/{check.name}", needs=tests, environment={}))
     units = [Check(f"valkey/{row[0]}", shell("valkey", *row), SIXTH, ignores=testing) for row in rows(root / VALKEY_UNITS) if row[1:] != ["skip"]]
     checks = [
         Check("lint", (".ci/run", "lint"), pages=ALL_PAGES),

@@ -83,8 +83,7 @@ check_area() {
   [ ${#tests[@]} != 0 ] || fail "area $1 has no tests"
   # Most of these tests wait, so more of them run at once than there are cores.
   export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) * 2))}
-  # The variable that unlocks --report-time is set for the test runner alone, because cargo would rebuild for it.
-  run_tests --workspace --test slow --config "target.'cfg(all())'.runner = 'env RUSTC_BOOTSTRAP=1'" -- -Z unstable-options --report-time
+  run_tests --workspace --test slow --config "$timed" --
 }
 
 # A function whose name ends in `_subprocess` is not a test: other tests start it as a child process.

@@ -173,6 +173,11 @@ class Catalog(unittest.TestCase):
         defined = re.findall(r"^check_(\w+)\(\)", Path(__file__).with_name("checks.sh").read_text(), re.M)
         self.assertEqual(set(defined), {check.command[check.command.index("bash") + 2] for check in self.checks if "bash" in check.command})
 
+    def test_failovers_run_once_with_assertions(self) -> None:
+        asserted = [check for check in self.checks if check.name.startswith("assertions/")]
+        self.assertEqual([(check.name, check.environment) for check in asserted], [("assertions/group", {}), ("assertions/power", {})])
+        self.assertNotIn("assertions/group", [check.name for check in catalog(main.ROOT, {}, ("test-build",))])
+
     def test_builds_precede_the_checks_that_need_them(self) -> None:
         for index, check in enumerate(self.checks):
             self.assertLessEqual(set(check.needs), set(self.names[:index]))

@@ -1,3 +1,5 @@
+# This workflow has never run on GitHub. The scripts that it calls have run on two x86-64 cores with Debian 12, and the limits
+# allow for the times measured there. The jobs that could not run on that machine say so.
 name: CI
 on:
   push:
@@ -10,8 +12,13 @@ on:
 permissions:
   contents: read
 
+env:
+  # The `rust-version` of Cargo.toml, so that CI tests it, and a new release of clippy fails no change. There is no rust-toolchain.toml,
+  # because a machine that cannot download this toolchain must still build.
+  RUSTUP_TOOLCHAIN: 1.95.0
+
 jobs:
-  # Format, linters, clippy and the quick tier: what must pass before a change lands.
+  # Format, linters, clippy and the quick tier: what must pass before a change lands. It has not run on ARM.
   quick:
     strategy:
       fail-fast: false
@@ -21,19 +28,20 @@ jobs:
     timeout-minutes: 40
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/rust
       - run: .ci/run
 
   # Every check of a release, and then fresh seeds.
   verify:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
-    timeout-minutes: 300
+    timeout-minutes: 360
     container:
       # Valkey comes from a Debian mirror, and the partition tests create network namespaces.
       image: debian:bookworm
       options: --privileged --init --shm-size 8g
     steps:
-      - run: apt-get -qq update && apt-get -qq install -y bzip2 ca-certificates curl git python3
+      - run: apt-get -qq update && apt-get -qq install -y bzip2 ca-certificates curl gcc git libc6-dev python3
       - uses: actions/checkout@v4
         with:
           # The areas `upgrade` and `kubernetes` build the last release from the history.
@@ -48,6 +56,10 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 22
+      - run: |
+          curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y --default-toolchain none
+          echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"
+      - uses: ./.github/actions/rust
       - run: .ci/verify
       - run: .ci/verify --search 45
       - if: failure()
@@ -56,19 +68,21 @@ jobs:
           name: verify-logs
           path: target/verify
 
+  # Has not run: `.ci/cross macos` only type-checks.
   macos:
     runs-on: macos-latest
     timeout-minutes: 40
     steps:
       - uses: actions/checkout@v4
-      - run: rustup update stable
+      - uses: ./.github/actions/rust
       - run: cargo build --release
       - run: .ci/smoke target/release/rubellite
 
+  # Has not run: `.ci/cross musl` builds for musl on Debian.
   alpine:
     runs-on: ubuntu-latest
     timeout-minutes: 40
-    container: rust:alpine
+    container: rust:1.95.0-alpine
     steps:
       - run: apk add --no-cache git make musl-dev
       - uses: actions/checkout@v4
@@ -81,6 +95,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/rust
       - run: .ci/cross
 
   other:
@@ -88,39 +103,51 @@ jobs:
       matrix:
         what: [instructions, book rustdoc]
     runs-on: ubuntu-latest
-    timeout-minutes: 30
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/rust
+        with:
+          key: ${{ matrix.what }}
       - run: .ci/verify ${{ matrix.what }}
       - if: failure()
         run: tail -n 100 target/verify/*/*/log
 
-  # The crate whose `unsafe` the rest stands on, in an interpreter that sees every wrong access.
+  # The unit tests of `structures`, and its models of the hash table and the sorted set. Has not run, since Miri could not be installed,
+  # so it is started by hand and its limit is a guess. `.ci/verify sanitizers` runs the same tests under AddressSanitizer.
   miri:
+    if: github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 360
+    env:
+      RUSTUP_TOOLCHAIN: nightly
     steps:
       - uses: actions/checkout@v4
-      - run: rustup toolchain install nightly --profile minimal --component miri,rust-src
-      - run: cargo +nightly miri test -p structures --lib
+      - uses: ./.github/actions/rust
+        with:
+          components: miri,rust-src
+      # `zdict` calls C, which Miri cannot run. A test with `_leaks_` in its name leaks on purpose.
+      - run: "cargo miri test -p structures --tests -- --skip zdict:: --skip _leaks_"
         env:
           # The leaves of a sorted set keep addresses of six bytes.
           MIRIFLAGS: -Zmiri-disable-isolation -Zmiri-permissive-provenance
           PROPTEST_CASES: default
 
-  # A minute for each reader of untrusted bytes; every night.
+  # All targets share 80 minutes of CPU time, however many there are.
   fuzz:
     if: github.event_name == 'schedule'
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
-      - run: rustup toolchain install nightly --profile minimal && cargo install cargo-fuzz --locked
-      - run: |
-          for target in $(ls fuzz/seeds); do
-            mkdir -p "fuzz/corpus/$target"
-            FUZZ_TARGET=$target cargo +nightly fuzz run fuzz "fuzz/corpus/$target" "fuzz/seeds/$target" -- -max_total_time=60 -max_len=4096
-          done
+      - uses: ./.github/actions/rust
+      - run: fuzz/campaign.py build
+      - run: fuzz/campaign.py run --minutes 80 --jobs "$(nproc)"
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: fuzz-findings
+          path: fuzz/artifacts
 
   # Licences, sources, doubled crates, and known holes in what we use.
   dependencies:
