@@ -35,7 +35,7 @@ impl Notify for WakeReactor {
     }
 }
 
-/// The handler of one event loop. In a turn within the turn its worker is lent.
+/// The handler of one event loop. In a nested turn its worker is lent.
 pub struct EventLoop<'s, W> {
     worker: W,
     server: &'s Server,

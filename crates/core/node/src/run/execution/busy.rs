@@ -10,7 +10,7 @@
 //! ```
 //!
 //! The running connection is taken out of its thread's table and its executor out of the worker; so nothing that runs borrows
-//! the loop, and the worker, with a spare executor, can serve a turn within the turn. A spare executor never enters the gate and
+//! the loop, and the worker, with a spare executor, can serve a nested turn. A spare executor never enters the gate and
 //! never takes a shard: what it may run are control commands that need neither, and that the table marks as allowed
 //! (AUTH, HELLO, QUIT, RESET, MULTI, DISCARD, CLIENT …, SCRIPT KILL, SHUTDOWN). Everything else is answered with BUSY at
 //! once, and aborts an open transaction. Threads whose commands need nothing of what the operation holds go on as ever.
@@ -18,7 +18,7 @@
 //! That is so for an operation that has the global lock. A long script that keeps its keys only (`script/keeping.rs`) lets the others of its
 //! thread run all commands from the first milliseconds on; after the threshold those are answered BUSY that wait for it.
 //!
-//! Replies that earlier commands of the turn have left behind go out with the turn within the turn; so what they promise is
+//! Replies that earlier commands of the turn have left behind go out with the nested turn; so what they promise is
 //! made durable first, as at the end of any turn.
 //!
 //! Redis allows WATCH as well, which needs its key's shard: it is answered with BUSY here if the operation has that.
