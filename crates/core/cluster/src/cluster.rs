@@ -237,6 +237,10 @@ impl Cluster {
         }
         self.tell_replication(t);
         let moved = self.slots.moved.take();
+        // After a crash, this node must not claim a slot that its replicas know it to have released.
+        if std::mem::take(&mut self.slots.has_shrunk) && self.config.is_named {
+            self.todo.due = Due::Promise;
+        }
         let todo = std::mem::take(&mut self.todo);
         if todo.save {
             self.spread.unsettle(t.now);

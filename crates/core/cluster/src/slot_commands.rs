@@ -137,6 +137,7 @@ impl Cluster {
             (SetSlot::Importing(_), Some(from)) => {
                 t.notice(|| format!("Importing slot {slot} from node {}", self.called(from)));
                 self.note_owner(t, slot, from);
+                self.confirm_release(&[slot].into_iter().collect());
                 self.slots.importing.insert(slot, from);
                 self.slots.lost.remove(slot);
             }
@@ -161,7 +162,10 @@ impl Cluster {
         t.notice(|| format!("Assigning slot {slot} to node {}", self.called(to)));
         let me = self.nodes.me;
         if keys.count(slot) == 0 {
-            self.slots.migrating.remove(&slot);
+            self.end_migration(slot);
+        }
+        if self.nodes.same_shard(to, me) {
+            self.slots.released.remove(slot);
         }
         let primary = self.nodes.primary_of(me);
         let was_ours = self.slots.owner(slot) == Some(primary);
@@ -282,6 +286,53 @@ mod tests {
             cluster.set_slot(Now::at(3), slot, SetSlot::Node(id), &NoKeys, false, &mut out).unwrap();
             let written = out.actions().iter().any(|action| matches!(action, Action::ConfigChanged { .. }));
             assert_eq!(written, writes);
+        }
+    }
+
+    /// A named cluster in which this node, or its primary, has just ended the migration of a slot. Returns the slot and that primary.
+    fn after_release(is_replica: bool, out: &mut Outbox) -> (Cluster, Slot, Key) {
+        let (mut cluster, target) = with_another_primary();
+        cluster.config.is_named = true;
+        let me = cluster.nodes.me;
+        let mut primary = me;
+        if is_replica {
+            let id = NodeId::random(&mut Random::new(4));
+            primary = cluster.nodes.add(Node::new(id, cluster.nodes[me].shard, Flags::PRIMARY, 0)).unwrap();
+            cluster.nodes[me].flags = Flags::MYSELF | Flags::REPLICA;
+            cluster.nodes.set_primary(me, Some(primary));
+        }
+        let [slot, other] = [7, 8].map(|number| Slot::new(number).unwrap());
+        [slot, other].into_iter().for_each(|slot| cluster.slots.give(&mut cluster.nodes, slot, primary));
+        for step in [SetSlot::Migrating(target), SetSlot::Node(target)] {
+            out.drain().for_each(drop);
+            cluster.set_slot(Now::at(2), slot, step, &NoKeys, is_replica, out).unwrap();
+        }
+        (cluster, slot, primary)
+    }
+
+    #[test]
+    fn a_named_cluster_syncs_the_release_of_a_slot_before_it_is_announced() {
+        let mut out = Outbox::new();
+        after_release(false, &mut out);
+        assert!(out.actions().iter().any(|action| matches!(action, Action::ConfigChanged { by: Due::Promise })));
+    }
+
+    #[test]
+    fn a_replica_resumes_a_migration_that_its_primary_has_not_ended() {
+        for has_confirmed in [false, true] {
+            let out = &mut Outbox::new();
+            let (mut cluster, slot, primary) = after_release(true, out);
+            let mut claimed = cluster.nodes[primary].slots.clone();
+            let mut claim = |claimed: &SlotSet| {
+                cluster.turn(Now::at(3), out, |cluster, t| cluster.claim(t, primary, crate::id::Epoch(9), claimed));
+            };
+            if has_confirmed {
+                claim(&claimed);
+            }
+            claimed.insert(slot);
+            claim(&claimed);
+            assert_eq!(cluster.slots.owner(slot), Some(primary));
+            assert_eq!(cluster.slots.migrating.contains_key(&slot), !has_confirmed);
         }
     }
 

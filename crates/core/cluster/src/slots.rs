@@ -35,6 +35,10 @@ pub(crate) struct Slots {
     pub taken: BTreeMap<Slot, Taken>,
     /// Imports that this node reopened as a replica, without a claim by its primary since.
     pub reopened: SlotSet,
+    /// Slots whose key-by-key migration this replica has seen end, and that its primary may not have released yet.
+    pub released: SlotSet,
+    /// This node has given up a slot of its own in this call.
+    pub has_shrunk: bool,
     /// Slots that have moved to another shard, and until when packets from before their new owner had them may arrive.
     pub moved_until: BTreeMap<Slot, i64>,
     /// Slots of [`Action::SetAside`] that this node has neither owned nor imported since.
@@ -52,6 +56,8 @@ impl Slots {
             importing: BTreeMap::new(),
             taken: BTreeMap::new(),
             reopened: SlotSet::new(),
+            released: SlotSet::new(),
+            has_shrunk: false,
             moved_until: BTreeMap::new(),
             lost: SlotSet::new(),
             moved: None,
@@ -97,6 +103,7 @@ impl Slots {
     pub fn release(&mut self, nodes: &mut Nodes, slot: Slot) -> bool {
         self.unclaimed.remove(slot);
         let Some(owner) = self.owner[slot.index()].take() else { return false };
+        self.has_shrunk |= owner == nodes.me;
         let node = &mut nodes[owner];
         if node.slots.remove(slot) {
             node.slot_count -= 1;
@@ -115,6 +122,7 @@ impl Slots {
     pub fn close_all(&mut self) {
         self.migrating.clear();
         self.importing.clear();
+        self.released = SlotSet::new();
     }
 
     /// A failover within a shard: what was one node's is the other's, also where others are giving or taking.
@@ -198,6 +206,9 @@ impl Cluster {
             } else {
                 self.unclaim_slot(t, claimant, epoch, slot);
             }
+        }
+        if mine == Some(claimant) {
+            self.slots.released.intersect(claimed);
         }
         if claim.is_contested && self.is_current_primary(t) {
             // Only a greater epoch makes the claimant give up the slot, and then follow its successor.
@@ -289,7 +300,16 @@ impl Cluster {
             && !self.nodes.same_shard(claimant, me)
         {
             t.notice(|| format!("Slot {slot} is no longer being migrated to node {}.", self.called(to)));
-            self.slots.migrating.remove(&slot);
+            self.end_migration(slot);
+        }
+        if let Some(to) =
+            owner.filter(|owner| self.nodes.same_shard(claimant, me) && !self.nodes.same_shard(*owner, me))
+            && self.slots.released.remove(slot)
+        {
+            t.notice(|| {
+                format!("Slot {slot} is still claimed by node {}: its migration continues.", self.called(claimant))
+            });
+            self.slots.migrating.insert(slot, to);
         }
         if let Some(from) = self.slots.importing.get(&slot).copied()
             && from != claimant
@@ -308,6 +328,22 @@ impl Cluster {
         }
         self.slots.give(&mut self.nodes, slot, claimant);
         self.todo.save_and_judge();
+    }
+
+    /// Ends a key-by-key migration. A replica does so before its primary, which may crash and then claim the slot again. Without
+    /// the migration, that replica would serve the slot as empty if it were elected.
+    pub(crate) fn end_migration(&mut self, slot: Slot) {
+        if self.slots.migrating.remove(&slot).is_some() && self.config.is_named && self.nodes.myself().is_replica() {
+            self.slots.released.insert(slot);
+        }
+    }
+
+    /// The primary has begun to import these slots, so it no longer migrates them.
+    pub(crate) fn confirm_release(&mut self, slots: &SlotSet) {
+        self.slots.released.subtract(slots);
+        if self.config.is_named && self.slots.migrating.extract_if(.., |slot, _| slots.contains(*slot)).count() > 0 {
+            self.todo.save_and_judge();
+        }
     }
 
     /// Whether a replaced primary claims a slot that another shard owns and is not giving to it. Its epoch proves nothing: if it took
@@ -532,6 +568,7 @@ impl Cluster {
             self.todo.save_and_judge();
         }
         self.slots.migrating.clear();
+        self.slots.released = SlotSet::new();
         // The full sync hides whether a slot has returned in between.
         self.forget_exports(held);
         // Imported keys still need protection from a late claim by their source.

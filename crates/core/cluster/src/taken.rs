@@ -85,19 +85,25 @@ impl Cluster {
             if may_bid && is_giver && claimed.contains(*slot) && !is_left_behind {
                 (bids, taken.bids) = (true, taken.bids + 1);
             }
-            // A release is undone if both primaries are replaced before a majority has heard the taker's claim.
-            let is_in_doubt = is_left_behind || !self.health.ok || !self.nodes[primary].is_normal();
-            let is_final = t.now > taken.until && !(self.config.is_named && is_in_doubt);
+            // A release is undone if both primaries are replaced by replicas that have not heard the taker's claim.
+            let is_in_doubt = || is_left_behind || !self.health.ok || self.has_failing_node([primary, taken.from]);
+            let is_final = || t.now > taken.until && !(self.config.is_named && is_in_doubt());
             let has_let_go =
                 is_giver && itself && !claimed.contains(*slot) || self.nodes.same_shard(taken.from, primary);
             (self.slots.owner(*slot) == Some(primary) || is_left_behind)
                 && taken.bids < BIDS
-                && !(has_let_go && is_final)
+                && !(has_let_go && is_final())
         });
         self.slots.taken = taken;
         if bids {
             self.bump(t);
         }
+    }
+
+    fn has_failing_node(&self, shards: [Key; 2]) -> bool {
+        self.nodes
+            .iter()
+            .any(|(key, node)| !node.is_normal() && shards.iter().any(|it| self.nodes.same_shard(key, *it)))
     }
 
     /// Whether the slot belongs to a replaced primary of this shard, whose successor was elected without it.
@@ -208,6 +214,24 @@ mod tests {
         for news in [Event::Grant, Event::FullSync] {
             assert!(!imports_after(&[news, Event::SourceClaims]), "{news:?} before the claim");
             assert!(!imports_after(&[Event::SourceClaims, news]), "{news:?} after the claim");
+        }
+    }
+
+    #[test]
+    fn a_named_cluster_remembers_the_source_while_one_of_its_replicas_is_failing() {
+        for flags in [Flags::REPLICA, Flags::REPLICA | Flags::PFAIL] {
+            let (mut cluster, id) = with_another_primary();
+            let (me, source) = (cluster.nodes.me, cluster.nodes.find(&id).unwrap());
+            let replica = Node::new(NodeId::random(&mut Random::new(4)), cluster.nodes[source].shard, flags, 0);
+            cluster.nodes.add(replica).unwrap();
+            let slot = Slot::new(7).unwrap();
+            cluster.slots.give(&mut cluster.nodes, slot, me);
+            (cluster.config.is_named, cluster.health.ok) = (true, true);
+            let mut t = Turn { now: 100, out: &mut Outbox::new(), verbosity: LogLevel::Warning };
+            cluster.remember_giver(&t, slot, source);
+            t.now = 1_000_000;
+            cluster.outbid_giver(&mut t, source, Epoch(0), &SlotSet::new(), true);
+            assert_eq!(cluster.slots.taken.contains_key(&slot), flags != Flags::REPLICA);
         }
     }
 

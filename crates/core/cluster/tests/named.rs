@@ -453,7 +453,8 @@ fn an_epoch_that_nobody_heard_wins_no_slot_back_for_a_replaced_primary() {
         link_only(&mut net, 0, &[]);
         bump(&mut net, 0);
         // Node 1 has the greatest epoch that it knows, so it takes no new one. Node 0 misses the end of the move.
-        for what in [SetSlot::Importing(net.id(0)), SetSlot::Node(net.id(1))] {
+        // After `STABLE`, node 1 no longer outbids it as the slot's source.
+        for what in [SetSlot::Importing(net.id(0)), SetSlot::Node(net.id(1)), SetSlot::Stable] {
             net.ask(1, |cluster, now, out| cluster.set_slot(now, slot, what, &Data::default(), false, out)).unwrap();
         }
         let written = net.write(1, SLOT).unwrap();

@@ -107,6 +107,7 @@ impl Cluster {
             Record::Establish(open) => {
                 cluster.abandon_imports(t, open.ranges.slots(), "Replaced by a newer import");
                 cluster.forget_receipts(open.ranges.slots());
+                cluster.confirm_release(open.ranges.slots());
                 cluster.track_import(t, &open);
             }
             Record::Complete(name) | Record::Aborted(name) => cluster.for_each_job(t, |_, _, job, side| match side {
