@@ -69,19 +69,10 @@ mod tests {
     #[test]
     #[cfg_attr(not(long_tests), ignore = "long")]
     fn every_described_field_exists() {
-        let files = [
-            "core/node",
-            "server/service",
-            "features/archive",
-            "core/authority",
-            "core/cluster",
-            "core/replication",
-            "features/sentinel",
-        ]
-        .iter()
-        .flat_map(|name| crate::tidy::files_under(&crate::root().join("crates").join(name).join("src"), "rs"));
+        let layers = ["core", "features", "server"].map(|layer| crate::root().join("crates").join(layer));
+        let files = layers.iter().flat_map(|layer| crate::tidy::files_under(layer, "rs"));
         let source: String = files
-            .filter(|path| !path.ends_with("info/fields.rs"))
+            .filter(|path| !path.ends_with("info/fields.rs") && !path.iter().any(|part| part == "tests"))
             .map(|path| std::fs::read_to_string(path).expect("a source file"))
             .collect();
         let stale: Vec<_> = described().filter(|name| !name.contains('<') && !source.contains(name)).collect();
