@@ -553,7 +553,7 @@ impl Core {
             Verdict::CloseAfterOutput if all_out => return self.close(handler, token),
             Verdict::LingerAfterOutput if all_out => return self.linger(handler, token),
             Verdict::EndOutput if conn.eof => return self.close(handler, token),
-            Verdict::EndOutput if all_out => conn.stream.end_output(),
+            Verdict::EndOutput if all_out && !conn.stream.end_output() => self.flush.push(token),
             Verdict::EndOutput | Verdict::CloseAfterOutput | Verdict::LingerAfterOutput => {}
             Verdict::Keep => {
                 if unlikely(conn.eof) && wants_input && !conn.paused && (all_out || conn.full) {

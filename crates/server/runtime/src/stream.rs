@@ -157,9 +157,15 @@ impl Stream {
         }
     }
 
-    /// Closes the sending side. A connection that is already broken shows that at its next read.
-    pub(crate) fn end_output(&self) {
-        let _ = SockRef::from(self).shutdown(std::net::Shutdown::Write);
+    /// Closes the sending side. Returns false if that must wait for room in the socket. A broken connection shows at its next read.
+    pub(crate) fn end_output(&mut self) -> bool {
+        if let Stream::Tls(stream) = self
+            && stream.end_output().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+        {
+            return false;
+        }
+        let _ = SockRef::from(&*self).shutdown(std::net::Shutdown::Write);
+        true
     }
 
     /// Ends both directions: a thread that is blocked in a read returns.

@@ -200,6 +200,12 @@ impl Secured {
         }
     }
 
+    /// Sends `close_notify`, once. Without it, OpenSSL answers the end of its input with a fatal alert, which voids its last reply.
+    pub(super) fn end_output(&mut self) -> io::Result<()> {
+        self.session.end();
+        self.send_rest()
+    }
+
     pub(super) fn send_rest(&mut self) -> io::Result<()> {
         while self.session.has_unsent() {
             self.session.send(&mut Out(&self.socket))?;

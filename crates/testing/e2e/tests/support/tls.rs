@@ -18,13 +18,17 @@ pub fn client_files() -> [String; 3] {
 
 /// A server with a port for TLS beside the plain one, which it tells as the second value.
 pub fn server(more: &[&str]) -> (Server, u16) {
+    server_of(&e2e::Program::ours(), more)
+}
+
+pub fn server_of(program: &e2e::Program, more: &[&str]) -> (Server, u16) {
     let port = e2e::ports::claim();
     let number = port.to_string();
     let [certificate, key, authority] = ["server.crt", "server.key", "authority.crt"].map(text);
     let mut words = vec!["--tls-port", &number, "--tls-cert-file", &certificate, "--tls-key-file", &key];
     words.extend(["--tls-ca-cert-file", &authority]);
     words.extend(more);
-    (Server::start(&words), port)
+    (Server::start_program(program, &words), port)
 }
 
 pub fn options(name: Option<&str>) -> Options {

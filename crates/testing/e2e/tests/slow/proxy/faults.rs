@@ -1,11 +1,13 @@
 //! Pipelined, ordered appends through kills, failovers and migrations.
 
+use std::net::Shutdown;
 use std::time::Duration;
 
 use e2e::load::{Endpoint, Failure, Job, Load};
 use e2e::{Cluster, Program, Server};
 
 use super::deployment::{migrate, migrate_atomically, servers};
+use crate::support::tls;
 
 /// One slot on each of three primaries.
 const TAGS: [&str; 3] = ["a", "b", "c"];
@@ -110,4 +112,21 @@ fn a_sentinel_group_with_replicated_durability_loses_no_acknowledged_write() {
         }
         is_planned
     });
+}
+
+#[test]
+fn a_half_closed_client_gets_its_job_from_a_tls_server() {
+    for program in [Program::ours(), Program::valkey(), Program::redis()] {
+        let (server, port) = tls::server_of(&program, &["--tls-auth-clients", "no"]);
+        let arguments = ["--upstream-tls", "yes", "--tls-ca-cert-file", &tls::text("authority.crt")];
+        let proxy = Server::proxy(&[([127, 0, 0, 1], port).into()], &arguments);
+        // The job is at risk when the proxy reads it together with the server's last record.
+        for job in 0..100 {
+            server.run(&format!("RPUSH jobs {job}"));
+            let mut client = proxy.connect();
+            client.send(&["BLPOP", "jobs", "0"]).unwrap();
+            client.reader().get_ref().shutdown(Shutdown::Write).unwrap();
+            assert_eq!(client.receive().expect("the job").items()[1].text(), job.to_string());
+        }
+    }
 }
