@@ -5,6 +5,7 @@
 //! `WATCH` fails at a write to any field, so on a busy key a script does the same check and change.
 
 use client::Value;
+use structures::number::parse_f64;
 
 use crate::document;
 use crate::error::Error;
@@ -89,6 +90,8 @@ fn transact(link: &mut Link, edit: &Edit<'_>, as_script: bool) -> Result<bool, E
         let current = json.as_ref().map(String::as_bytes).or(reply.as_bytes());
         let is_same = match current.filter(|_| expected.is_some() && !edit.digest.is_empty()) {
             Some(bytes) => json::digest(bytes) == edit.digest,
+            // Valkey's ZSCAN prints a score with more digits than its ZSCORE.
+            None if edit.kind == "zset" => current.map(parse_f64) == expected.map(parse_f64),
             None => current == *expected,
         };
         if !is_same {

@@ -165,6 +165,8 @@ fn an_edit_changes_only_what_the_user_saw() {
         ("HSET k a 1 b 2", "action=remove&type=hash", "item=62", "HLEN k", 1),
         ("HSET k a 1 b 2", "action=remove&type=hash", "item=62&old=31", "HLEN k", 2),
         ("ZADD k 1 a 2 b", "action=remove&type=zset", "item=62&old=31", "ZCARD k", 2),
+        // 0.10000000000000001, as in Valkey's ZSCAN.
+        ("ZADD k 0.1 a", "action=remove&type=zset", "item=61&old=302e3130303030303030303030303030303031", "ZCARD k", 0),
         ("ZADD k 1 a", "action=add&type=zset", "item=62&value=30", "ZRANK k b", 0),
         ("RPUSH k a", "action=set&type=list", "item=30&old=61&value=62", "LPOS k b", 0),
         ("RPUSH k b a", "action=remove&type=list", "item=30&old=61", "LLEN k", 2),
