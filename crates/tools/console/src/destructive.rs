@@ -71,6 +71,15 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_write_that_can_expire_or_overwrite_a_string_is_a_risk() {
+        for (line, is_risk) in [("increx k EX 1", true), ("setrange k 0 x", true), ("incr k", false)] {
+            let words: Vec<_> = line.split(' ').map(Vec::from).collect();
+            let row = command::table::rows().find(|row| row.fullname.as_bytes() == words[0]);
+            assert_eq!(risk(row, &words).is_some(), is_risk, "{line}");
+        }
+    }
+
+    #[test]
     fn listed_commands_exist() {
         for name in HARMLESS {
             assert!(command::table::rows().any(|row| row.fullname == *name), "{name}");

@@ -141,6 +141,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::STRING])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::UPDATE])])
+        .traits(Traits::DISCARDS)
         .args(&[
             key("key", 0),
             oneof("increment", &[double("float").token("BYFLOAT"), integer("integer").token("BYINT")]).optional(),
@@ -295,6 +296,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[C::STRING])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::UPDATE])])
+        .traits(Traits::DISCARDS)
         .args(&[key("key", 0), integer("offset"), string("value")]),
     Row::new("strlen", Group::String, "2.2.0", 2)
         .summary("Return the length of a string")
