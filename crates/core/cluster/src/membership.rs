@@ -298,7 +298,10 @@ impl Cluster {
                 self.todo.save_and_judge();
             }
         }
-        if self.nodes[sender].announced != told.announced {
+        // A restarted node sends no extensions until it has heard its peer. If its zone were forgotten, the seats of witnesses would
+        // be spread as if it ran in another one.
+        let is_omitted = self.config.is_named && told.shard.is_none();
+        if self.nodes[sender].announced != told.announced && !is_omitted {
             self.nodes[sender].announced.clone_from(&told.announced);
             self.todo.save();
         }
@@ -335,6 +338,20 @@ fn plain(ip: IpAddr) -> IpAddr {
 mod tests {
     use super::*;
     use structures::random::Random;
+
+    #[test]
+    fn a_ping_without_extensions_does_not_erase_the_zone_in_a_named_cluster() {
+        let (mut cluster, id) = crate::testing::with_another_primary();
+        cluster.config.is_named = true;
+        let sender = cluster.nodes.find(&id).unwrap();
+        cluster.nodes[sender].announced.availability_zone = b"a".to_vec();
+        for (shard, zone) in [(None, &b"a"[..]), (Some(cluster.nodes[sender].shard), b"")] {
+            let extensions = Extensions { shard, ..Extensions::default() };
+            let out = &mut crate::Outbox::new();
+            cluster.turn(crate::Now::at(1), out, |cluster, t| cluster.hear_extensions(t, sender, &extensions));
+            assert_eq!(cluster.nodes[sender].announced.availability_zone, zone);
+        }
+    }
 
     #[test]
     fn a_forgotten_node_stays_away_for_a_while() {
