@@ -104,7 +104,9 @@ fn check(name: &str, line: &CommandLine, mode: Mode, running: Option<&Running>) 
     config.archive.url.as_deref().map(archive::open).transpose().map_err(hide("archive-url"))?;
     traces::collector(config).map_err(hide("otlp-endpoint"))?;
     running.map_or(Ok(()), |running| running.compare(&server))?;
-    Ok(check_listeners(config, running)?)
+    check_listeners(config, running)?;
+    // This is last, because a tool with a hook goes on with a replica that would start as a primary.
+    Ok(running.map_or(Ok(()), |running| running.compare_role(&server.control.load().config))?)
 }
 
 /// A port that the server may be using is left alone, and only its addresses are tried.

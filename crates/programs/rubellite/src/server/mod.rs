@@ -8,6 +8,7 @@
 //! `start.rs` has that order. A Sentinel is the same server with other commands: it has one I/O thread, no link, no data, and a thread that watches
 //! (`sentinel.rs`). The member of a group runs one beside its server (`member_sentinel.rs`).
 
+mod aof_databases;
 mod archive;
 mod archive_restore;
 mod check;

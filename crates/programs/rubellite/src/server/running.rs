@@ -16,6 +16,7 @@ use node::server::{Server, counted_memory};
 use platform::disk;
 use resp::inline;
 
+use super::aof_databases;
 use super::listeners::{Listener, Port};
 use super::peer_check::{self, Visit};
 use super::tls::keys;
@@ -49,6 +50,10 @@ fn needs_certificate(config: &Config) -> bool {
     config.network.port == 0 && config.tls.port != 0 && config.tls.auth_clients == AuthClients::Yes
 }
 
+fn needed_replicas(config: &Config) -> u32 {
+    if config.replication.min_replicas_max_lag == 0 { 0 } else { config.replication.min_replicas_to_write }
+}
+
 impl Running {
     /// It waits for the server's peers.
     pub fn encode(server: &Server) -> Vec<u8> {
@@ -75,6 +80,11 @@ impl Running {
         fact("files-need-password", &needs_password(&files.users));
         fact("needs-certificate", &needs_certificate(&control.config));
         fact("files-maxmemory", &files.config.memory.maxmemory);
+        fact("files-min-replicas", &needed_replicas(&files.config));
+        if !control.is_replica() {
+            fact("replicas", &server.replication.replica_count());
+        }
+        fact("databases", &control.env.databases);
         let mut counts = server.engine.counts();
         counts.retain(|db, it| it.keys > 0 && Layer::of(*db, control.env.databases.into()) == Layer::Keys);
         fact("databases-used", &counts.keys().last().map_or(0, |db| db.index() + 1));
@@ -115,15 +125,15 @@ impl Running {
         self.get(SOCKET).is_none_or(|own| disk::path(own).canonicalize().ok() == path.canonicalize().ok())
     }
 
-    /// Fails if the `next` server would be worse than this one.
+    /// Fails if the `next` server would be worse than this one, apart from [its role](Running::compare_role).
     pub fn compare(&self, next: &Server) -> Result<(), String> {
         let (control, files) = (next.control.load().clone(), next.files.stored.lock().clone());
         self.compare_data(&control)?;
-        self.compare_role(&control.config)?;
         // An edit of the files replaces the shared value soon after the start.
         let is_edited = self.parse("files-maxmemory") != Some(files.config.memory.maxmemory);
         let limit = if is_edited { &files.config } else { &control.config }.memory.maxmemory;
         self.compare_memory(limit, control.config.memory.maxmemory_policy)?;
+        self.compare_replicas(needed_replicas(&control.config), needed_replicas(&files.config))?;
         // A member that has lost the shared users admits no client until it has them again.
         let is_open = !needs_password(&control.users) && !control.lacks_users
             || self.is("files-need-password") && !needs_password(&files.users);
@@ -142,14 +152,27 @@ impl Running {
             }
         }
         let name = if next.config.cluster.enabled { "cluster-databases" } else { "databases" };
-        match self.parse::<u16>("databases-used").filter(|used| *used > next.env.databases) {
-            Some(used) => Err(format!("database {} has keys, so {name} must be at least {used}", used - 1)),
-            None => Ok(()),
+        if let Some(used) = self.parse::<u16>("databases-used").filter(|used| *used > next.env.databases) {
+            return Err(format!("database {} has keys, so {name} must be at least {used}", used - 1));
         }
+        if !next.config.aof.appendonly || self.parse("databases").is_none_or(|it: u16| it <= next.env.databases) {
+            return Ok(());
+        }
+        let why = match aof_databases::highest(&next.config) {
+            Ok(db) if db < next.env.databases.into() => return Ok(()),
+            Ok(db) => format!("still has writes to database {db}"),
+            Err(_) => "cannot be read".to_owned(),
+        };
+        Err(format!("{name} would fall, but the AOF {why}. Run BGREWRITEAOF, and let it finish"))
     }
 
-    /// Members and cluster nodes have their role in a state file.
-    fn compare_role(&self, next: &Config) -> Result<(), String> {
+    /// Fails if the server would lose its place among the others. Members and cluster nodes have their role in a state file.
+    pub fn compare_role(&self, next: &Config) -> Result<(), String> {
+        if let Some(address) = next.member_address().filter(|it| it.port != next.link_port())
+            && let Some(port) = [Port::Plain, Port::Tls].iter().find(|it| self.parse(it.name()) == Some(address.port))
+        {
+            return Err(format!("{} would change, but the group lists this member as {address}", port.name()));
+        }
         let why = match (self.get("role"), &next.replication.replicaof) {
             _ if next.membership.is_some() || next.cluster.enabled => return Ok(()),
             (Some(b"primary"), Some(_)) => "this primary would start as a replica, and discard its data",
@@ -170,6 +193,18 @@ impl Running {
         let Some(needed) = needed.filter(|needed| is_lowered && *needed > limit) else { return Ok(()) };
         let [limit, needed] = [limit, needed].map(structures::number::human_bytes);
         Err(format!("{MAXMEMORY} would fall to {limit}, but {needed} cannot be evicted, so writes would fail"))
+    }
+
+    /// The first restart applies the edit of a shared value to all nodes, so no roll could stop before the writes do.
+    fn compare_replicas(&self, shared: u32, of_files: u32) -> Result<(), String> {
+        let is_edited = self.parse("files-min-replicas") != Some(of_files);
+        match self.parse::<u32>("replicas").filter(|count| is_edited && (shared..of_files).contains(count)) {
+            Some(count) => Err(format!(
+                "min-replicas-to-write would rise to {of_files} on all nodes, but the primary has {count} replicas, so \
+                 writes would fail"
+            )),
+            None => Ok(()),
+        }
     }
 
     fn compare_login(&self, is_open: bool, next: &Config) -> Result<(), String> {

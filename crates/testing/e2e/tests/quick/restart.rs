@@ -156,6 +156,59 @@ fn the_data_must_fit_unless_they_are_evicted_or_did_not_before() {
 }
 
 #[test]
+fn an_edit_of_a_shared_min_replicas_to_write_must_not_stop_writes() {
+    e2e::rubellite_only!("CONFIG CHECK");
+    let (primary, replica) = (start("shared-config yes"), start(""));
+    replica.follow(primary.port());
+    primary.connect().expect("CONFIG SET min-replicas-to-write 0", "OK");
+    edit(&primary, "shared-config yes\nmin-replicas-to-write 1");
+    assert_passes(&primary);
+    edit(&primary, "shared-config yes\nmin-replicas-to-write 2");
+    assert_refused(&primary, "min-replicas-to-write would rise to 2");
+    primary.connect().expect("CONFIG SET min-replicas-to-write 3", "OK");
+    assert_passes(&primary);
+}
+
+#[test]
+fn the_aof_must_not_name_a_database_that_is_left_out() {
+    e2e::rubellite_only!("CONFIG CHECK");
+    for preamble in ["yes", "no"] {
+        let lines = format!("appendonly yes\naof-use-rdb-preamble {preamble}");
+        let server = start(&lines);
+        let rewrite = || {
+            assert!(!server.run("BGREWRITEAOF").is_error());
+            server.wait_for_info("aof_rewrite_in_progress", "0");
+        };
+        let mut client = server.connect();
+        client.call(&["SET", "large", &String::from_iter((0..200_000).map(|n| n.to_string()))]).unwrap();
+        edit(&server, &format!("{lines}\ndatabases 9"));
+        assert_passes(&server);
+        // The start would flush database 0.
+        ["SELECT 9", "FLUSHDB"].into_iter().for_each(|line| client.expect(line, "OK"));
+        assert_refused(&server, "the AOF still has writes to database 9");
+        // The start would fail on a snapshot.
+        client.expect("SET key value", "OK");
+        rewrite();
+        ["SELECT 0", "FLUSHALL"].into_iter().for_each(|line| client.expect(line, "OK"));
+        assert_refused(&server, "the AOF still has writes to database 9");
+        rewrite();
+        assert_passes(&server);
+    }
+}
+
+#[test]
+fn a_member_keeps_the_port_of_its_listed_address() {
+    e2e::rubellite_only!("CONFIG CHECK");
+    let group = Builder::ours().config_file().members(3);
+    let (member, other) = (&group.servers[1], ports::claim_member_row(1));
+    let text = fs::read_to_string(member.file("server.conf")).unwrap();
+    fs::write(member.file("server.conf"), format!("{text}port {other}\n")).unwrap();
+    assert_refused(member, &format!("port would change, but the group lists this member as {}", member.address()));
+    fs::write(member.file("server.conf"), text).unwrap();
+    assert_passes(member);
+}
+
+#[test]
 fn every_file_of_the_aof_must_be_there() {
     e2e::rubellite_only!("CONFIG CHECK");
     let server = start("appendonly yes\nsave ''");
