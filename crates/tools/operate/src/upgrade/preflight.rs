@@ -92,10 +92,12 @@ impl Findings {
     }
 }
 
-/// The report of a failed check that also holds for a start by a hook. Such a start gets new arguments and new pipes.
+/// The report of a failed check that also holds for a start by a hook. Such a start gets new arguments and new pipes, and the
+/// task gives a replica its primary again.
 fn refusal(link: &mut Link, server: &Server) -> Result<Option<Fields>> {
     let report = Fields::of_reply(&link.try_ask(&CHECK)?);
-    let has_run = !report.text("rubellite_version").is_empty() && !report.text("reason").contains("regular file");
+    let is_void = ["regular file", "replicaof is missing"].iter().any(|text| report.text("reason").contains(text));
+    let has_run = !report.text("rubellite_version").is_empty() && !is_void;
     let has_files = report.is("result", "invalid") || !server.info.text("config_file").is_empty();
     Ok((has_run && has_files && !report.is("result", "ok")).then_some(report))
 }
