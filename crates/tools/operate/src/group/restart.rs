@@ -145,11 +145,14 @@ impl Roll {
                 items.is_empty(),
                 "these edits in the files of {address} have no effect: {items}. See `rubellite doctor`"
             );
-            let is_common = |it: &Directive| !it.flags.per_host && !server.shares(it.name) && it.name != "group";
+            // Only for these does the running value not show what the server's files say.
+            let overridden = Vec::from_iter(server.info.text("shared_config_overrides").split(','));
+            let is_common = |it: &Directive| !it.flags.per_host && !overridden.contains(&it.name) && it.name != "group";
             let names = effects::unlike_profile(&operation.fleet, &server, is_common).join(", ");
             ensure!(
                 names.is_empty() || effects::is_standby(&server),
-                "{address} has restarted with other values than the profile has: {names}. Copy the file to its host"
+                "{address} has restarted with other values than the profile has: {names}. Copy the file to its host, \
+                 or see its log for the reason"
             );
         }
         operation.conclude()?;

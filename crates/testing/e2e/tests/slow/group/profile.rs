@@ -63,6 +63,19 @@ fn a_restart_reports_the_host_that_a_push_has_missed() {
 }
 
 #[test]
+fn a_restart_reports_a_shared_setting_that_no_host_has_got() {
+    let group = with_profile();
+    let paths = Vec::from_iter(group.servers.iter().map(|it| it.file("main.conf")).chain([group.file("main.conf")]));
+    let add = |path, line: &str| fs::write(path, fs::read_to_string(path).unwrap() + line).unwrap();
+    paths.iter().for_each(|path| add(path, "maxmemory 1gb\nmaxmemory-samples 6\n"));
+    run(&group, "restart --apply").success();
+    add(&paths[4], "maxmemory 2gb\n");
+    // The second value outranks the files, and so may differ from the profile.
+    run(&group, "cli -e CONFIG SET maxmemory 1gb maxmemory-samples 7").success();
+    assert_fails(run(&group, "restart --apply"), 1, "other values than the profile has: maxmemory.");
+}
+
+#[test]
 fn the_profile_stands_in_for_files_on_other_hosts() {
     e2e::require::root();
     let group = with_profile();
