@@ -2,6 +2,7 @@
 
 use cluster_admin::order::{Members, Step, Way};
 use inspect::picture::{Picture, Server};
+use inspect::text::shown;
 
 use super::directory::OpenDirectory;
 use super::effects;
@@ -22,6 +23,10 @@ pub fn run(request: &Request, ours: Release, open_directory: OpenDirectory) -> R
         screen::print(&format!(
             "{name} is left out: it is no member, is unreachable and has stopped replicating.\n\n"
         ))?;
+    }
+    for standby in inspect::standbys::stale(&picture).into_iter().filter(|it| picture.find(it).is_none()) {
+        let name = shown(&standby.to_string());
+        screen::print(&format!("Warning: the standby {name} is left out, because it does not follow the group.\n\n"))?;
     }
     let is_down = picture.servers.iter().any(|it| it.away.is_some()) && matches!(request.target, Target::Folder(_));
     let hint = if is_down { "\n`rubellite up` starts the servers that are down." } else { "" };

@@ -76,6 +76,17 @@ fn a_restart_reports_a_shared_setting_that_no_host_has_got() {
 }
 
 #[test]
+fn an_upgrade_names_the_standby_that_it_leaves_out() {
+    let mut group = with_profile();
+    group.set_running(STANDBY, false);
+    let primary = &group.servers[group.primary()];
+    primary.wait_for_info("connected_slaves", "2");
+    primary.wait_for_info("group_stale_standbys", &group.address(STANDBY));
+    let plan = run(&group, "upgrade").success();
+    assert!(plan.contains(&format!("the standby {} is left out", group.address(STANDBY))), "{plan}");
+}
+
+#[test]
 fn the_profile_stands_in_for_files_on_other_hosts() {
     e2e::require::root();
     let group = with_profile();
