@@ -436,9 +436,12 @@ impl Member {
     /// The leader that a standby is to follow. The Sentinels forget one that is down, and never see that of a replica.
     fn standby_leader(&self, now: u64, list: &GroupList, own: &Report) -> Option<Endpoint> {
         let is_replica = |member: &Endpoint| self.polls.report(now, member).is_some_and(|it| it.is_linked);
-        let upstream = own.upstream.as_ref().filter(|it| !own.is_linked || is_replica(it))?;
+        let is_silent = |server: &Endpoint| self.polls.answer(now, server) == Some(&Answer::Unreachable);
+        // The link to a host that has lost power looks sound until `repl-timeout`.
+        let upstream =
+            own.upstream.as_ref().filter(|it| !own.is_linked || is_replica(it) || list.has(it) && is_silent(it))?;
         // An operator may have given it another primary.
-        let is_stranded = list.has(upstream) || self.polls.answer(now, upstream) == Some(&Answer::Unreachable);
+        let is_stranded = list.has(upstream) || is_silent(upstream);
         let leaders = self.reports(now, list).filter(|(_, it)| it.leads && it.is_current);
         let (leader, theirs) = leaders.max_by_key(|(_, it)| it.roster.map(|roster| roster.rank))?;
         // A group that was founded again must not replace what may be the last copy of the data.

@@ -263,7 +263,11 @@ fn a_standby_that_has_missed_a_failover_follows_the_leader_that_continues_its_hi
     assert_eq!(step(standby("e"), &running), Some(Step::Follow(at("b"))), "its primary has left the list");
     assert_eq!(step(standby("f"), &running), None, "it syncs from another server");
     assert_eq!(step(standby("b"), &running), None);
-    assert_eq!(step(Report { is_linked: true, ..standby("a") }, &running), None);
+    let linked = |primary| Report { is_linked: true, ..standby(primary) };
+    assert_eq!(step(linked("a"), &running), Some(Step::Follow(at("b"))), "its primary has lost power");
+    assert_eq!(step(linked("a"), &[running[0].clone(), serving("a", "a", 3)]), None, "its primary answers");
+    assert_eq!(step(linked("a"), &[serving("c", "a", 3)]), None, "there was no failover");
+    assert_eq!(step(linked("e"), &running), None, "it has a link to another server");
     assert_eq!(step(Report { upstream: None, ..standby("a") }, &running), None, "it was promoted");
     let chained = Report { is_linked: true, ..standby("c") };
     assert_eq!(step(chained, &[serving("a", "a", 3), serving("c", "a", 3)]), Some(Step::Follow(at("a"))));
