@@ -238,7 +238,8 @@ fn a_standby_that_no_sentinel_has_reached_refuses_a_new_group() {
         member.add_arguments(&["--dir", empty.to_str().unwrap(), "--archive-restore-on-start", "no"]);
         member.boot();
     }
-    group.run("wait", 0, "").success();
+    // The new group is whole, but not backed up.
+    assert_fails(group.run("wait", 0, ""), 1, "the archive belongs to another deployment");
 
     group.servers[STANDBY].boot();
     let standby = &group.servers[STANDBY];
