@@ -81,10 +81,13 @@ impl Operator {
     }
 
     fn with_archive(archive: Option<PathBuf>) -> Operator {
-        let mut it = Operator::prepare(4, archive);
+        let (is_twin, mut it) = (archive.is_some(), Operator::prepare(4, archive));
         let list = it.list();
         (0..STANDBY).for_each(|at| it.boot(at, &format!("group {list}")));
-        it.run("wait", 0, "").success();
+        match it.run("wait", 0, "") {
+            output if is_twin => super::tasks::assert_fails(output, 1, "which is fenced"),
+            output => drop(output.success()),
+        }
         it.servers[0].connect().expect(&format!("CONFIG SET group \"{list}\""), "OK");
         // The standby must discover the primary.
         let port = it.servers[(it.primary() + 1) % 3].port();

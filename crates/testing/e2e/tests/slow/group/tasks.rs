@@ -140,7 +140,7 @@ fn a_restore_resumes_and_is_never_repeated_over_new_writes() {
         group.servers[at].add_arguments(&["--dir", former.to_str().unwrap()]);
         group.set_running(at, true);
     }
-    group.run("wait", 0, "").success();
+    assert_fails(group.run("wait", 0, ""), 1, "which is fenced");
     discarded.verify_at(&group.endpoint());
 }
 
