@@ -10,8 +10,8 @@ use super::operator::Operator;
 use super::tasks::{assert_fails, run_ids, work_directory};
 use crate::support::archive::instant;
 
-/// The exchange of a node's files is its fourth call in that step.
-const TO_THE_EXCHANGE: usize = 3;
+/// The exchange of a node's files is its fifth call in that step.
+const TO_THE_EXCHANGE: usize = 4;
 const NO_SERVICE: &str = "--apply --shell sh --service false";
 
 fn flush(cluster: &Operator) {
