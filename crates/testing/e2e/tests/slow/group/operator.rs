@@ -251,7 +251,8 @@ impl Operator {
             let Some(line) = fatal else {
                 assert!(status.success(), "{text}");
                 println!("{task} was killed {} times", passed.len());
-                return passed.into_iter().map(|(step, ..)| step).collect();
+                // A wait between two steps gets this title only if its first poll fails.
+                return passed.into_iter().map(|(step, ..)| step).filter(|step| step != "waiting").collect();
             };
             after_kill(self, &step, &line);
         }

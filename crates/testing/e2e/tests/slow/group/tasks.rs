@@ -198,7 +198,8 @@ fn a_switch_resumes_and_loses_no_write() {
     group.servers[STANDBY].connect().expect("CLIENT UNPAUSE", "OK");
     load.wait_for(3);
 
-    assert_eq!(group.kill_at_each_step(("switch", STANDBY, ""), |_, _, _| ()).len(), 4);
+    let steps = group.kill_at_each_step(("switch", STANDBY, ""), |_, _, _| ());
+    assert_eq!(steps.len(), 4, "{steps:?}");
     assert!(group.servers[group.primary()].run("SET too late").to_string().contains("NOREPLICAS"));
     assert_fails(group.run("wait", 0, ""), 1, "refuses writes");
     group.servers[..STANDBY].iter_mut().for_each(Server::kill);
