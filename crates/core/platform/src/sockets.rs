@@ -16,7 +16,8 @@ pub trait Sockets: Send + Sync {
     /// Ends the connection of a client that another thread has: the peer sees it at once, the thread soon.
     fn hang_up(&self, _socket: i32) {}
     /// Whether the peer of any thread's socket has closed it before the running request arrived, and that is not reported yet.
-    fn has_hung_up(&self, _socket: i32) -> bool {
+    /// The caller keeps `is_watched` for the life of the socket, and starts it as false.
+    fn has_hung_up(&self, _socket: i32, _is_watched: &mut bool) -> bool {
         false
     }
     /// How many bytes wait to be read from a socket of this thread.

@@ -56,7 +56,7 @@ use tls::Caller;
 
 pub use balance::Placement;
 pub use handler::{Connections, Handler, LimitedHandler, Reenter, Verdict};
-pub use hang_ups::has_seen_all_hang_ups;
+pub use hang_ups::{has_hung_up, has_seen_all_hang_ups};
 pub use inbox::{ConnInfo, Inbox, Incoming};
 pub use pool::{DiskWork, Pool, Workload};
 pub use siblings::Sibling;
@@ -356,6 +356,7 @@ impl Core {
     #[cold]
     fn move_sockets(&mut self, thread: usize) {
         let former = self.inbox.waker().move_to(thread).selector;
+        hang_ups::note_move();
         let poller = lent(&mut self.poller);
         // Events from an earlier stay on this thread may be for connections that are gone.
         poller.ready.retain(|event| event.socket.event_loop != self.index);

@@ -331,7 +331,7 @@ pub fn hang_up(fd: RawFd) {
 }
 
 /// Whether the peer of an open socket has closed its sending side or reset the connection, even after unread bytes.
-pub fn has_hung_up(fd: RawFd) -> bool {
+pub(crate) fn has_hung_up(fd: RawFd) -> bool {
     #[cfg(target_os = "linux")]
     let events = libc::POLLRDHUP;
     #[cfg(not(target_os = "linux"))]

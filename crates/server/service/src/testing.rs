@@ -195,7 +195,7 @@ impl Sockets for TestHost {
         self.notes.hung_up.lock().push(socket);
     }
 
-    fn has_hung_up(&self, socket: i32) -> bool {
+    fn has_hung_up(&self, socket: i32, _is_watched: &mut bool) -> bool {
         self.notes.hung_up.lock().contains(&socket)
     }
 

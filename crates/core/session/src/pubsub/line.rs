@@ -94,6 +94,8 @@ struct State {
     /// The protocol that the client speaks, while it rests.
     rests: Option<Proto>,
     socket: Option<i32>,
+    /// Whether the host watches the socket for a hang-up.
+    is_watched: bool,
 }
 
 /// See the head of this file.
@@ -123,6 +125,12 @@ impl Line {
         if let Some(socket) = state.socket {
             f(socket);
         }
+    }
+
+    /// Whether the socket is open and `check` finds that its peer has closed it. `check` also gets the host's flag for it.
+    pub fn has_hung_up(&self, check: impl FnOnce(i32, &mut bool) -> bool) -> bool {
+        let mut state = self.state.lock();
+        state.socket.is_some_and(|socket| check(socket, &mut state.is_watched))
     }
 
     /// Puts something in for the client. Somebody has to [deliver](Line::deliver) it, or to tell the client's thread.
@@ -171,7 +179,7 @@ impl Line {
         if state.rests.is_none() && self.settling.is_locked() {
             MutexGuard::unlocked(&mut state, || drop(self.settling.lock()));
         }
-        let State { posts, rests, socket } = &mut *state;
+        let State { posts, rests, socket, .. } = &mut *state;
         let ready = posts.iter().take_while(|post| post.offset <= durable).count();
         if posts.is_empty() {
             return true;

@@ -299,9 +299,8 @@ impl Sockets for ProcessHost {
         reactor::hang_up(socket);
     }
 
-    fn has_hung_up(&self, socket: i32) -> bool {
-        // This saves a system call for each job of a queue under light load.
-        !reactor::has_seen_all_hang_ups() && runtime::stream::has_hung_up(socket)
+    fn has_hung_up(&self, socket: i32, is_watched: &mut bool) -> bool {
+        reactor::has_hung_up(socket, is_watched)
     }
 
     fn unread(&self, socket: i32) -> usize {

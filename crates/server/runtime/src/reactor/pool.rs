@@ -129,6 +129,7 @@ struct Running<'p> {
 impl<H: Handler + Send> Pool<H> {
     /// One loop for each handler. A handler's position is also its number for [`trace::request`].
     pub fn new(handlers: Vec<H>) -> io::Result<Self> {
+        hang_ups::prepare();
         let pollers = (0..=handlers.len()).map(|_| Poller::new()).collect::<io::Result<Vec<_>>>()?;
         let alarms: Arc<[_]> = pollers.iter().map(|poller| poller.alarm.clone()).collect();
         let bell = Arc::new(Bell::default());

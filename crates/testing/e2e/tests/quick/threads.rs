@@ -52,6 +52,31 @@ fn a_stalled_write_of_the_aof_delays_only_the_replies_that_need_it() {
 }
 
 #[test]
+fn a_worker_that_has_had_jobs_gets_none_after_it_has_closed() {
+    e2e::rubellite_only!("the check of a blocked client's socket");
+    let server = Server::start(&["--threads", "2"]);
+    let (mut producer, mut workers) = (server.connect(), Vec::from_iter((0..4).map(|_| server.connect())));
+    while !workers.is_empty() {
+        for worker in &mut workers {
+            worker.send(&["BLPOP", "jobs", "0"]).unwrap();
+        }
+        server.wait_for_info("blocked_clients", &workers.len().to_string());
+        let (jobs, mut bystander) = (workers.len(), server.connect());
+        server.signal("STOP");
+        // The producer's socket is readable first, and its request does not arrive alone.
+        producer.send(&["PING"]).unwrap();
+        bystander.send(&["PING"]).unwrap();
+        workers.pop();
+        (0..jobs).for_each(|_| producer.send(&["RPUSH", "jobs", "job"]).unwrap());
+        server.signal("CONT");
+        (0..=jobs).for_each(|_| assert!(!producer.receive().unwrap().is_error()));
+        workers.iter_mut().for_each(|worker| assert_eq!(worker.receive().unwrap().items()[1].text(), "job"));
+        assert_eq!(producer.run("LPOP jobs").text(), "job");
+        server.wait_for_info("blocked_clients", "0");
+    }
+}
+
+#[test]
 fn clients_in_every_state_survive_moves_of_their_loop() {
     moving_loops::check("3", "everysec", 40);
 }

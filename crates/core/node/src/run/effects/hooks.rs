@@ -90,11 +90,8 @@ impl Hooks for NodeHooks<'_> {
     }
 
     fn has_hung_up(&self, waiter: &WaitEntry) -> bool {
-        let mut has_hung_up = false;
-        if let Some(info) = client_of(waiter) {
-            info.line.with_socket(|socket| has_hung_up = self.server.host.has_hung_up(socket));
-        }
-        has_hung_up
+        let check = |socket, is_watched: &mut bool| self.server.host.has_hung_up(socket, is_watched);
+        client_of(waiter).is_some_and(|info| info.line.has_hung_up(check))
     }
 
     fn env(&self) -> &Env {
