@@ -168,6 +168,12 @@ impl FlushRequests {
         u32::try_from(self.state.lock().fsync_nanos.unwrap_or(0) / 1_000_000).unwrap_or(u32::MAX)
     }
 
+    /// The duration of the last fsync if deferred requests include one, and otherwise zero.
+    pub fn awaited_fsync(&self) -> Duration {
+        let nanos = self.needs_fsync.load(Ordering::Relaxed).then(|| self.state.lock().fsync_nanos);
+        Duration::from_nanos(nanos.flatten().unwrap_or(0))
+    }
+
     /// Whether a flush is requested.
     pub fn is_pending(&self) -> bool {
         self.state.lock().clients.is_some()

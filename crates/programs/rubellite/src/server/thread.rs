@@ -290,8 +290,9 @@ impl DiskWork for WriteAof<'_> {
         flush::write_for_replicas(self.0)
     }
 
-    fn run(&self) {
+    fn run(&self) -> Duration {
         flush::between_iterations(self.0);
+        self.0.persistence.aof.requests.awaited_fsync()
     }
 
     fn hand_over(&self) {

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | One client or disk call has taken [`STALL`], and as long as a move | The other loops move to a free thread |
 //! | A thread is saturated, and has several loops with load | Half of the load moves to a free thread |
-//! | That split has not added throughput (`split.rs`) | It is undone, and the next one is delayed |
+//! | That split has not added throughput (`split.rs`) | It is undone, and the next one is delayed (`backoff.rs`) |
 //! | The loops of a thread have over [`MOST_SHARED`] connections | Half of the loops move to a free thread |
 //! | The load of two threads fits into one, or only a past stall has separated them | They merge |
 //! | Threads wait for a CPU, and get little of one each | Two merge, and the next split is delayed |
@@ -13,12 +13,14 @@
 //! loops until it is noticed. While busy threads wait for CPUs, only commands of [`LONGEST_PREEMPTION`] count, because
 //! a command is also slow if its thread was preempted.
 
+mod backoff;
 mod split;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
 
+use self::backoff::Backoff;
 use self::split::{Average, Split};
 
 /// A thread that has served one client for this long is stalled.
@@ -42,8 +44,10 @@ pub(super) const MOST_SHARED: usize = 2000;
 /// Threads merge only with room for some more.
 const MOST_MERGED: usize = 1500;
 
-/// Load is the share of the time that a thread works.
+/// Load is the share of the time that a thread works. An fsync is no work, because a second thread would wait for the same one.
 const SATURATED: f32 = 0.9;
+/// A thread that makes fsyncs never reaches that load. It is saturated at this one, if they take the rest of its time.
+const SATURATED_BETWEEN_FSYNCS: f32 = 0.75;
 const FITS: f32 = 0.7;
 const LIGHT: f32 = 0.5;
 /// Less load than this is not worth a thread.
@@ -54,11 +58,6 @@ const STARVED_WAIT: f32 = 0.1;
 /// The weight of the last window in an average. Throughput is noisy, and the kernel updates CPU times only at each
 /// tick.
 const SMOOTHING: f32 = 0.25;
-/// The pause after a split that was undone. It doubles while that repeats.
-const FIRST_BACKOFF: Duration = Duration::from_millis(80);
-/// Its limits after a split that found no free CPU, and after one that added no throughput, which takes longer to see.
-const LONGEST_STARVED_BACKOFF: Duration = Duration::from_millis(640);
-const LONGEST_BACKOFF: Duration = Duration::from_millis(1280);
 
 /// How a pool uses its threads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -102,6 +101,8 @@ impl Seen {
 pub(super) struct Load {
     /// The work of each loop.
     pub(super) loops: Vec<f32>,
+    /// The fsyncs that the thread of each loop has made for it.
+    pub(super) fsyncs: Vec<f32>,
     /// The connections of each loop at its end.
     pub(super) connections: Vec<usize>,
     /// The commands per second of all loops.
@@ -132,8 +133,6 @@ pub(super) struct Balance {
     saturated: Average,
     /// The splits that are in force, oldest first.
     splits: Vec<Split>,
-    /// The throughput at which the last split added none.
-    futile_at: Option<f32>,
     is_light: bool,
     last_slow_command: Option<Duration>,
     /// Another slow command is expected until then.
@@ -141,8 +140,7 @@ pub(super) struct Balance {
     no_merge_before: Duration,
     /// The same without the causes that preemption can explain.
     firm_hold_until: Duration,
-    no_split_before: Duration,
-    backoff: Duration,
+    backoff: Backoff,
     shuffles: usize,
 }
 
@@ -155,14 +153,12 @@ impl Balance {
             cpu: (0, 0.0),
             saturated: Average::default(),
             splits: Vec::new(),
-            futile_at: None,
             is_light: true,
             last_slow_command: None,
             alert_until: Duration::ZERO,
             no_merge_before: Duration::ZERO,
             firm_hold_until: Duration::ZERO,
-            no_split_before: Duration::ZERO,
-            backoff: FIRST_BACKOFF,
+            backoff: Backoff::default(),
             shuffles: 0,
         }
     }
@@ -240,7 +236,7 @@ impl Balance {
 
     /// Splits or merges threads at the end of a window.
     pub(super) fn adapt(&mut self, now: Duration, load: &Load) {
-        let is_starved = self.record(load);
+        let is_starved = self.record(now, load);
         for thread in self.in_use() {
             if self.connections_of(thread, load) > MOST_SHARED {
                 let leaving: Vec<usize> = self.loops_of(thread).skip(1).step_by(2).collect();
@@ -256,18 +252,16 @@ impl Balance {
                 return;
             }
             if !fits && is_starved {
+                self.backoff.note_failure(now, self.splits.last().and_then(|split| split.before.throughput()));
                 self.merge_lightest(now, load);
-                return self.back_off(now, LONGEST_STARVED_BACKOFF);
+                return;
             }
             if may_merge && let Some(split) = self.splits.pop_if(|split| split.has_failed()) {
                 return self.undo(now, &split, load);
             }
-            if now >= self.no_split_before + LONGEST_STARVED_BACKOFF {
-                self.backoff = FIRST_BACKOFF;
-            }
         }
         let is_on_trial = self.splits.last().is_some_and(Split::is_undecided);
-        if now >= self.no_split_before && !is_on_trial {
+        if self.backoff.allows_split(now) && !is_on_trial {
             self.split_saturated(load);
         }
         if may_merge && self.in_use().len() > self.splits.last().map_or(1, |split| split.to) {
@@ -276,28 +270,33 @@ impl Balance {
     }
 
     /// Adds a window to the averages. Returns whether the threads lack CPUs.
-    fn record(&mut self, load: &Load) -> bool {
+    fn record(&mut self, now: Duration, load: &Load) -> bool {
         let threads = self.in_use();
-        let heaviest = threads.iter().map(|thread| self.load_of(*thread, load)).fold(0.0, f32::max);
+        let is_saturated = threads.iter().any(|thread| self.is_saturated(*thread, load));
         let former_cpu = Some(self.cpu).filter(|(among, _)| *among == threads.len()).map(|(_, cpu)| cpu);
         let cpu = former_cpu.map_or(load.cpu, |former| former + (load.cpu - former) * SMOOTHING);
         self.cpu = (threads.len(), cpu);
-        self.is_light = heaviest < LIGHT;
-        if heaviest < SATURATED || former_cpu.is_none() {
+        self.is_light = threads.iter().all(|thread| self.occupancy_of(*thread, load) < LIGHT);
+        if !is_saturated || former_cpu.is_none() {
             self.saturated = Average::default();
         }
-        if heaviest >= SATURATED {
+        if is_saturated {
             self.saturated.add(load);
         }
         if let Some(split) = self.splits.last_mut() {
+            let was_proven = split.is_proven();
             split.add(load);
+            if split.is_proven() && !was_proven {
+                self.backoff = Backoff::default();
+            }
         }
-        // A pause in the load, or a very different throughput, is taken for another workload.
-        let has_changed = |former: &mut f32| {
-            self.is_light || self.saturated.throughput().is_some_and(|it| it < *former / 2.0 || it > *former * 2.0)
-        };
-        if self.futile_at.take_if(has_changed).is_some() {
-            (self.no_split_before, self.backoff) = (Duration::ZERO, FIRST_BACKOFF);
+        if self.is_light {
+            self.backoff.note_pause(now);
+        }
+        if let Some(throughput) = self.saturated.steady_throughput()
+            && self.splits.last().is_none_or(Split::is_proven)
+        {
+            self.backoff.note_throughput(throughput);
         }
         let count = threads.len() as f32;
         cpu < STARVED_CPU * count && load.cpu_wait >= STARVED_WAIT * count
@@ -306,15 +305,9 @@ impl Balance {
     fn undo(&mut self, now: Duration, split: &Split, load: &Load) {
         while self.in_use().len() > split.from && self.merge_lightest(now, load) {}
         // Otherwise the workload has changed, and the next window measures it again.
-        if !split.has_passed {
-            self.futile_at = split.before.throughput();
-            self.back_off(now, LONGEST_BACKOFF);
+        if !split.is_proven() {
+            self.backoff.note_failure(now, split.before.throughput());
         }
-    }
-
-    fn back_off(&mut self, now: Duration, longest: Duration) {
-        self.no_split_before = now + self.backoff.min(longest);
-        self.backoff = (self.backoff * 2).min(LONGEST_BACKOFF);
     }
 
     /// Gives each loop its own thread.
@@ -351,10 +344,19 @@ impl Balance {
         self.loops_of(thread).map(|it| load.loops[it]).sum()
     }
 
+    /// The load of a thread with its fsyncs.
+    fn occupancy_of(&self, thread: usize, load: &Load) -> f32 {
+        self.loops_of(thread).map(|it| load.loops[it] + load.fsyncs[it]).sum()
+    }
+
+    fn is_saturated(&self, thread: usize, load: &Load) -> bool {
+        self.occupancy_of(thread, load) >= SATURATED && self.load_of(thread, load) >= SATURATED_BETWEEN_FSYNCS
+    }
+
     fn split_saturated(&mut self, load: &Load) {
         let mut threads = self.in_use();
         let from = threads.len();
-        threads.retain(|thread| self.load_of(*thread, load) >= SATURATED);
+        threads.retain(|thread| self.is_saturated(*thread, load));
         threads.into_iter().for_each(|thread| self.split(thread, load));
         let to = self.in_use().len();
         if to > from {

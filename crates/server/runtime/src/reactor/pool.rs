@@ -56,8 +56,8 @@ pub trait DiskWork {
     fn postpone(&self) -> bool;
     /// Does a first part, if there is one whose result the loops should see before the rest. Returns whether it has.
     fn prepare(&self) -> bool;
-    /// At most one thread may block in this or in [`DiskWork::prepare`] at a time.
-    fn run(&self);
+    /// At most one thread may block in this or in [`DiskWork::prepare`] at a time. Returns how long an fsync in it took.
+    fn run(&self) -> Duration;
     /// Leaves the work to a thread outside the pool.
     fn hand_over(&self);
 }
@@ -80,8 +80,9 @@ struct Loop<H> {
     state: Mutex<(Option<H>, Core)>,
     inbox: Arc<Inbox>,
     assigned: AtomicUsize,
-    /// The time of all its finished iterations, with their disk work.
+    /// The time of all its finished iterations, with their disk work except for fsyncs.
     busy_nanos: AtomicU64,
+    fsync_nanos: AtomicU64,
 }
 
 #[repr(align(128))]
@@ -136,7 +137,8 @@ impl<H: Handler + Send> Pool<H> {
         let new_loop = |(index, handler)| {
             let core = Core { monitor: Some(bell.clone()), ..Core::new(index, Waker::new(alarms.clone())) };
             let (inbox, state) = (core.inbox.clone(), Mutex::new((Some(handler), core)));
-            Loop { state, inbox, assigned: AtomicUsize::new(0), busy_nanos: AtomicU64::new(0) }
+            let (busy_nanos, fsync_nanos) = Default::default();
+            Loop { state, inbox, assigned: AtomicUsize::new(0), busy_nanos, fsync_nanos }
         };
         let new_thread = |poller: Box<Poller>| Thread {
             alarm: poller.alarm.clone(),
@@ -285,7 +287,9 @@ impl<H: Handler + Send> Pool<H> {
                     resume(thread, false);
                     self.begin(thread, DISK);
                 }
-                disk.run();
+                let fsync = (disk.run().as_nanos() as u64).min(clock::monotonic_ns().saturating_sub(thread.now));
+                self.loops[charged].fsync_nanos.fetch_add(fsync, Relaxed);
+                thread.now += fsync;
                 self.finish(thread, charged);
             }
             None => disk.hand_over(),

@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::sync::mpsc::sync_channel;
+use std::time::Duration;
 
 use runtime::reactor::{DiskWork, Pool};
 
@@ -19,7 +20,9 @@ impl DiskWork for NoDisk {
     fn prepare(&self) -> bool {
         false
     }
-    fn run(&self) {}
+    fn run(&self) -> Duration {
+        Duration::ZERO
+    }
     fn hand_over(&self) {}
 }
 

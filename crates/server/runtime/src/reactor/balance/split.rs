@@ -15,6 +15,8 @@ const LEAST_GAIN: f32 = 0.25;
 const TRIAL_WINDOWS: u32 = 4;
 /// Afterwards it stays down to this gain, so that noise does not undo it.
 const LEAST_LASTING_GAIN: f32 = 0.05;
+/// Noise can pass a trial, but does not keep a split for so many windows.
+const PROVEN_WINDOWS: u32 = 50;
 
 /// The average of some windows, in which the latest count most.
 #[derive(Clone, Copy, Debug, Default)]
@@ -37,6 +39,11 @@ impl Average {
     pub(super) fn throughput(&self) -> Option<f32> {
         Some(self.throughput).filter(|throughput| *throughput > 0.0)
     }
+
+    /// The same if there were enough windows to even out their noise.
+    pub(super) fn steady_throughput(&self) -> Option<f32> {
+        self.throughput().filter(|_| self.windows >= TRIAL_WINDOWS)
+    }
 }
 
 #[derive(Debug)]
@@ -46,7 +53,7 @@ pub(super) struct Split {
     pub(super) to: usize,
     pub(super) before: Average,
     after: Average,
-    pub(super) has_passed: bool,
+    has_passed: bool,
 }
 
 impl Split {
@@ -62,6 +69,10 @@ impl Split {
     /// Whether it is on trial, and shows no gain so far.
     pub(super) fn is_undecided(&self) -> bool {
         self.after.windows < TRIAL_WINDOWS && self.gain() < LEAST_GAIN
+    }
+
+    pub(super) fn is_proven(&self) -> bool {
+        self.has_passed && self.after.windows >= PROVEN_WINDOWS
     }
 
     pub(super) fn has_failed(&self) -> bool {

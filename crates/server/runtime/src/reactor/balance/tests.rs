@@ -21,6 +21,7 @@ fn run_with(
         let loops = demand.iter().zip(balance.threads()).map(|(own, thread)| own / wanted(*thread).max(1.0));
         let load = Load {
             loops: loops.collect(),
+            fsyncs: vec![0.0; demand.len()],
             connections: vec![10; demand.len()],
             throughput: throughput(balance.in_use().len(), busy.min(cpus)),
             cpu: busy.min(cpus),
@@ -111,15 +112,63 @@ fn a_split_is_undone_when_its_gain_ends() {
 fn another_workload_does_not_wait_for_the_backoff() {
     let refused = || {
         let mut balance = Balance::new(2, 3);
-        assert_eq!(run_busy(&mut balance, 0..2000, [1000.0; 2]).pop(), Some(1));
-        assert!(balance.no_split_before > ms(2500));
+        assert_eq!(run_busy(&mut balance, 0..1000, [1000.0; 2]).pop(), Some(1));
+        assert!(!balance.backoff.allows_split(ms(1500)));
         balance
     };
-    assert_eq!(run_busy(&mut refused(), 2000..2200, [10_000.0, 20_000.0]), [2; 10], "with another throughput");
+    assert_eq!(run_busy(&mut refused(), 1000..1200, [10_000.0, 20_000.0]), [2; 10], "with another throughput");
 
     let mut balance = refused();
-    run(&mut balance, 2000..2020, &[0.0; 2], 2.0);
-    assert_eq!(run_busy(&mut balance, 2020..2220, [1000.0, 2000.0]), [2; 10], "after a pause");
+    run(&mut balance, 1000..1020, &[0.0; 2], 2.0);
+    assert_eq!(run_busy(&mut balance, 1020..1220, [1000.0, 2000.0]), [2; 10], "after a pause");
+}
+
+/// How often the number of threads has risen.
+fn splits(threads: &[usize]) -> usize {
+    [1].iter().chain(threads).zip(threads).filter(|(before, after)| after > before).count()
+}
+
+#[test]
+fn a_split_that_keeps_failing_is_tried_every_ten_seconds() {
+    let futile = run_busy(&mut Balance::new(2, 3), 0..60_000, [1000.0; 2]);
+    let harmful = run_busy(&mut Balance::new(2, 3), 0..60_000, [1000.0, 400.0]);
+    let starved = run(&mut Balance::new(2, 3), 0..60_000, &[0.7; 2], 1.0);
+
+    let mut balance = Balance::new(2, 3);
+    let mut round = |start| {
+        run(&mut balance, start..start + 20, &[0.0; 2], 2.0);
+        run_busy(&mut balance, start + 20..start + 500, [1000.0; 2])
+    };
+    let with_pauses = Vec::from_iter((0..60_000).step_by(500).flat_map(&mut round));
+
+    let mut since_split = 0;
+    let lucky_at_first = run_with(&mut Balance::new(2, 3), 0..60_000, &[1.0; 2], 2.0, |threads, _| {
+        since_split = if threads == 1 { 0 } else { since_split + 1 };
+        if (1..=4).contains(&since_split) { 1300.0 } else { 1000.0 }
+    });
+
+    let counts = [futile, harmful, starved, with_pauses, lucky_at_first].map(|threads| splits(&threads));
+    assert!(counts.iter().all(|count| (6..=10).contains(count)), "{counts:?}");
+}
+
+#[test]
+fn a_split_that_has_lasted_clears_the_earlier_failures() {
+    let mut balance = Balance::new(2, 3);
+    run_busy(&mut balance, 0..10_000, [1000.0; 2]);
+    assert_eq!(run_busy(&mut balance, 10_000..20_000, [1000.0, 1500.0]).pop(), Some(2));
+    assert!(run(&mut balance, 20_000..20_200, &[0.7; 2], 1.0).contains(&1));
+    assert_eq!(run_busy(&mut balance, 20_200..20_700, [1000.0, 1500.0]).pop(), Some(2));
+}
+
+#[test]
+fn time_in_fsyncs_is_no_saturation() {
+    for (work, fsync, threads) in [(0.1, 0.9, 1), (0.6, 0.4, 1), (0.8, 0.0, 1), (0.8, 0.2, 2)] {
+        let mut balance = Balance::new(2, 3);
+        let (loops, fsyncs) = (vec![work / 2.0; 2], vec![fsync, 0.0]);
+        balance.adapt(ms(0), &Load { loops, fsyncs, connections: vec![10; 2], throughput: 1000.0, ..Load::default() });
+        assert_eq!(balance.in_use().len(), threads, "{work} {fsync}");
+        assert!(!balance.is_calm(ms(0)), "a stalled fsync must be noticed soon");
+    }
 }
 
 #[test]
@@ -132,8 +181,8 @@ fn without_a_free_cpu_a_split_is_rare_and_brief() {
     let mut balance = Balance::new(2, 3);
     let threads = run(&mut balance, 0..10_000, &[0.7; 2], 1.0);
     assert!(threads.iter().filter(|count| **count > 1).count() * 20 < threads.len(), "{threads:?}");
-    let threads = run(&mut balance, 10_000..11_000, &[0.7; 2], 2.0);
-    assert_eq!(threads[35..], [2; 15], "a CPU has become free");
+    let threads = run(&mut balance, 10_000..21_000, &[0.7; 2], 2.0);
+    assert_eq!(threads[515..], [2; 35], "a CPU has become free");
 }
 
 #[test]
@@ -257,7 +306,7 @@ fn checks_are_rare_only_under_light_load_without_slow_commands() {
 fn loops_with_many_connections_do_not_share_a_thread() {
     let mut balance = Balance::new(4, 5);
     let threads = [500, 501, 400, 1500, 700, 375].map(|each| {
-        let load = Load { loops: vec![0.0; 4], connections: vec![each; 4], ..Load::default() };
+        let load = Load { loops: vec![0.0; 4], fsyncs: vec![0.0; 4], connections: vec![each; 4], ..Load::default() };
         (0..10).for_each(|_| balance.adapt(ms(0), &load));
         balance.in_use().len()
     });

@@ -101,11 +101,12 @@ impl<H> Pool<H> {
         for work in self.threads.iter().filter_map(|thread| thread.work(workload)) {
             work.event_loop.inspect(|index| busy[*index] += at.saturating_sub(work.began));
         }
+        let fsyncs = self.loops.iter().map(|it| Duration::from_nanos(it.fsync_nanos.load(Relaxed))).collect();
         let commands = workload.commands();
         let read = |thread: &usize| self.threads[*thread].scheduler.get()?.read();
         let scheduled = if balance.needs_cpu_times() { in_use.iter().map(read).collect() } else { None };
         let connections = self.loops.iter().map(|it| it.inbox.connections()).collect();
-        Sample { at, busy, commands, connections, scheduled }
+        Sample { at, busy, fsyncs, commands, connections, scheduled }
     }
 }
 
@@ -122,6 +123,7 @@ impl Thread {
 struct Sample {
     at: Duration,
     busy: Vec<Duration>,
+    fsyncs: Vec<Duration>,
     commands: u64,
     connections: Vec<usize>,
     /// Of the threads in use, unless one has a light load.
@@ -134,6 +136,7 @@ impl Sample {
         let threads = || self.scheduled.iter().flatten().zip(start.scheduled.iter().flatten());
         Load {
             loops: self.busy.iter().zip(&start.busy).map(|(to, from)| share(*to, *from)).collect(),
+            fsyncs: self.fsyncs.iter().zip(&start.fsyncs).map(|(to, from)| share(*to, *from)).collect(),
             connections: self.connections.clone(),
             throughput: self.commands.saturating_sub(start.commands) as f32 / (self.at - start.at).as_secs_f32(),
             cpu: threads().map(|(to, from)| share(to.running, from.running)).sum(),
