@@ -31,7 +31,7 @@ from scenarios import SCENARIOS, Stage, Turn
 from server import Program, until
 
 BASELINE = pathlib.Path(__file__).with_suffix(".json")
-SETTINGS = "--threads 1 --hz 1"
+SETTINGS = "--threads 1 --hz 1 --busy-poll-us 0"
 TOLERANCE = 0.03
 TOLERANCE_ELSEWHERE = 0.25
 # A row that depends on timing is counted several times, and the lowest count is used.

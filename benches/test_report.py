@@ -38,7 +38,7 @@ class Readme(unittest.TestCase):
         self.assertEqual(text, readme.updated(text, PAGE.read_text()), "run benches/readme.py")
 
     def test_the_page_has_the_regions_that_the_scripts_expect(self) -> None:
-        self.assertCountEqual(regions(PAGE.read_text()), ["conditions", *report.BENCHMARKS, "libraries-pgo", "compression"])
+        self.assertCountEqual(regions(PAGE.read_text()), ["conditions", *report.BENCHMARKS, "libraries-pgo", "polling", "compression"])
 
     def test_it_names_the_servers_and_the_hardware(self) -> None:
         expected = r"Rubellite 9.0.0 on 4 cores \(Xeon\(R\)\).* the better of Valkey 1 and Redis 2,"

@@ -1,4 +1,4 @@
-//! The memory limit that a container or a systemd unit puts on this process.
+//! The limits that a container or a systemd unit puts on this process.
 
 use std::fs::read_to_string;
 use std::path::Path;
@@ -39,6 +39,28 @@ fn lowest_limit(mount: &Path, membership: &str) -> Option<u64> {
     membership.lines().filter_map(of_line).min()
 }
 
+/// In how many periods the process's cgroup and its ancestors have reached a CPU quota.
+pub(crate) fn throttled_periods() -> u64 {
+    count_throttled(Path::new("/sys/fs/cgroup"), &read_to_string("/proc/self/cgroup").unwrap_or_default())
+}
+
+fn count_throttled(mount: &Path, membership: &str) -> u64 {
+    let of_line = |line: &str| {
+        let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
+        let root = match controllers {
+            "" => mount.to_owned(),
+            _ if controllers.split(',').any(|name| name == "cpu") => mount.join("cpu"),
+            _ => return None,
+        };
+        let count = |group: &Path| {
+            let stat = read_to_string(root.join(group).join("cpu.stat")).ok()?;
+            stat.lines().find_map(|line| line.strip_prefix("nr_throttled ")?.parse::<u64>().ok())
+        };
+        Some(Path::new(path.trim_start_matches('/')).ancestors().filter_map(count).sum::<u64>())
+    };
+    membership.lines().filter_map(of_line).sum()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -60,13 +82,29 @@ mod tests {
             ),
             ("nonsense", &[("memory.max", "100")], None),
         ] {
-            let mount = tempfile::tempdir().unwrap();
-            for (name, text) in files {
-                let path = mount.path().join(name);
-                std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-                std::fs::write(path, format!("{text}\n")).unwrap();
-            }
-            assert_eq!(lowest_limit(mount.path(), membership), expected, "{membership} {files:?}");
+            assert_eq!(lowest_limit(mount_with(files).path(), membership), expected, "{membership} {files:?}");
         }
+    }
+
+    #[test]
+    fn a_quota_of_any_cgroup_on_the_path_counts() {
+        let (two, three) = ("nr_periods 9\nnr_throttled 2", "nr_throttled 3\nthrottled_usec 700");
+        for (membership, files, expected) in [
+            ("0::/a/b", &[("a/b/cpu.stat", two), ("a/cpu.stat", three), ("c/cpu.stat", two)][..], 5),
+            ("3:cpuset:/\n2:cpu,cpuacct:/docker/id\n0::/", &[("cpu/cpu.stat", two)], 2),
+            ("0::/", &[("cpu.stat", "usage_usec 5")], 0),
+        ] {
+            assert_eq!(count_throttled(mount_with(files).path(), membership), expected, "{membership}");
+        }
+    }
+
+    fn mount_with(files: &[(&str, &str)]) -> tempfile::TempDir {
+        let mount = tempfile::tempdir().unwrap();
+        for (name, text) in files {
+            let path = mount.path().join(name);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, format!("{text}\n")).unwrap();
+        }
+        mount
     }
 }

@@ -31,6 +31,7 @@
 
 mod balance;
 mod bell;
+mod busy_poll;
 mod crowd;
 mod handler;
 mod hang_ups;

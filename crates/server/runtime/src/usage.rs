@@ -41,10 +41,21 @@ pub fn cpu_time(whose: Whose) -> CpuTime {
 }
 
 /// How long a thread has run on a CPU, and how long it has waited for one.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Scheduled {
     pub(crate) running: Duration,
     pub(crate) waiting: Duration,
+    /// How often it has got one.
+    pub(crate) runs: u64,
+}
+
+impl Scheduled {
+    /// The wait since `earlier`, without what its wakeups would also have taken on an idle CPU.
+    pub(crate) fn wait_for_others(&self, earlier: &Scheduled) -> Duration {
+        const WAKEUP_MICROS: u64 = 10;
+        let wakeups = Duration::from_micros(self.runs.saturating_sub(earlier.runs) * WAKEUP_MICROS);
+        self.waiting.saturating_sub(earlier.waiting + wakeups)
+    }
 }
 
 /// The scheduler's statistics of one thread, which any thread can read. Only Linux has them.
@@ -59,9 +70,18 @@ impl Scheduler {
 
     pub(crate) fn read(&self) -> Option<Scheduled> {
         let text = std::fs::read_to_string(self.0.as_ref()?).ok()?;
-        let mut times = text.split(' ').map_while(|nanos| nanos.parse().ok()).map(Duration::from_nanos);
-        Some(Scheduled { running: times.next()?, waiting: times.next()? })
+        let mut numbers = text.split_ascii_whitespace().map_while(|number| number.parse().ok());
+        let mut time = || numbers.next().map(Duration::from_nanos);
+        Some(Scheduled { running: time()?, waiting: time()?, runs: numbers.next()? })
     }
+}
+
+/// Whether the host has more threads that are ready to run than CPUs at this moment, without the calling thread.
+pub(crate) fn is_host_overloaded() -> bool {
+    let text = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
+    let runnable = text.split([' ', '/']).nth(3).and_then(|count| count.parse::<libc::c_long>().ok());
+    // SAFETY: takes a number, touches no memory of ours.
+    runnable.is_some_and(|count| count - 1 > unsafe { libc::sysconf(libc::_SC_NPROCESSORS_ONLN) })
 }
 
 /// The operating system as `INFO` names it: name, release, machine.
@@ -95,6 +115,13 @@ pub fn system_memory() -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn many_short_waits_are_wakeups() {
+        let after = |runs| Scheduled { waiting: Duration::from_millis(5), runs, ..Scheduled::default() };
+        let waits = [2, 600].map(|runs| after(runs).wait_for_others(&Scheduled::default()).as_micros());
+        assert_eq!(waits, [4980, 0]);
+    }
 
     #[test]
     fn time_is_used_and_names_are_known() {

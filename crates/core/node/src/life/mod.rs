@@ -5,7 +5,7 @@ pub mod debug_sleep;
 pub mod shutdown;
 pub mod switches;
 
-use std::sync::atomic::{AtomicBool, AtomicI32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, AtomicUsize, Ordering};
 
 use structures::hint::unlikely;
 
@@ -26,6 +26,8 @@ pub struct Life {
     pub activity: Box<[Activity]>,
     /// How many threads run the event loops of clients now.
     pub threads_in_use: AtomicUsize,
+    /// How long they have polled instead of sleeping.
+    pub busy_poll_micros: AtomicU64,
     /// What DEBUG has turned on and off.
     pub switches: Switches,
     /// The end, when it is under way.
@@ -47,6 +49,7 @@ impl Life {
             sleep: DebugSleep::default(),
             activity: (0..executors).map(|_| Activity::default()).collect(),
             threads_in_use: AtomicUsize::new(1),
+            busy_poll_micros: AtomicU64::new(0),
             switches: Switches::default(),
             shutdown: Shutdown::default(),
             over: AtomicBool::new(false),

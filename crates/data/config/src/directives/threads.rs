@@ -23,6 +23,9 @@ section! {
     io_threads_do_reads: bool = false => "io-threads-do-reads", YES_NO, accepted ALL_THREADS;
     /// Use all `threads` whatever the load. It costs CPU under light load.
     io_threads_always_active: bool = false => "io-threads-always-active", YES_NO, [hidden];
+    /// The most microseconds for which a busy thread polls for the next request before it sleeps; 0 disables it. Polling lowers
+    /// latency for some CPU time, and stops while CPU time is scarce. The proxy ignores it.
+    busy_poll_us: u32 = 40 => "busy-poll-us", int(0, 1000);
     /// Minimum I/O threads for zero-copy replies.
     min_io_threads_avoid_copy_reply: u32 = 7 => "min-io-threads-avoid-copy-reply", int(0, INT_MAX), [hidden],
         accepted NO_COPY;

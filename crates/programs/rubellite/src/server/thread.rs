@@ -303,7 +303,8 @@ impl DiskWork for WriteAof<'_> {
 /// Runs thread `index` of the pool until the server is over.
 pub fn run(server: &Server, pool: &IoPool<'_>, index: usize) -> io::Result<()> {
     let _event_loop = platform::event_loop::enter();
-    pool.run(index, &WriteAof(server))
+    let mut control = server.control.reader();
+    pool.run(index, &WriteAof(server), || control.get(&server.control).config.threads.busy_poll_us)
 }
 
 /// The server, as the pool's monitor sees it.
@@ -332,9 +333,10 @@ impl Workload for Monitored<'_> {
         Duration::from_nanos(nanos.unwrap_or(0))
     }
 
-    fn report(&mut self, threads: usize) -> Placement {
+    fn report(&mut self, threads: usize, polled: Duration) -> Placement {
         let server = self.server;
         server.life.threads_in_use.store(threads, Ordering::Relaxed);
+        server.life.busy_poll_micros.store(polled.as_micros() as u64, Ordering::Relaxed);
         if server.life.switches.shuffles_loops.is_on() {
             Placement::Shuffle
         } else if self.control.get(&server.control).config.threads.io_threads_always_active {

@@ -77,6 +77,13 @@ impl Poller {
         polled
     }
 
+    /// Polls without sleeping. Returns whether it has found an event, or the alarm has rung.
+    pub(super) fn has_news(&mut self) -> io::Result<bool> {
+        let known = self.ready.len();
+        self.poll(Some(Duration::ZERO))?;
+        Ok(self.ready.len() > known || self.alarm.has_rung())
+    }
+
     /// Adds the kernel's events to `ready`.
     pub(super) fn poll(&mut self, timeout: Option<Duration>) -> io::Result<()> {
         match self.poll.poll(&mut self.events, timeout) {

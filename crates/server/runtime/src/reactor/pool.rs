@@ -15,6 +15,8 @@
 //!   poll ─► input, in its order ─► iterations ─► loops that those have woken ─► disk work ─► output that waited for it ─► poll
 //! ```
 //!
+//! A busy thread repeats that poll for a moment before it sleeps in it (`pool/polling.rs`).
+//!
 //! If its [`DiskWork`] stalls, a thread loses all its loops; the pool has one more thread than loops for this.
 //!
 //! Invariants
@@ -26,6 +28,7 @@
 //! 5. A thread serves the events of a poll in their order, whichever of its loops they are for, unless a loop is moving.
 
 mod monitor;
+mod polling;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed, Ordering::SeqCst};
@@ -38,6 +41,7 @@ use structures::hint::{cold_path, unlikely};
 pub use self::monitor::Workload;
 use super::balance::MOST_SHARED;
 use super::bell::{Bell, Sleep};
+use super::busy_poll::Budget;
 use super::poller::Poller;
 use super::waker::{Alarm, Waker};
 use super::{Core, Handler, Inbox, hang_ups};
@@ -72,6 +76,8 @@ pub struct Pool<H> {
     running: AtomicUsize,
     is_over: AtomicBool,
     bell: Arc<Bell>,
+    /// The end of the monitor's veto on busy polling.
+    no_poll_before: AtomicU64,
 }
 
 #[repr(align(128))]
@@ -94,6 +100,7 @@ struct Thread {
     /// When its current work began, and which loop that is for.
     began: AtomicU64,
     event_loop: AtomicUsize,
+    polled_nanos: AtomicU64,
 }
 
 /// A loop, as the thread that it is assigned to knows it.
@@ -125,6 +132,7 @@ struct Running<'p> {
     poller: &'p mut Option<Box<Poller>>,
     /// When its latest poll or piece of work ended.
     now: u64,
+    budget: Budget,
 }
 
 impl<H: Handler + Send> Pool<H> {
@@ -146,6 +154,7 @@ impl<H: Handler + Send> Pool<H> {
             scheduler: OnceLock::new(),
             began: AtomicU64::new(IDLE),
             event_loop: AtomicUsize::new(DISK),
+            polled_nanos: AtomicU64::new(0),
         };
         Ok(Pool {
             running: AtomicUsize::new(handlers.len()),
@@ -154,6 +163,7 @@ impl<H: Handler + Send> Pool<H> {
             assignments: AtomicUsize::new(1),
             is_over: AtomicBool::new(false),
             bell,
+            no_poll_before: AtomicU64::new(u64::MAX),
         })
     }
 
@@ -167,27 +177,34 @@ impl<H: Handler + Send> Pool<H> {
         self.threads.len()
     }
 
-    /// Runs thread `me` until all handlers are over. An error ends the whole pool.
-    pub fn run(&self, me: usize, disk: &dyn DiskWork) -> io::Result<()> {
+    /// Runs thread `me` until all handlers are over. An error ends the whole pool. `poll_micros` returns the longest time
+    /// for which the thread may poll before a sleep.
+    pub fn run(&self, me: usize, disk: &dyn DiskWork, poll_micros: impl FnMut() -> u32) -> io::Result<()> {
         let thread = &self.threads[me];
         thread.scheduler.get_or_init(Scheduler::of_this_thread);
         let mut poller = thread.poller.lock().take();
-        let result = self.serve(me, &mut poller, disk);
+        let result = self.serve(me, &mut poller, disk, poll_micros);
         // Other threads may still remove sockets from it.
         *thread.poller.lock() = poller;
         self.end();
         result
     }
 
-    fn serve(&self, me: usize, poller: &mut Option<Box<Poller>>, disk: &dyn DiskWork) -> io::Result<()> {
-        let (mut mine, mut seen, mut thread) = (Vec::<Assigned>::new(), 0, Running { me, poller, now: 0 });
+    fn serve(
+        &self,
+        me: usize,
+        poller: &mut Option<Box<Poller>>,
+        disk: &dyn DiskWork,
+        mut poll_micros: impl FnMut() -> u32,
+    ) -> io::Result<()> {
+        let (mut mine, mut seen) = (Vec::<Assigned>::new(), 0);
+        let mut thread = Running { me, poller, now: clock::monotonic_ns(), budget: Budget::default() };
         while !self.is_over.load(SeqCst) {
             let assignments = self.assignments.load(SeqCst);
             if unlikely(std::mem::replace(&mut seen, assignments) != assignments) {
                 mine.clear();
                 mine = self.assigned_to(me);
             }
-            thread.now = clock::monotonic_ns();
             if unlikely(thread.poller.as_ref().is_some_and(|poller| poller.first_of_several_loops().is_some())) {
                 self.serve_in_order(&mut thread, &mut mine);
             }
@@ -220,8 +237,10 @@ impl<H: Handler + Send> Pool<H> {
                 }
                 event_loop.inbox.waker().thread() == me
             });
-            poller.wait((due != u64::MAX).then(|| Duration::from_nanos(due.saturating_sub(thread.now))))?;
-            let is_one_request = matches!(poller.ready[..], [event] if !event.hung_up);
+            let timeout = (due != u64::MAX).then(|| Duration::from_nanos(due.saturating_sub(thread.now)));
+            self.wait(&mut thread, timeout, u64::from(poll_micros()) * 1000)?;
+            let is_one_request =
+                thread.poller.as_ref().is_some_and(|it| matches!(it.ready[..], [event] if !event.hung_up));
             hang_ups::note_poll(is_one_request && self.loops.iter().all(|it| it.inbox.waker().thread() == me));
         }
         Ok(())
@@ -370,7 +389,9 @@ impl<H: Handler + Send> Pool<H> {
     fn finish(&self, thread: &mut Running<'_>, charged: usize) {
         self.threads[thread.me].began.store(IDLE, Relaxed);
         let began = std::mem::replace(&mut thread.now, clock::monotonic_ns());
-        self.loops[charged].busy_nanos.fetch_add(thread.now.saturating_sub(began), Relaxed);
+        let took = thread.now.saturating_sub(began);
+        self.loops[charged].busy_nanos.fetch_add(took, Relaxed);
+        thread.budget.note_work(took);
     }
 
     /// Ends all threads.

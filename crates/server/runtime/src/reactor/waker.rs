@@ -45,6 +45,10 @@ impl Alarm {
         }
     }
 
+    pub(super) fn has_rung(&self) -> bool {
+        self.pending.load(SeqCst)
+    }
+
     /// The thread is about to wait. Returns false if it must not, because the alarm has rung.
     pub(super) fn fall_asleep(&self) -> bool {
         self.asleep.store(true, SeqCst);

@@ -40,7 +40,7 @@ fn a_thread_serves_the_connections_of_all_its_loops_in_the_order_of_arrival() {
     }));
     let order = [5, 2, 1, 3, 8, 7, 6, 4];
     let (served, knows_when_alone) = std::thread::scope(|scope| {
-        scope.spawn(|| pool.run(0, &NoDisk).unwrap());
+        scope.spawn(|| pool.run(0, &NoDisk, || 0).unwrap());
         for client in &mut clients {
             client.write_all(b"ready\n").unwrap();
             lines.recv().unwrap();

@@ -13,6 +13,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("used_cpu_sys_main_thread", seconds(cpu.system));
     page.field("used_cpu_user_main_thread", seconds(cpu.user));
     let server = page.server;
+    page.field("used_cpu_busy_poll", seconds(server.life.busy_poll_micros.load(std::sync::atomic::Ordering::Relaxed)));
     for (number, counters) in server.stats.counters.iter().take(server.clients.mailboxes.len()).enumerate() {
         let active = seconds(counters.loop_nanos.get() / 1000);
         match number {

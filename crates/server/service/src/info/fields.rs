@@ -267,6 +267,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("used_cpu_sys_children used_cpu_user_children", "CPU seconds of child processes."),
         ("used_cpu_sys_main_thread used_cpu_user_main_thread",
             "Equal to the process totals: there is no single main thread."),
+        ("used_cpu_busy_poll", "The part of the process's CPU seconds in which threads polled for the next request; see `busy-poll-us`."),
         ("used_active_time_main_thread used_active_time_io_thread_<n>", "Seconds that each event loop was busy. There are `threads` loops."),
     ]),
     ("modules", &[

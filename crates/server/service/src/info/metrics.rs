@@ -202,6 +202,7 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("slave_repl_offset", "slave_repl_offset", Gauge, Same, "Replication offset applied by this replica."),
     ("used_cpu_sys", "cpu_sys_seconds_total", Counter, Same, "System CPU time."),
     ("used_cpu_user", "cpu_user_seconds_total", Counter, Same, "User CPU time."),
+    ("used_cpu_busy_poll", "cpu_busy_poll_seconds_total", Counter, Same, "The part of the CPU time spent polling."),
     ("cluster_enabled", "cluster_enabled", Gauge, Same, "Whether cluster mode is enabled."),
     ("cluster_state", "cluster_state", Gauge, Ok, "Whether the cluster is up, as this node sees it."),
     ("cluster_slots_assigned", "cluster_slots_assigned", Gauge, Same, "Slots that have a primary."),

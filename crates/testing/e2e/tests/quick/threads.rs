@@ -1,7 +1,7 @@
 //! Event loops share threads under light load, and move when one of them or the disk stalls. Wide commands get their
 //! turn among busy threads.
 
-use e2e::{Reply, Server, wait};
+use e2e::{Program, Reply, Server, wait};
 
 use crate::support::{http, moving_loops};
 
@@ -73,6 +73,36 @@ fn a_worker_that_has_had_jobs_gets_none_after_it_has_closed() {
         workers.iter_mut().for_each(|worker| assert_eq!(worker.receive().unwrap().items()[1].text(), "job"));
         assert_eq!(producer.run("LPOP jobs").text(), "job");
         server.wait_for_info("blocked_clients", "0");
+    }
+}
+
+/// Sends requests with short gaps between them, and returns the time that the server has polled so far.
+fn polled_after_requests(server: &Server) -> f64 {
+    let mut client = server.connect();
+    (0..500).for_each(|_| client.expect("PING", "PONG"));
+    server.info("used_cpu_busy_poll").parse().unwrap()
+}
+
+#[test]
+fn a_thread_polls_only_with_a_limit_and_a_second_cpu() {
+    e2e::rubellite_only!("busy polling");
+    let mut server = Server::prepare(&Program::ours(), &["--threads", "2", "--busy-poll-us", "1000"]);
+    server.pin_to_one_cpu();
+    server.boot();
+    assert_eq!([(); 3].map(|()| polled_after_requests(&server)), [0.0; 3]);
+
+    for threads in ["1", "2"] {
+        let metrics = e2e::ports::claim();
+        let server =
+            Server::start(&["--threads", threads, "--busy-poll-us", "0", "--metrics-port", &metrics.to_string()]);
+        assert_eq!([(); 3].map(|()| polled_after_requests(&server)), [0.0; 3]);
+        server.connect().expect("CONFIG SET busy-poll-us 1000", "OK");
+        if cfg!(target_os = "linux") && std::thread::available_parallelism().unwrap().get() > 1 {
+            wait::until("a thread to poll", || polled_after_requests(&server) > 0.0);
+            let page = http::get(metrics, "/metrics");
+            let seconds = page.lines().find_map(|line| line.strip_prefix("redis_cpu_busy_poll_seconds_total "));
+            assert!(seconds.unwrap().parse::<f64>().unwrap() > 0.0);
+        }
     }
 }
 

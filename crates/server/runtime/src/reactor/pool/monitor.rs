@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::time::Duration;
 
+use super::polling::Watch;
 use super::{DISK, IDLE, Pool, Thread};
 use crate::clock;
 use crate::reactor::balance::{Balance, Load, Placement, Work};
@@ -23,8 +24,9 @@ pub trait Workload {
     /// The duration of the slowest command that has ended since the last call. Those below a millisecond may be left
     /// out.
     fn take_slowest(&self) -> Duration;
-    /// Gets the number of threads in use after each check, and returns the placement for the next.
-    fn report(&mut self, threads: usize) -> Placement;
+    /// Gets the number of threads in use after each check, and how long all have polled so far. Returns the placement
+    /// for the next.
+    fn report(&mut self, threads: usize, polled: Duration) -> Placement;
 }
 
 fn now() -> Duration {
@@ -36,8 +38,8 @@ impl<H> Pool<H> {
     pub fn monitor(&self, workload: &mut dyn Workload) {
         let mut balance = Balance::new(self.loops.len(), self.threads.len());
         let mut start = self.sample(&balance, workload);
-        let (mut placement, mut last_busy, mut is_parking) = (workload.report(1), 0, false);
-        let mut merge_delay = None;
+        let (mut placement, mut last_busy, mut is_parking) = (workload.report(1, Duration::ZERO), 0, false);
+        let (mut merge_delay, mut watch) = (None, Watch::new(self, now()));
         while !self.is_over.load(SeqCst) {
             if is_parking {
                 let is_idle = |thread: &Thread| thread.began.load(SeqCst) == IDLE;
@@ -68,12 +70,13 @@ impl<H> Pool<H> {
             if has_moved {
                 start = self.sample(&balance, workload);
             }
-            let in_use = balance.in_use().len();
-            placement = workload.report(in_use);
+            let in_use = balance.in_use();
+            placement = workload.report(in_use.len(), self.polled());
             let busy = self.loops.iter().map(|it| it.busy_nanos.load(Relaxed)).sum();
+            watch.check(self, now, Duration::from_nanos(busy), &in_use);
             let is_settled = match placement {
-                Placement::Adaptive => in_use == 1 || is_window_idle && !has_moved,
-                Placement::Spread => in_use == self.loops.len(),
+                Placement::Adaptive => in_use.len() == 1 || is_window_idle && !has_moved,
+                Placement::Spread => in_use.len() == self.loops.len(),
                 Placement::Shuffle => false,
             };
             merge_delay = balance.merge_delay(now);
@@ -103,7 +106,7 @@ impl<H> Pool<H> {
         }
         let fsyncs = self.loops.iter().map(|it| Duration::from_nanos(it.fsync_nanos.load(Relaxed))).collect();
         let commands = workload.commands();
-        let read = |thread: &usize| self.threads[*thread].scheduler.get()?.read();
+        let read = |thread: &usize| self.threads[*thread].scheduled_without_polls();
         let scheduled = if balance.needs_cpu_times() { in_use.iter().map(read).collect() } else { None };
         let connections = self.loops.iter().map(|it| it.inbox.connections()).collect();
         Sample { at, busy, fsyncs, commands, connections, scheduled }
@@ -111,6 +114,12 @@ impl<H> Pool<H> {
 }
 
 impl Thread {
+    fn scheduled_without_polls(&self) -> Option<Scheduled> {
+        let all = self.scheduler.get()?.read()?;
+        let polled = Duration::from_nanos(self.polled_nanos.load(Relaxed));
+        Some(Scheduled { running: all.running.saturating_sub(polled), ..all })
+    }
+
     fn work(&self, workload: &dyn Workload) -> Option<Work> {
         let began = Some(self.began.load(SeqCst)).filter(|began| *began != IDLE)?;
         let event_loop = Some(self.event_loop.load(Relaxed)).filter(|index| *index != DISK);
