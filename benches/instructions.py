@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 """Counts the instructions per operation of each row of scenarios.py, and compares them with instructions.json.
 
-  benches/instructions.py target/release/rubellite [--only cache,queue] [--record] [--profiles DIRECTORY]
+  RUBELLITE_PGO=off cargo build --release --target-dir target/plain
+  benches/instructions.py target/plain/release/rubellite [--only cache,queue] [--record] [--profiles DIRECTORY]
 
 The server runs one event loop under callgrind, which counts only after the data are loaded. Unlike time, the count does
 not depend on other work on the machine. It leaves out the control thread with its timers, the kernel, cache misses and
 contention between threads; apps.py has those.
 
-The count does depend on the build profile (use release), the compiler, the C library and the CPU features that valgrind
+The count does depend on the build profile (use release, without the stored profile), the compiler, the C library and the CPU features that valgrind
 passes on. Where those match the baseline's, a change of more than 3% fails (10% in rows that depend on timing), and an
 improvement has to be recorded. Elsewhere only a rise of more than 25% fails. Exit code 1 means such a change or a row
 without a baseline, and 2 that there is no baseline for this architecture.
@@ -51,6 +52,11 @@ def environment(binary: pathlib.Path) -> dict[str, str]:
         "rustc": compiler[1].decode() if compiler else "unknown",
         "c library": " ".join(platform.libc_ver()),
     }
+
+
+def has_profile(binary: pathlib.Path) -> bool:
+    with Program("Rubellite", [binary, "server"]).running() as server:
+        return server.info("rubellite_pgo") == "1"
 
 
 def play(turn: Turn, operations: int) -> int:
@@ -123,6 +129,8 @@ def main() -> None:
         parser.error("--only matches no row")
     if not shutil.which("valgrind"):
         parser.error("valgrind is not installed")
+    if has_profile(options.binary):
+        parser.error("the counts would follow the age of the stored profile: build with RUBELLITE_PGO=off")
     here = environment(options.binary)
     # The server takes other paths after a slow write or fsync, so its files are in memory.
     if os.access("/dev/shm", os.W_OK):

@@ -1,32 +1,36 @@
 #!/usr/bin/env python3
-"""Builds target/dist/rubellite with profile-guided optimisation: an instrumented build, a training run, and the final build.
+"""Regenerates the stored profile of `cargo build --release` for this compiler and target, or checks that it still helps.
 
   rustup component add llvm-tools
   benches/pgo.py [--package DIRECTORY] [-- RUSTC-FLAGS]
+  benches/pgo.py --check BINARY PLAIN-BINARY
 
-The training plays the rows of scenarios.py. It leaves out the libraries of libraries.py, on which the gain is measured.
+The first builds a binary that counts in target/pgo, runs training.py on it, and replaces the profile in utils/pgo.
+With --package or with flags, it then builds target/dist/rubellite.
+The second compares the instructions of the README's build with those of a build with RUBELLITE_PGO=off.
 """
 
 from __future__ import annotations
 
 import argparse
-import contextlib
 import os
 import pathlib
 import re
 import shutil
+import statistics
 import subprocess
 import sys
 import tempfile
 
-from instructions import SETTINGS, play
-from scenarios import SCENARIOS, Stage
-from server import Program
+from instructions import count, has_profile
+from server import ROOT
+from training import train
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-# Most applications do not pipeline, so the rows without pipelines weigh more.
-UNPIPELINED = ("lone", "blocked", "queue")
-UNPIPELINED_WEIGHT = 6
+# The rows of scenarios.py that --check counts.
+CHECKED = ["cache", "sessions", "job queue", "leaderboard", "rate limiter", "transaction", "queue scripts", "lone GET", "crowd GET"]
+# A profile must save this share of their instructions on average, and may add that share to none.
+LEAST_SAVING = 0.05
+MOST_LOSS = 0.05
 
 
 def llvm_version(*command: str) -> str | None:
@@ -50,29 +54,28 @@ def find_profdata() -> str:
     )
 
 
-def build(target: pathlib.Path, profile_flag: str, flags: list[str]) -> pathlib.Path:
-    command = ["cargo", "rustc", "--locked", "--profile", "dist", "-p", "rubellite", "--bin", "rubellite"]
-    # Unlike RUSTFLAGS, this variable allows spaces in a path.
-    encoded = "\x1f".join([*os.environ.get("RUSTFLAGS", "").split(), profile_flag])
-    environment = {**os.environ, "CARGO_TARGET_DIR": str(target), "CARGO_ENCODED_RUSTFLAGS": encoded}
-    if subprocess.run([*command, "--", *flags], cwd=ROOT, env=environment, check=False).returncode:
+def build(profile: str, *flags: str, **variables: str) -> None:
+    # RUSTC_WRAPPER would replace the wrapper that adds the flags.
+    environment = {name: value for name, value in os.environ.items() if name not in ("RUSTC_WRAPPER", "RUBELLITE_PGO")}
+    command = ["cargo", "rustc", "--locked", "--profile", profile, "-p", "rubellite", "--bin", "rubellite", "--", *flags]
+    if subprocess.run(command, cwd=ROOT, env=environment | variables, check=False).returncode:
         sys.exit("the build has failed")
-    return target / "dist/rubellite"
 
 
-def train(binary: pathlib.Path, counts: str) -> None:
-    program = Program("Rubellite", ["env", f"LLVM_PROFILE_FILE={counts}/%m.profraw", binary, "server"], SETTINGS)
-    for name, scenario in SCENARIOS.items():
-        print(f"training: {name}", flush=True)
-        with contextlib.ExitStack() as stack:
-            server = stack.enter_context(program.running(scenario.settings))
-            weight = UNPIPELINED_WEIGHT if name.startswith(UNPIPELINED) else 1
-            play(scenario.start(Stage(server, program, stack)), scenario.operations * weight)
-            server.check_no_errors()
-            # A server that is killed writes no counts.
-            server.process.terminate()
-            if server.process.wait():
-                sys.exit(f"{name}: the server ended with status {server.process.returncode}")
+def regenerate(target: pathlib.Path, profdata: str) -> None:
+    profile = pathlib.Path(subprocess.check_output([ROOT / "utils/pgo/rustc", "--path"], cwd=ROOT, text=True).rstrip("\n"))
+    build("release", CARGO_TARGET_DIR=str(target / "pgo"), RUBELLITE_PGO="generate")
+    with tempfile.TemporaryDirectory() as counts, tempfile.TemporaryDirectory() as scratch:
+        train(target / "pgo/release/rubellite", counts)
+        inputs = [f"--weighted-input={directory.name},{directory}" for directory in pathlib.Path(counts).iterdir()]
+        # Without --sparse, functions that the training never calls are optimised for size.
+        if subprocess.run([profdata, "merge", "--sparse", "-o", f"{scratch}/merged", *inputs], check=False).returncode:
+            sys.exit(f"{profdata} cannot read the counts")
+        # The name is TARGET-VERSION-CHECKSUM. One compiler's profile is kept for each target.
+        for former in profile.parent.glob(re.split(r"\d+\.\d+\.\d+-", profile.name)[0] + "[0-9]*.profdata"):
+            former.unlink()
+        shutil.copyfile(f"{scratch}/merged", profile)
+    print(profile, flush=True)
 
 
 def package(binary: pathlib.Path, directory: pathlib.Path) -> None:
@@ -81,13 +84,37 @@ def package(binary: pathlib.Path, directory: pathlib.Path) -> None:
             sys.exit(f"{script} has failed. To repeat only that step, run: {script} {binary} {directory}")
 
 
+def check(binary: pathlib.Path, plain: pathlib.Path) -> None:
+    if not has_profile(binary):
+        sys.exit(f"{binary} was built without a profile. If utils/pgo has none for this compiler, run benches/pgo.py")
+    if has_profile(plain):
+        sys.exit(f"{plain} was built with a profile; build it with RUBELLITE_PGO=off")
+    ratios = []
+    print(f"{'instructions':24}{'profile':>8}{'plain':>10}{'change':>9}")
+    for name in CHECKED:
+        ours, without = count(binary, name, None), count(plain, name, None)
+        ratios.append(ours / without)
+        print(f"{name:24}{ours:8}{without:10}{ratios[-1] - 1:+9.1%}", flush=True)
+    mean = statistics.geometric_mean(ratios)
+    print(f"{'mean':42}{mean - 1:+9.1%}")
+    if mean > 1 - LEAST_SAVING or max(ratios) > 1 + MOST_LOSS:
+        sys.exit(f"the profile must save {LEAST_SAVING:.0%} on average, and cost no row {MOST_LOSS:.0%}: run benches/pgo.py")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("flags", nargs="*", help="for the compiler, when it builds the binary")
-    parser.add_argument("--package", metavar="DIRECTORY", type=pathlib.Path, help="also write the Debian package and the container image there")
+    choice = parser.add_mutually_exclusive_group()
+    choice.add_argument("--package", metavar="DIRECTORY", type=pathlib.Path, help="then write the Debian package and the container image there")
+    choice.add_argument("--check", nargs=2, metavar=("BINARY", "PLAIN-BINARY"), type=lambda path: pathlib.Path(path).resolve())
     options = parser.parse_args()
+    if options.check:
+        if not shutil.which("valgrind"):
+            parser.error("valgrind is not installed")
+        check(*options.check)
+        return
     # The builds take long, so what can fail afterwards is checked first.
-    flags, profdata = options.flags, find_profdata()
+    profdata = find_profdata()
     if options.package:
         if missing := [tool for tool in ("dpkg-deb", "strip") if not shutil.which(tool)]:
             sys.exit(f"--package needs {' and '.join(missing)}")
@@ -96,19 +123,11 @@ def main() -> None:
         except OSError as error:
             sys.exit(f"--package: {error}")
     target = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
-    instrumented = target / "pgo"
-    profile = instrumented / "rubellite.profdata"
-    # Build scripts write their counts to this directory, and the training to another.
-    binary = build(instrumented, f"-Cprofile-generate={instrumented}/unused", flags)
-    with tempfile.TemporaryDirectory() as counts:
-        train(binary, counts)
-        # Without --sparse, functions that the training never calls, such as those of search, are optimised for size.
-        if subprocess.run([profdata, "merge", "--sparse", "-o", profile, counts], check=False).returncode:
-            sys.exit(f"{profdata} cannot read the counts")
-    binary = build(target, f"-Cprofile-use={profile}", flags)
-    print(binary, flush=True)
+    regenerate(target, profdata)
+    if options.package or options.flags:
+        build("dist", *options.flags)
     if options.package:
-        package(binary, options.package)
+        package(target / "dist/rubellite", options.package)
 
 
 if __name__ == "__main__":

@@ -9,7 +9,8 @@ the same command continues after the last finished table, provided that the comm
 that differ from the defaults are printed on the page; `--scale 0.01 --rounds 1 --long-rounds 1 --seconds 0.02` is a
 quick test.
 
-With --pgo it measures only the libraries, for the table of the build that pgo.py makes.
+With --other-build it measures only the libraries, for the table that shows what the stored profile gains. Pass it a
+build with RUBELLITE_PGO=off.
 """
 
 from __future__ import annotations
@@ -117,8 +118,9 @@ def hardware() -> str:
 
 def versions(options: Options) -> tuple[str, str]:
     with all_servers(options) as (ours, *peers, _):
+        build = f"built {'with' if ours.info('rubellite_pgo') == '1' else 'without'} a profile"
         return (
-            f"{ours.info('rubellite_version')} at commit {commit()} (`rubellite_source_id:{ours.info('rubellite_source_id')}`)",
+            f"{ours.info('rubellite_version')} at commit {commit()} (`rubellite_source_id:{ours.info('rubellite_source_id')}`, {build})",
             " and ".join(f"{peer.name} {peer.info(f'{peer.name.lower()}_version')}" for peer in peers),
         )
 
@@ -161,7 +163,7 @@ def record(options: Options, region: str, tables: list[Table]) -> None:
 
 
 class ReportOptions(GroupOptions):
-    pgo: bool
+    other_build: bool
 
 
 def draw(tables: dict[str, list[Table]], peer: str) -> str:
@@ -179,12 +181,12 @@ def draw(tables: dict[str, list[Table]], peer: str) -> str:
 
 def main() -> None:
     arguments = group_parser(__doc__)
-    arguments.add_argument("--pgo", action="store_true", help="OURS has profile-guided optimisation")
+    arguments.add_argument("--other-build", "--pgo", action="store_true", help="OURS was built without the stored profile")
     options = arguments.parse_args(namespace=ReportOptions())
     if options.only or options.json:
         arguments.error("--only and --json apply to the single benchmarks")
-    if options.pgo:
-        record(options, "libraries-pgo", [libraries.measure(options)])
+    if options.other_build:
+        record(options, "libraries-other-build", [libraries.measure(options)])
         return
     changed = [
         f" --{name.replace('_', '-')} {shlex.quote(str(value))}"

@@ -9,6 +9,7 @@ import unittest
 from unittest import mock
 
 import pgo
+from scenarios import SCENARIOS
 
 
 class Steps(unittest.TestCase):
@@ -18,7 +19,8 @@ class Steps(unittest.TestCase):
         self.root = pathlib.Path(directory.name)
         self.tool("bin/rustc", f'[ "$1" = -vV ] && echo "LLVM version: 22.1.2" || echo {self.root}/rust/lib')
         self.tool("bin/llvm-profdata", 'echo "Debian LLVM version 14.0.6"')
-        self.tool("bin/cargo", self.note("cargo $CARGO_ENCODED_RUSTFLAGS"))
+        self.tool("bin/cargo", self.note("cargo $4 ${RUBELLITE_PGO:-use}$RUSTC_WRAPPER"))
+        self.tool("utils/pgo/rustc", f"echo {self.root}/utils/pgo/x86_64-linux-1.95.0-7.profdata")
         self.tool("bin/dpkg-deb", "")
         self.tool("bin/strip", "")
         self.tool("utils/debian/build", self.note("debian $*"))
@@ -34,14 +36,14 @@ class Steps(unittest.TestCase):
         return f'echo "{text}" >>{self.root}/steps'
 
     def profdata(self, name: str) -> None:
-        self.tool(name, f'[ "$2" = --version ] && echo "  LLVM version 22.1.0" || {self.note(name)}')
+        self.tool(name, f'[ "$2" = --version ] && echo "  LLVM version 22.1.0" || {{ {self.note(name)}; echo new >"$4"; }}')
 
     def run_main(self, *arguments: str) -> tuple[list[str], str]:
         """The steps that ran, and the error."""
         steps, error = self.root / "steps", ""
         steps.write_text("")
         with (
-            mock.patch.dict(os.environ, {"PATH": f"{self.root}/bin:{self.root}/conda"}, clear=True),
+            mock.patch.dict(os.environ, {"PATH": f"{self.root}/bin:{self.root}/conda", "RUSTC_WRAPPER": "sccache"}, clear=True),
             mock.patch.multiple(pgo, ROOT=self.root, train=mock.DEFAULT),
             mock.patch("sys.argv", ["pgo.py", *arguments]),
             contextlib.redirect_stdout(io.StringIO()),
@@ -52,10 +54,33 @@ class Steps(unittest.TestCase):
                 error = str(end)
         return steps.read_text().replace(f"{self.root}/", "").splitlines(), error
 
+    def test_the_new_profile_replaces_those_of_its_target(self) -> None:
+        self.profdata("rust/bin/llvm-profdata")
+        for name in "x86_64-linux-1.94.1-5", "aarch64-linux-1.94.1-6":
+            (self.root / f"utils/pgo/{name}.profdata").write_text("old")
+        self.assertEqual(self.run_main(), (["cargo release generate", "rust/bin/llvm-profdata"], ""))
+        stored = {path.stem: path.read_text() for path in self.root.glob("utils/pgo/*.profdata")}
+        self.assertEqual(stored, {"x86_64-linux-1.95.0-7": "new\n", "aarch64-linux-1.94.1-6": "old"})
+
+    def test_the_check_fails_unless_the_profile_is_used_and_helps(self) -> None:
+        def error(first_row: int, other_rows: int, with_profile: str = "ours") -> str:
+            def count(binary: pathlib.Path, row: str, _: None) -> int:
+                return 100 if binary.name == "plain" else first_row if row == pgo.CHECKED[0] else other_rows
+
+            with mock.patch.multiple(pgo, count=count, has_profile=lambda binary: binary.name in with_profile):
+                return self.run_main("--check", "ours", "plain")[1]
+
+        self.tool("bin/valgrind", "")
+        self.assertEqual(error(104, 85), "")
+        self.assertIn("must save", error(97, 97))
+        self.assertIn("must save", error(106, 85))
+        self.assertIn("ours was built without a profile", error(85, 85, with_profile=""))
+        self.assertIn("plain was built with a profile", error(85, 85, with_profile="ours plain"))
+        self.assertLessEqual(set(pgo.CHECKED), set(SCENARIOS))
+
     def test_both_packages_get_the_optimised_binary(self) -> None:
         self.profdata("rust/bin/llvm-profdata")
-        built = ["cargo -Cprofile-generate=target/pgo/unused", "rust/bin/llvm-profdata", "cargo -Cprofile-use=target/pgo/rubellite.profdata"]
-        self.assertEqual(self.run_main(), (built, ""))
+        built = ["cargo release generate", "rust/bin/llvm-profdata", "cargo dist use"]
         packaged = [f"{kind} target/dist/rubellite new/out" for kind in ("debian", "container")]
         self.assertEqual(self.run_main("--package", f"{self.root}/new/out"), (built + packaged, ""))
         self.assertTrue((self.root / "new/out").is_dir())

@@ -38,7 +38,7 @@ class Readme(unittest.TestCase):
         self.assertEqual(text, readme.updated(text, PAGE.read_text()), "run benches/readme.py")
 
     def test_the_page_has_the_regions_that_the_scripts_expect(self) -> None:
-        self.assertCountEqual(regions(PAGE.read_text()), ["conditions", *report.BENCHMARKS, "libraries-pgo", "polling", "compression"])
+        self.assertCountEqual(regions(PAGE.read_text()), ["conditions", *report.BENCHMARKS, "libraries-other-build", "polling", "compression"])
 
     def test_it_names_the_servers_and_the_hardware(self) -> None:
         expected = r"Rubellite 9.0.0 on 4 cores \(Xeon\(R\)\).* the better of Valkey 1 and Redis 2,"
@@ -142,13 +142,13 @@ class Run(unittest.TestCase):
             report.main()
         self.assertEqual(self.calls, ["libraries", "libraries", *report.BENCHMARKS, *report.BENCHMARKS])
 
-    def test_a_run_with_pgo_rewrites_only_its_own_table(self) -> None:
+    def test_a_run_of_the_other_build_rewrites_only_its_own_table(self) -> None:
         before = regions(self.page.read_text())
-        with mock.patch("sys.argv", [*sys.argv, "--pgo"]), mock.patch("libraries.measure", functools.partial(self.measure, "pgo")):
+        with mock.patch("sys.argv", [*sys.argv, "--other-build"]), mock.patch("libraries.measure", functools.partial(self.measure, "pgo")):
             report.main()
         changed = {name: text for name, text in regions(self.page.read_text()).items() if text != before[name]}
-        self.assertEqual((self.calls, list(changed)), (["pgo"], ["libraries-pgo"]))
-        self.assertRegex(changed["libraries-pgo"], "(?s)row of pgo.*Rubellite 9.0.0 at commit `abc`")
+        self.assertEqual((self.calls, list(changed)), (["pgo"], ["libraries-other-build"]))
+        self.assertRegex(changed["libraries-other-build"], "(?s)row of pgo.*Rubellite 9.0.0 at commit `abc`")
 
     def test_all_missing_programs_are_reported_before_the_first_benchmark(self) -> None:
         for name in ("etcd", "valkey-cli", "npm"):

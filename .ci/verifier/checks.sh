@@ -35,6 +35,8 @@ check_release_build() {
   .ci/smoke "$target/release/rubellite"
 }
 
+check_plain_build() { RUBELLITE_PGO=off cargo build --release --locked --target-dir "$target/plain"; }
+
 # Unoptimised, and in a directory of its own, so that it replaces no binary that another check runs.
 check_static() {
   prepare static
@@ -135,7 +137,16 @@ check_instructions() {
     return
   fi
   prepare instructions
-  benches/instructions.py "$SERVER"
+  benches/instructions.py "$target/plain/release/rubellite"
+}
+
+check_profile() {
+  if [ "$(uname -sm)" != "Linux x86_64" ]; then
+    echo "profile SKIPPED: the stored profile is for x86-64 Linux"
+    return
+  fi
+  prepare instructions
+  benches/pgo.py --check "$SERVER" "$target/plain/release/rubellite"
 }
 
 check_valkey() {

@@ -23,6 +23,8 @@ ROOT = Path(__file__).resolve().parents[2]
 
 # The prefixes of the variables that change what the checks test.
 VARIABLES = ("RUBELLITE_", "SIM_", "PROPTEST_", "SHUTTLE_", "HOSTILE_", "STRESS_", "CARGO_PROFILE_", "RUSTFLAGS")
+# These make or compare release builds of the checkout.
+OF_RELEASE_BUILDS = ["release-build", "plain-build", "instructions", "profile"]
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -58,9 +60,9 @@ def choose(options: argparse.Namespace, target: Path) -> tuple[list[Check], list
     """Returns the wanted checks and all checks."""
     if options.binary:
         server = {"SERVER": str(options.binary.resolve()), "SERVER_HASH": hashlib.sha256(options.binary.read_bytes()).hexdigest()}
-        checks, unsuited = catalog(ROOT, server, ()), ["release-build"]
+        checks, unsuited = catalog(ROOT, server, ()), OF_RELEASE_BUILDS
     elif options.debug or options.search:
-        checks, unsuited = catalog(ROOT, {"SERVER": str(target / "debug/rubellite")}, ("test-build",)), ["release-build", "instructions"]
+        checks, unsuited = catalog(ROOT, {"SERVER": str(target / "debug/rubellite")}, ("test-build",)), OF_RELEASE_BUILDS
     else:
         checks, unsuited = catalog(ROOT, {"SERVER": str(target / "release/rubellite")}, ("release-build",)), []
     offered = select(checks, list(SEEDED)) if options.search else [check for check in checks if check.name not in unsuited]

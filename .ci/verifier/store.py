@@ -16,7 +16,7 @@ SEEDS, VALKEY_UNITS = ".ci/seeds", ".ci/valkey-units"
 KUBERNETES = ("utils/kubernetes/group-chart/", "crates/testing/e2e/tests/slow/kubernetes/")
 
 # Untracked files count only with these names, so that a stray log does not invalidate every result.
-NEW_SOURCES = ("*.rs", "*.toml", "*.py", "*.sh", "*.js", "*.cjs", "*.md", "crates/*/scenarios/*", "fuzz/seeds/*")
+NEW_SOURCES = ("*.rs", "*.profdata", "*.toml", "*.py", "*.sh", "*.js", "*.cjs", "*.md", "crates/*/scenarios/*", "fuzz/seeds/*")
 
 
 def is_input(path: str, check: Check) -> bool:

@@ -23,6 +23,12 @@ fn main() -> io::Result<()> {
         }
     }
     println!("cargo::rustc-env=RUBELLITE_SOURCE_ID={hash:016x}");
+    // `utils/pgo/rustc` sets it.
+    println!("cargo::rustc-check-cfg=cfg(pgo)");
+    if std::env::var("PROFILE").is_ok_and(|profile| profile == "release") {
+        // It replaces that wrapper, which Cargo does not count as a change.
+        println!("cargo::rerun-if-env-changed=RUSTC_WRAPPER");
+    }
     Ok(())
 }
 

@@ -105,6 +105,8 @@ pub struct ProcessFacts {
     pub source: String,
     /// What tells this build from others, in hex digits.
     pub build: String,
+    /// Whether it was built with profile-guided optimisation.
+    pub has_pgo: bool,
     /// The process id.
     pub pid: u32,
     /// Name, release and machine of the operating system.

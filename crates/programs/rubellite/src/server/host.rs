@@ -80,6 +80,7 @@ impl ProcessHost {
             version: VERSION.to_owned(),
             source: SOURCE.to_owned(),
             build: build(),
+            has_pgo: cfg!(pgo),
             pid: std::process::id(),
             os: usage::system_name(),
             compiler: format!("rustc-{}", env!("CARGO_PKG_RUST_VERSION")),

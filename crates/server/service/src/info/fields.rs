@@ -13,6 +13,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("server_name", "Always `rubellite`."),
         ("rubellite_version", "Rubellite's version."),
         ("rubellite_source_id", "Fingerprint of the source code, which is the same for all builds of one release."),
+        ("rubellite_pgo", "1 if the binary was built with profile-guided optimisation."),
         ("redis_build_id", "Identifier of this build."),
         ("redis_mode server_mode", "`standalone`, `cluster` or `sentinel`."),
         ("os arch_bits", "Operating system and word size."),

@@ -16,6 +16,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("server_name", "rubellite");
     page.field("rubellite_version", &facts.version);
     page.field("rubellite_source_id", &facts.source);
+    page.flag("rubellite_pgo", facts.has_pgo);
     page.absent(&["redis_git_sha1", "redis_git_dirty"]);
     page.field("redis_build_id", &facts.build);
     let mode = match page.server {
