@@ -80,6 +80,7 @@ impl ProcessHost {
             version: VERSION.to_owned(),
             source: SOURCE.to_owned(),
             build: build(),
+            has_pgo: cfg!(pgo),
             pid: std::process::id(),
             os: usage::system_name(),
             compiler: format!("rustc-{}", env!("CARGO_PKG_RUST_VERSION")),
@@ -299,9 +300,8 @@ impl Sockets for ProcessHost {
         reactor::hang_up(socket);
     }
 
-    fn has_hung_up(&self, socket: i32) -> bool {
-        // This saves a system call for each job of a queue under light load.
-        !reactor::has_seen_all_hang_ups() && runtime::stream::has_hung_up(socket)
+    fn has_hung_up(&self, socket: i32, is_watched: &mut bool) -> bool {
+        reactor::has_hung_up(socket, is_watched)
     }
 
     fn unread(&self, socket: i32) -> usize {

@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::sync::mpsc::sync_channel;
+use std::time::Duration;
 
 use runtime::reactor::{DiskWork, Pool};
 
@@ -19,7 +20,9 @@ impl DiskWork for NoDisk {
     fn prepare(&self) -> bool {
         false
     }
-    fn run(&self) {}
+    fn run(&self) -> Duration {
+        Duration::ZERO
+    }
     fn hand_over(&self) {}
 }
 
@@ -37,7 +40,7 @@ fn a_thread_serves_the_connections_of_all_its_loops_in_the_order_of_arrival() {
     }));
     let order = [5, 2, 1, 3, 8, 7, 6, 4];
     let (served, knows_when_alone) = std::thread::scope(|scope| {
-        scope.spawn(|| pool.run(0, &NoDisk).unwrap());
+        scope.spawn(|| pool.run(0, &NoDisk, || 0).unwrap());
         for client in &mut clients {
             client.write_all(b"ready\n").unwrap();
             lines.recv().unwrap();

@@ -13,6 +13,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("server_name", "Always `rubellite`."),
         ("rubellite_version", "Rubellite's version."),
         ("rubellite_source_id", "Fingerprint of the source code, which is the same for all builds of one release."),
+        ("rubellite_pgo", "1 if the binary was built with profile-guided optimisation."),
         ("redis_build_id", "Identifier of this build."),
         ("redis_mode server_mode", "`standalone`, `cluster` or `sentinel`."),
         ("os arch_bits", "Operating system and word size."),
@@ -267,6 +268,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("used_cpu_sys_children used_cpu_user_children", "CPU seconds of child processes."),
         ("used_cpu_sys_main_thread used_cpu_user_main_thread",
             "Equal to the process totals: there is no single main thread."),
+        ("used_cpu_busy_poll", "The part of the process's CPU seconds in which threads polled for the next request; see `busy-poll-us`."),
         ("used_active_time_main_thread used_active_time_io_thread_<n>", "Seconds that each event loop was busy. There are `threads` loops."),
     ]),
     ("modules", &[
