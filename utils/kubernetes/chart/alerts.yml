@@ -103,6 +103,13 @@ groups:
           summary: "{{ $labels.instance }} has lost the link to its primary"
           description: Its data is getting stale. Check INFO replication for a full sync in progress, and its log for errors.
 
+      - alert: RubelliteDataDiffer
+        expr: redis_compare_last_status{job="rubellite"} == 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The data of {{ $labels.instance }} differed from its primary's in the last comparison"
+          description: A failover to it would change the data. Run rubellite compare, which names the keys and the repair.
+
       - alert: RubelliteReplicaLags
         expr: redis_connected_slave_lag_seconds{job="rubellite"} > 10
         for: 1m

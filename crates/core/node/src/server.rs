@@ -285,6 +285,7 @@ impl Server {
         self.recheck();
         self.replication.wake_link();
         self.persistence.jobs.wake();
+        self.persistence.comparisons.wake();
         self.notify(Event::Stopping);
         self.host.wake_control();
     }

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | A snapshot and the journal's tail, for any receiver | `export/` |
 //! | `BGSAVE`, save points, AOF rewrites, full syncs, and their thread | `save/` |
+//! | Hashing the data at one offset, to compare them with other copies | `compare/` |
 //! | One snapshot shared by several replicas | `transfer.rs` |
 //! | The part of the replication backlog that is on disk | `backlog.rs` |
 //! | Writing the AOF | `aof/` |
@@ -15,6 +16,7 @@
 
 pub mod aof;
 pub mod backlog;
+pub mod compare;
 mod dataset;
 pub mod export;
 pub mod load;
@@ -35,6 +37,7 @@ use parking_lot::Mutex;
 use platform::{DiskThread, Platform};
 
 use self::aof::Aof;
+use self::compare::Comparisons;
 pub use self::dataset::{Dataset, SlotImports, StoredCatalog};
 use self::export::Exports;
 use self::transfer::Transfers;
@@ -47,6 +50,8 @@ pub struct Persistence {
     pub spill: Arc<backlog::Spill>,
     /// Starts exports.
     pub exports: Exports,
+    /// Comparisons with the other copies.
+    pub comparisons: Comparisons,
     /// The snapshots that replicas are reading.
     pub transfers: Transfers,
     /// The queue of the snapshot thread.
@@ -69,6 +74,7 @@ impl Persistence {
             aof: Aof::new(journal.clone(), platform.clone(), state_files),
             spill: backlog::Spill::new(journal.clone(), platform.clone()),
             exports: Exports::new(platform.clone(), journal.clone()),
+            comparisons: Comparisons::new(platform.clone(), journal.clone()),
             transfers: Transfers::default(),
             jobs: save::Jobs::default(),
             loading: load::Progress::default(),

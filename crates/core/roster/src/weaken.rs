@@ -93,6 +93,8 @@ pub enum Rule {
     Base,
     /// A primary serves a partial sync from its AOF although a digest does not match.
     Digest,
+    /// A primary begins to hash its data one operation after the record of a comparison.
+    CompareLate,
     /// Sentinel's rule 1: a primary takes writes right after a stall.
     Hold,
     /// Sentinel's rule 2: a replica with a longer log replaces any primary.
@@ -132,7 +134,7 @@ pub enum Rule {
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number. Further ways to weaken one add a multiple of 100.
-    pub const NUMBERED: [(u8, Rule); 61] = [
+    pub const NUMBERED: [(u8, Rule); 62] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -162,6 +164,7 @@ impl Rule {
         (40, Rule::Apply),
         (41, Rule::Base),
         (42, Rule::Digest),
+        (43, Rule::CompareLate),
         (51, Rule::Hold),
         (52, Rule::Settle),
         (53, Rule::AwaitReplica),

@@ -209,6 +209,8 @@ const OWN: &[&str] = &[
     "config|unshare",
     "syncconfig",
     "durability",
+    "durability|compare",
+    "durability|digests",
     "durability|force",
     "durability|help",
     "durability|status",

@@ -17,6 +17,7 @@ mod group;
 mod lists;
 mod number;
 mod peers;
+mod period;
 mod text;
 
 pub(crate) use choice::{Choice, choice, shutdown_flags, slot_stats};
@@ -26,6 +27,7 @@ pub(crate) use lists::{
 };
 pub(crate) use number::{hertz, int, memory, octal, optional_int, real, share, signed_memory};
 pub(crate) use peers::{check_site_name, is_name, peers};
+pub(crate) use period::Period;
 pub(crate) use text::{YES_NO, anything, directory, optional_text, passwords, text};
 
 pub use choice::ShutdownFlags;

@@ -21,7 +21,7 @@
 //! New lines come in the order of the table, where the peers' order is that of a hash table.
 
 use crate::directive::Directive;
-use crate::directives::group::MIN_COPIES;
+use crate::directives::group::{COMPARE_INTERVAL, GROUP_DEFAULTS, MIN_COPIES};
 use crate::directives::{self, Config};
 use crate::kind::RewriteLine;
 use crate::line::{self, Place};
@@ -69,6 +69,9 @@ pub fn rewrite(old: &[u8], config: &Config, generated: &[Generated], mode: Mode,
             Stands::Nowhere if differs_from_implied_default(directive, config) => {
                 page.put(option, directive.setting.lines(name, config), true);
             }
+            Stands::Nowhere if directive.name == COMPARE_INTERVAL && has_group_default(directive, config) => {
+                page.put(option, vec![RewriteLine::new(name, &directive.show(config), false)], every);
+            }
             Stands::Nowhere => page.put(option, directive.setting.lines(name, config), every),
             Stands::AsItIs => page.keep(option),
             Stands::Otherwise => page.put_behind(option, directive.setting.overriding(name, config)),
@@ -82,6 +85,12 @@ pub fn rewrite(old: &[u8], config: &Config, generated: &[Generated], mode: Mode,
         if names_included(option, sources) { page.put_behind(option, lines) } else { page.put(option, lines, every) }
     }
     sources.secrets.mark(&text, &page.text())
+}
+
+fn has_group_default(directive: &Directive, config: &Config) -> bool {
+    let is_default =
+        |(name, value): &(&str, &str)| *name == directive.name && directive.show(config) == value.as_bytes();
+    config.has_group_guarantees() && GROUP_DEFAULTS.iter().any(is_default)
 }
 
 fn differs_from_implied_default(directive: &Directive, config: &Config) -> bool {

@@ -67,6 +67,10 @@ kinds! {
     SiteFolded = "rubellite:required:folded-json:1 ",
     /// The changed bytes of one field of a key's metadata (`site::splice`).
     SiteSplice = "rubellite:required:site-splice:1 ",
+    /// Each copy hashes its data as they are here (`persistence::compare`).
+    Compare = "rubellite:optional:compare:1 ",
+    /// The primary's digest for an earlier `Compare`.
+    Compared = "rubellite:optional:compared:1 ",
 }
 
 /// A text that begins like this and is of no known kind must not be skipped, unless it says so.
@@ -141,7 +145,7 @@ impl<'a> Record<'a> {
             Kind::SiteFlush if !payload.is_empty() => return Err(BadRecord::new(text, true)),
             Kind::RenamedCommand if payload.is_empty() => return Err(BadRecord::new(text, false)),
             Kind::SiteState | Kind::SiteFlush | Kind::Roster | Kind::RenamedCommand => Scope::Server,
-            Kind::SharedConfig | Kind::Committed => Scope::Server,
+            Kind::SharedConfig | Kind::Committed | Kind::Compare | Kind::Compared => Scope::Server,
             Kind::SetAside | Kind::PutBack => Scope::Slots,
             Kind::ImportComplete | Kind::ImportAborted | Kind::ExportGranted | Kind::ExportRevoked => Scope::Slots,
         };

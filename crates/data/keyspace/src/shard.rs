@@ -144,7 +144,10 @@ impl Shard {
     /// Gives tables that have left the keyspace to a snapshot that still needs them. They come back if none does.
     pub(crate) fn offer_to_snapshots(&mut self, mut old: Db) -> Option<Db> {
         self.orphan_all(&mut old, |_| Value::Raw(RawString::new()));
-        let walking = old.tables.walking();
+        let mut walking = old.tables.walking();
+        if walking & 0b10 != 0 && self.give_way(SnapshotId::SECOND) {
+            walking &= 0b01;
+        }
         // If two snapshots need it, the second gets its one slot now, and the first gets the database.
         if walking == 0b11
             && let Some(sink) = &mut self.sinks[1]
@@ -262,6 +265,14 @@ impl Shard {
             }
         }
         self.sinks[usize::from(id.0)] = Some(sink);
+    }
+
+    /// Asks the snapshot with this id to [give way](HandOver::give_way). Returns whether its sink is closed now.
+    pub fn give_way(&mut self, id: SnapshotId) -> bool {
+        self.sinks[usize::from(id.0)].as_mut().is_some_and(|sink| {
+            sink.give_way();
+            sink.is_closed()
+        })
     }
 
     /// Whether a snapshot with this id can begin. One whose sink has closed is ended first.

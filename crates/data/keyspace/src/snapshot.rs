@@ -64,6 +64,11 @@ impl LargeEntry {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SnapshotId(pub u8);
 
+impl SnapshotId {
+    /// The one that slot exports and comparisons share.
+    pub const SECOND: SnapshotId = SnapshotId(1);
+}
+
 /// Where a shard's entries go while a snapshot is under way. Lives in the shard, under its lock.
 pub trait HandOver: Send {
     /// Takes the state of one entry. `db` is the number that the database had at the cut, `access` the entry's access word
@@ -83,6 +88,9 @@ pub trait HandOver: Send {
 
     /// They are not needed any more.
     fn lets_go(&mut self, _bytes: usize) {}
+
+    /// Closes the sink if its snapshot matters less than a slot export, or than a flush that would have to wait for it.
+    fn give_way(&mut self) {}
 
     /// Whether the snapshot's owner has gone without ending it.
     fn is_closed(&self) -> bool {

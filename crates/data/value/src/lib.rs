@@ -27,7 +27,8 @@
 //! - An empty collection is legal here; the keyspace removes its key (except for a stream).
 //!
 //! [`Value`] holds any of them inside an entry. [`Value::begin_snapshot`] and its siblings let a snapshot walk a big collection
-//! while it changes, [`Value::recorder`] lets changes be rolled back; [`digest`] computes what `DEBUG DIGEST` answers.
+//! while it changes, [`Value::recorder`] lets changes be rolled back; [`digest`] computes what `DEBUG DIGEST` answers, and
+//! [`fingerprint`] what copies compare.
 #![forbid(unsafe_code)]
 
 pub mod array;
@@ -37,6 +38,7 @@ mod changes;
 pub mod compression;
 pub mod digest;
 pub mod extension;
+pub mod fingerprint;
 pub mod hash;
 mod limits;
 pub mod list;

@@ -48,6 +48,7 @@ const CLIENTS: &[Program] = &[
     row("benchmark", "benchmark a server", Redis(benchmark::main)),
     row("status", "show each server's role and state", Own(&operate::STATUS, targets::status)),
     row("doctor", "diagnose a deployment", Own(&inspect::DOCTOR, doctor)),
+    row("compare", "check that all copies hold the same data", Own(&operate::COMPARE, operate::compare_main)),
     row("top", "show live statistics", Own(&inspect::TOP, inspect::top_main)),
     row("console", "serve the web console", Own(&console::GRAMMAR, console::main)),
 ];

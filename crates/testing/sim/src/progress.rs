@@ -24,6 +24,10 @@ pub struct Progress {
     pub stopped: usize,
     /// Runs with an outage that exceeded the bound, by its excuse.
     pub outages: PerExcuse,
+    /// Comparisons that primaries have started.
+    pub comparisons: usize,
+    /// Those of them that a replica has finished.
+    pub compared: usize,
 }
 
 /// What a scenario demands.
@@ -50,6 +54,8 @@ pub enum Shortfall {
     Stopped,
     /// `max-outages`.
     Outages(Excuse),
+    /// Most comparisons must finish.
+    Comparisons,
 }
 
 impl Default for Limits {
@@ -66,7 +72,7 @@ impl Default for Limits {
 impl Limits {
     /// Below [`MIN_RUNS`] it only demands that some write was acknowledged.
     pub fn check(self, progress: Progress) -> Result<(), Shortfall> {
-        let Progress { runs, acknowledged, excused, stopped, outages } = progress;
+        let Progress { runs, acknowledged, excused, stopped, outages, comparisons, compared } = progress;
         let is_frequent = |it: &Excuse| outages[*it as usize] * 100 > self.max_outages_percent[*it as usize] * runs;
         match () {
             () if acknowledged == 0 => Err(Shortfall::Writes),
@@ -74,6 +80,7 @@ impl Limits {
             () if acknowledged < self.min_writes * runs => Err(Shortfall::Writes),
             () if excused * 100 > self.max_excused_percent * acknowledged => Err(Shortfall::Excused),
             () if stopped * 100 > self.max_stopped_percent * runs => Err(Shortfall::Stopped),
+            () if compared * 2 < comparisons => Err(Shortfall::Comparisons),
             () => Excuse::ALL.into_iter().find(is_frequent).map_or(Ok(()), |it| Err(Shortfall::Outages(it))),
         }
     }
@@ -81,8 +88,15 @@ impl Limits {
 
 impl Progress {
     /// A write that a replaced primary has acknowledged.
-    pub(crate) const EXCUSED_WRITE: Progress =
-        Progress { runs: 0, acknowledged: 1, excused: 1, stopped: 0, outages: [0; Excuse::ALL.len()] };
+    pub(crate) const EXCUSED_WRITE: Progress = Progress {
+        runs: 0,
+        acknowledged: 1,
+        excused: 1,
+        stopped: 0,
+        outages: [0; Excuse::ALL.len()],
+        comparisons: 0,
+        compared: 0,
+    };
 }
 
 impl AddAssign for Progress {
@@ -91,16 +105,18 @@ impl AddAssign for Progress {
         self.acknowledged += other.acknowledged;
         self.excused += other.excused;
         self.stopped += other.stopped;
+        self.comparisons += other.comparisons;
+        self.compared += other.compared;
         self.outages.iter_mut().zip(other.outages).for_each(|(sum, runs)| *sum += runs);
     }
 }
 
 impl fmt::Display for Progress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Progress { runs, acknowledged, excused, stopped, outages } = *self;
+        let Progress { runs, acknowledged, excused, stopped, outages, comparisons, compared } = *self;
         let (writes, excused) = (acknowledged / runs.max(1), 100.0 * excused as f64 / acknowledged.max(1) as f64);
         write!(f, "{writes} acknowledged writes per run, {excused:.1}% excused, ")?;
-        write!(f, "{stopped} of {runs} runs stopped early")?;
+        write!(f, "{stopped} of {runs} runs stopped early, {compared} of {comparisons} comparisons finished")?;
         let mut outages = Excuse::ALL.into_iter().zip(outages).filter(|(_, runs)| *runs > 0);
         outages.try_for_each(|(excuse, runs)| write!(f, ", {runs} with an outage for {}", excuse.name()))
     }
@@ -112,6 +128,7 @@ impl fmt::Display for Shortfall {
             Shortfall::Writes => "fewer writes were acknowledged than min-writes demands",
             Shortfall::Excused => "more writes were excused than max-excused allows",
             Shortfall::Stopped => "more runs stopped early than max-stopped allows",
+            Shortfall::Comparisons => "fewer than half of the comparisons finished",
             Shortfall::Outages(it) => {
                 return write!(f, "more runs needed the excuse {} than max-outages allows", it.name());
             }
@@ -128,7 +145,17 @@ mod tests {
         let each = |n| [n; Excuse::ALL.len()];
         let limits =
             Limits { min_writes: 50, max_excused_percent: 10, max_stopped_percent: 5, max_outages_percent: each(10) };
-        let edge = Progress { runs: 20, acknowledged: 1000, excused: 100, stopped: 1, outages: each(2) };
+        let (comparisons, compared) = (10, 5);
+        let edge = Progress {
+            runs: 20,
+            acknowledged: 1000,
+            excused: 100,
+            stopped: 1,
+            outages: each(2),
+            comparisons,
+            compared,
+        };
+        assert_eq!(limits.check(Progress { compared: 4, ..edge }), Err(Shortfall::Comparisons));
         assert_eq!(limits.check(Progress { outages: each(3), ..edge }), Err(Shortfall::Outages(Excuse::Founding)));
         assert_eq!(limits.check(edge), Ok(()));
         assert_eq!(limits.check(Progress { acknowledged: 999, ..edge }), Err(Shortfall::Writes));

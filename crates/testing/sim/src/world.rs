@@ -205,6 +205,12 @@ pub struct Universe {
     pub events: u64,
     /// Of a thousand reads from its primary, a durable replica applies so many late.
     pub slow_apply: u64,
+    /// Whether primaries start comparisons now.
+    pub compares: bool,
+    /// How many they have started.
+    pub comparisons_started: usize,
+    /// The IDs of those that a replica has finished.
+    pub comparisons_finished: std::collections::BTreeSet<u64>,
 }
 
 impl Universe {
@@ -221,6 +227,9 @@ impl Universe {
             trace: Trace { loud, ..Trace::default() },
             events: 0,
             slow_apply: 0,
+            compares: false,
+            comparisons_started: 0,
+            comparisons_finished: Default::default(),
         }
     }
 

@@ -177,6 +177,12 @@ fn a_weakened_durability_rule_is_caught() {
     }
 }
 
+#[test]
+fn a_comparison_that_begins_one_operation_late_is_caught() {
+    let scenario = Scenario { weakened: Some(Rule::CompareLate), ..scenario("replication.txt") };
+    assert_caught(&scenario, 20, "a comparison finds other data");
+}
+
 /// The hazards around slots need several failovers in a fixed order, so the tests of `cluster` script them.
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]

@@ -6,9 +6,9 @@ use std::time::Duration;
 use client::{Address, Value};
 use discovery::Fields;
 use inspect::access::Access;
-use operate::compare::{self, Compared, Key};
 use operate::interrupt::Interrupt;
 use operate::link::Link;
+use operate::scan_compare::{self, Compared, Key};
 use operate::screen::Screen;
 use operate::wait::{self, Seen, Waiter};
 
@@ -54,7 +54,7 @@ impl Work {
             // In a cluster, one of them is a replica.
             link.try_ask(&["READONLY"])?;
         }
-        Ok(compare::compare(&mut old, &mut ours, &mut |text| {
+        Ok(scan_compare::compare(&mut old, &mut ours, &mut |text| {
             self.screen.progress(text);
             self.interrupt.check()
         })?)

@@ -46,7 +46,8 @@ pub const ARCHIVE: Grammar = Grammar {
 Usage: rubellite archive list|verify <url or directory>
 
 'list' shows the times that an archive can restore, its gaps, its bases, and when FLUSHALL or FLUSHDB ran. 'verify' checks every
-object and rehearses a restore in a temporary directory; it exits with 1 if anything is damaged.
+object and rehearses a restore in a temporary directory; it exits with 1 if anything is damaged, or if the restored data differ
+from the primary's in the last comparison that the logs hold.
 ",
     operands: (2, "'list' or 'verify' and a URL"),
     ..Grammar::EMPTY

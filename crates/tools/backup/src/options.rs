@@ -41,6 +41,8 @@ pub struct Options {
     pub server: Server,
     pub replaces: bool,
     pub is_dry_run: bool,
+    /// Whether the data are checked against the last comparison in the logs.
+    pub compares: bool,
 }
 
 /// A URI's login applies in its place among the flags, so a later `-a` overrides it.

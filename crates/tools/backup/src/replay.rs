@@ -8,7 +8,7 @@ use archive::Error;
 use archive::format::BaseInfo;
 use indicatif::ProgressBar;
 use newtypes::Slot;
-use service::drive::restore::{MovedKey, Restore};
+use service::drive::restore::{Comparison, LastComparison, MovedKey, Restore};
 use tempfile::TempDir;
 
 use super::Offline;
@@ -50,7 +50,7 @@ impl<'a> Replayer<'a> {
         let replayer = Replayer { job, offline, work, infos, moved: BTreeMap::new(), bar: progress_bar(bytes) };
         let mut moved = BTreeMap::<usize, Vec<MovedKey>>::new();
         for index in importers {
-            replayer.replay(index, work, |restore| {
+            replayer.replay(index, work, None, |restore| {
                 for (slot, owner) in imported(index) {
                     moved.entry(owner).or_default().extend(restore.remove_slot(slot, true).map_err(Error::Local)?);
                 }
@@ -67,7 +67,12 @@ impl<'a> Replayer<'a> {
         dump: &Path,
         work: impl FnOnce(&mut Restore<'_>) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        self.replay(index, dump, |restore| {
+        let mut last = LastComparison::default();
+        if self.job.options.compares {
+            self.job.plan.shards[index].read_stream(self.job.store, self.info(index), &mut last)?;
+        }
+        self.replay(index, dump, last.found.map(|it| it.offset), |restore| {
+            last.found.map_or(Ok(()), |comparison| self.compare(index, comparison, restore))?;
             for (slot, _) in Slot::all().zip(&self.job.plan.owners).filter(|(_, owner)| **owner != Some(index)) {
                 restore.remove_slot(slot, false).map_err(Error::Local)?;
             }
@@ -99,16 +104,30 @@ impl<'a> Replayer<'a> {
         self.bar.suspend(|| say(line));
     }
 
+    fn compare(&self, index: usize, comparison: Comparison, restore: &Restore<'_>) -> Result<(), Error> {
+        let (name, Comparison { offset, digest }) = (self.job.label(index), comparison);
+        if restore.digest != Some(digest) {
+            return Err(Error::Local(format!(
+                "the restored data differ from those that {name} had at offset {offset}. Run 'rubellite compare' to \
+                 check its replicas, and ARCHIVE BASE to store its current data"
+            )));
+        }
+        self.say(format_args!("The restored data equal those that {name} had at offset {offset}: digest {digest}"));
+        Ok(())
+    }
+
     fn replay<T>(
         &self,
         index: usize,
         dump: &Path,
+        hashes_at: Option<u64>,
         work: impl FnOnce(&mut Restore<'_>) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let (info, scratch, registry) =
             (self.info(index), self.scratch()?, self.job.options.registry().map_err(Error::Local)?);
         let server = (self.offline)(registry, info, dump, scratch.as_ref().map(TempDir::path)).map_err(Error::Local)?;
         let mut restore = Restore::new(&server);
+        restore.hashes_at = hashes_at;
         self.job.plan.shards[index].restore(self.job.store, info, &mut restore, &|bytes| self.bar.inc(bytes))?;
         work(&mut restore)
     }

@@ -115,7 +115,8 @@ fn confirm(store: &dyn Store, damage: &mut Vec<Error>) -> Result<Catalog, Error>
 fn rehearse(store: &dyn Store, catalog: &Catalog, offline: Offline) -> Result<(), Error> {
     let directory =
         tempfile::tempdir().map_err(|error| Error::Local(format!("cannot create a temporary directory: {error}")))?;
-    let options = Options::default();
+    let mut options = Options::default();
+    options.compares = true;
     let mut job = Job::new(store, catalog, &options, Point::Latest, &[])?;
     job.announce();
     files::restore(&mut job, directory.path(), offline)

@@ -17,6 +17,8 @@ const HARMLESS: &[&str] = &[
     "bgsave",
     "client|unpause",
     "config|get",
+    "durability|compare",
+    "durability|digests",
     "durability|status",
     "module|list",
 ];

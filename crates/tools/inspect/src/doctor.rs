@@ -13,7 +13,7 @@ mod report;
 mod survival;
 mod verdict;
 
-pub use checks::{Finding, Gravity, Remedy};
+pub use checks::{Finding, Gravity, REFILL, Remedy};
 pub use outlook::outlook;
 pub use repeat::{Glance, repeat};
 pub use verdict::Verdict;

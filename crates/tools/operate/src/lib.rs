@@ -1,15 +1,16 @@
-//! The frame of the tools that change a running deployment, and three of them. `adopt`, `topology` and the operator build on it.
+//! The frame of the tools that change a running deployment, and four of them. `adopt`, `topology` and the operator build on it.
 //!
 //! | module | responsibility |
 //! |---|---|
 //! | [`link`], `redial` | the connection to a server; replacing one that was closed while it was idle |
 //! | [`wait`], [`interrupt`] | waiting for progress; Ctrl-C |
 //! | [`screen`], [`finding`], `error` | output, the results of preflight checks, and errors |
-//! | [`compare`] | whether two servers hold the same data |
+//! | [`scan_compare`] | whether any two servers hold the same data, read key by key |
 //! | [`settings`], [`config_file`], [`renames`] | a server's settings and users; its files; its renamed commands |
 //! | `fence` | stopping the writes of a group |
 //! | [`upgrade`] | `rubellite upgrade`: a rolling restart |
 //! | `group` | `rubellite group`: the routine tasks of a group, built from the parts of `upgrade` |
+//! | `offset_compare` | `rubellite compare`: whether the copies of each shard hold the same data at one offset |
 //! | [`cluster`] | `rubellite cluster`: makes a cluster match a layout |
 //!
 //! The exit code of each tool is 0 on success, 1 on a blocker or a failed step, and 2 on bad arguments or an unreachable server.
@@ -17,7 +18,6 @@
 #![forbid(unsafe_code)]
 
 pub mod cluster;
-pub mod compare;
 pub mod config_file;
 mod error;
 mod fence;
@@ -27,8 +27,10 @@ pub mod interrupt;
 pub mod link;
 #[cfg(any(test, feature = "mock"))]
 pub mod mock;
+mod offset_compare;
 mod redial;
 pub mod renames;
+pub mod scan_compare;
 pub mod screen;
 pub mod settings;
 pub mod upgrade;
@@ -41,6 +43,7 @@ pub use error::{Error, Result};
 pub use group::{
     Backups, COMMON as TASK_FLAGS, GRAMMAR as GROUP, RESTART, ROTATE_PASSWORD, SHARDS as SHARD_FLAGS, STATUS,
 };
+pub use offset_compare::GRAMMAR as COMPARE;
 use upgrade::directory::OpenDirectory;
 pub use upgrade::options::GRAMMAR as UPGRADE;
 
@@ -67,6 +70,11 @@ pub fn status_main(arguments: Arguments) -> Result<(), Failure> {
 /// Runs `rubellite cluster`.
 pub fn cluster_main(arguments: Arguments) -> Result<(), Failure> {
     cluster::main(arguments).map_err(failure)
+}
+
+/// Runs `rubellite compare`.
+pub fn compare_main(arguments: Arguments) -> Result<(), Failure> {
+    offset_compare::main(arguments).map_err(failure)
 }
 
 fn failure(error: Error) -> Failure {

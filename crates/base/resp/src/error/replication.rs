@@ -86,6 +86,13 @@ pub const SYNC_WHILE_STALE: Error =
 pub const SYNC_GUARDED: Error =
     Error::fixed("NOMASTERLINK Can't SYNC because this primary may lack the replica's data (repl-sync-guard)");
 
+// --- comparisons
+pub const COMPARE_ON_REPLICA: Error = Error::fixed("ERR DURABILITY COMPARE is not valid when server is a replica");
+pub const COMPARE_NOT_WRITING: Error = Error::fixed("ERR A comparison cannot start while writes are paused or refused");
+pub const COMPARE_RUNNING: Error = Error::fixed("ERR A comparison is already in progress");
+pub const COMPARE_EXPORTING: Error = Error::fixed("ERR A comparison cannot start while slots are being exported");
+pub const COMPARE_BUCKET: Error = Error::fixed("ERR A bucket must be a number from 0 to 4095");
+
 // --- durability replicated
 pub const DURABILITY_OFF: Error = Error::fixed("ERR durability is not set to replicated");
 pub const DURABILITY_MESSAGE: Error = Error::fixed("ERR Malformed durability message");

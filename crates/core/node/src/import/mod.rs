@@ -177,7 +177,7 @@ impl<'a> Resolved<'a> {
                 row if row.fullname == "trimslots" || row.fullname.starts_with("cluster|") => false,
                 row => row.flags.intersects(Flags::WRITE.union(Flags::MAY_REPLICATE)),
             },
-            Step::Frame(_) | Step::Shadow(_) | Step::Skip => true,
+            Step::Frame(_) | Step::Shadow(_) | Step::Comparison(..) | Step::Skip => true,
             Step::Note(..) | Step::Select | Step::Unknown(_) | Step::BadRecord(_) => false,
         })
     }
@@ -189,7 +189,7 @@ impl<'a> Resolved<'a> {
         let mut shards = Shards::new();
         for &(ref step, args) in &self.steps {
             let planned = match *step {
-                Step::Note(..) => None,
+                Step::Note(..) | Step::Comparison(_, RecordKind::Compare) => None,
                 Step::Shadow(_) => {
                     Some(noted_key(&args).map(|key| server.engine.map.of_key(key)).into_iter().collect())
                 }
@@ -284,12 +284,14 @@ impl<'a> Resolved<'a> {
             }
             steps = rest;
             let refusal = match step {
-                Step::Frame(id) | Step::Note(id, _) => {
+                Step::Frame(id) | Step::Note(id, _) | Step::Comparison(id, _) => {
                     if self.source == Source::Primary && !control.monitors.is_empty() {
                         executor.feed_monitors(&control, client, executor.server.registry.row(*id), args);
                     }
                     if let Step::Note(_, note) = step {
                         slot_keys::obey_note(executor, note.clone());
+                    } else if let (Step::Comparison(..), Some(record)) = (step, record_of(&args)) {
+                        executor.follow_comparison(&record);
                     }
                     report(executor, Event::Ran(*id, args));
                     None

@@ -30,6 +30,8 @@ pub(super) enum Step {
     Note(RowId, Note),
     /// A `PING` that carries a note of an active-active site. It needs the shard of the note's key.
     Shadow(RowId),
+    /// A `PING` that starts or ends a comparison. The start needs the global lock.
+    Comparison(RowId, RecordKind),
     /// A `SELECT` that is not run as a command.
     Select,
     /// It cannot change the data.
@@ -57,6 +59,8 @@ pub(super) fn decode(id: RowId, record: &Record<'_>, is_valid: RecordCheck) -> R
     let step = match record.kind {
         Kind::RenamedCommand | Kind::SiteFlush => Some(None),
         Kind::Roster | Kind::SharedConfig | Kind::Committed => is_valid(record).then_some(None),
+        // No payload is an error: a comparison must not stop a replica.
+        Kind::Compare | Kind::Compared => Some(Some(Step::Comparison(id, record.kind))),
         Kind::SiteState => is_valid(record).then_some(Some(Step::Shadow(id))),
         Kind::SiteUpdate | Kind::SiteFolded | Kind::SiteSplice | Kind::SiteRemove => {
             shadow::Note::of_record(record).map(|_| Some(Step::Shadow(id)))
@@ -83,8 +87,13 @@ fn record_step(
     if record.kind == RecordKind::RenamedCommand {
         renamed.0 = Some(record.payload.to_vec());
     }
-    // The source's slots and state are not the target's.
-    Ok(decode(id, &record, is_valid)?.filter(|_| source != Source::Migration || matches!(record.scope, Scope::Key(_))))
+    let applies = |step: &Step| match source {
+        Source::Primary => true,
+        Source::File => !matches!(step, Step::Comparison(..)),
+        // The source's slots and state are not the target's.
+        Source::Migration => matches!(record.scope, Scope::Key(_)),
+    };
+    Ok(decode(id, &record, is_valid)?.filter(applies))
 }
 
 pub(super) fn resolve(

@@ -8,9 +8,11 @@
 //! | a primary under `durability replicated` | `gate.rs` |
 //! | holding writes until the Sentinels confirm the role | `watched.rs` |
 //! | the offset reports that an early failover needs | `offset_report.rs` |
+//! | starting and concluding a comparison of the copies | `compare.rs` |
 //! | `WAIT` and `WAITAOF` | `wait.rs` |
 //! | the link to a primary | `server/service/src/replica/` |
 
+pub mod compare;
 pub mod failover;
 pub mod gate;
 pub mod offset_report;

@@ -32,6 +32,7 @@ pub fn change_role(executor: &mut Executor<'_>, role: Role) {
         super::gate::abandon_replies(server);
     }
     server.host.role_changed(!promoted);
+    server.persistence.comparisons.role_changed(promoted);
     server.watched.with(|monitored| monitored.role_changed(server.sentinel_time()));
     server.watched.stop_heartbeat();
     if role == Role::Primary {

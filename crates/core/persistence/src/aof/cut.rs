@@ -60,6 +60,7 @@ impl Surplus {
             }
             // Each link begins by fetching the primary's shared configuration.
             Ok(Some(Record { kind: RecordKind::Roster | RecordKind::SharedConfig, .. })) => {}
+            Ok(Some(Record { kind: RecordKind::Compare | RecordKind::Compared, .. })) => {}
             Ok(None) if NO_WRITES.into_iter().any(is) => {}
             record => {
                 self.has_writes = true;

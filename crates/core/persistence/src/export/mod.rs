@@ -45,13 +45,14 @@ use self::slots::SlotChanges;
 pub use self::slots::{Accepts, SlotFilter};
 pub use self::tail::{Position, Tail};
 use self::walk::Walk;
+pub(crate) use self::walk::{BIG_BUDGET, BUDGET};
 use crate::dataset::Dataset;
 use crate::missing::Missing;
 use crate::records::{Accesses, Records};
 use crate::spool::Spool;
 
 const KEYSPACE: SnapshotId = SnapshotId(0);
-const SLOTS: SnapshotId = SnapshotId(1);
+const SLOTS: SnapshotId = SnapshotId::SECOND;
 
 /// Empty slots that one step passes.
 const EMPTY_SLOTS: usize = 256;
@@ -446,6 +447,9 @@ impl Snapshot {
             let (number, id) = (slot.number(), self.map.of_slot(slot.number()));
             let Some(mut shard) = lock(shards, id, self.may_sleep) else { return Step::Blocked };
             let has_keys = shard.present().any(|(_, db)| db.slot_len(number) > 0);
+            if has_keys {
+                shard.give_way(SLOTS);
+            }
             // A long script has changes that are not in the journal yet, and may still be rolled back.
             if shard.kept.has_slot(number) || has_keys && !shard.free_snapshot_id(SLOTS) {
                 return Step::Blocked;

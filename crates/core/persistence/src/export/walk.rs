@@ -20,9 +20,9 @@ use super::{ExportError, Sink, Step, lock};
 use crate::spool::{BigRecords, Detached, Spool};
 
 /// Entries that are encoded in one hold of a shard. Each KiB of an entry counts as one more.
-const BUDGET: usize = 64;
+pub(crate) const BUDGET: usize = 64;
 /// The same for elements of large collections, which need no table lookups of their own.
-const BIG_BUDGET: usize = 512;
+pub(crate) const BIG_BUDGET: usize = 512;
 
 /// A running scan.
 pub(super) struct Walk {

@@ -44,8 +44,21 @@ pub static ROWS: &[Row] = &[
         .complexity("O(N), N = keys, if a new base is needed. Other clients are served meanwhile.")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NOSCRIPT, F::NO_MULTI]),
     Row::new("durability", Group::Server, "9.1.0", -2)
-        .summary("Inspect and repair the roster of in-sync copies")
+        .summary("Compare the copies of the data, and inspect and repair their roster")
         .complexity("Depends on the subcommand."),
+    Row::new("durability|compare", Group::Server, "9.1.0", -2)
+        .summary("Start a comparison of this primary's data with its replicas, and return its ID")
+        .complexity("O(1). The data are hashed in the background.")
+        .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NOSCRIPT, F::NO_MULTI])
+        .tips(&["nondeterministic_output"])
+        .args(&[integer("bucket").optional().multiple()]),
+    Row::new("durability|digests", Group::Server, "9.1.0", 2)
+        .summary(
+            "Show the digests of the last comparison: of each bucket, and of each key in the buckets that it named",
+        )
+        .complexity("O(N), N = keys in those buckets, at most 100,000.")
+        .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE])
+        .tips(&["nondeterministic_output"]),
     Row::new("durability|force", Group::Server, "9.1.0", -2)
         .summary("Declare this copy complete and make it the primary, which can lose writes")
         .complexity("O(1)")

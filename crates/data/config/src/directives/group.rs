@@ -30,13 +30,17 @@ pub struct Membership {
 /// The directive whose default on a member is only a lower bound: a group of five or more needs more copies.
 pub const MIN_COPIES: &str = "durability-min-copies";
 
+/// Releases up to 0.8.0 refuse this directive, so its default is not written to files.
+pub const COMPARE_INTERVAL: &str = "compare-interval";
+
 /// The directives that have another default on a member, with that default.
-pub const GROUP_DEFAULTS: [(&str, &str); 5] = [
+pub const GROUP_DEFAULTS: [(&str, &str); 6] = [
     ("appendonly", "yes"),
     ("appendfsync", "always"),
     (MIN_COPIES, "2"),
     ("shutdown-on-sigterm", "failover"),
     ("repl-diskless-sync-delay", "0"),
+    (COMPARE_INTERVAL, "1d"),
 ];
 
 /// A member's other ports and its state files depend on these directives.

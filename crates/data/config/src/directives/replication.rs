@@ -3,7 +3,7 @@
 use command::family::{self, Family};
 
 use super::{GB, INT_MAX, LONG_MAX, MB, SIZE_MAX};
-use crate::kind::{Endpoint, YES_NO, anything, choice, int, memory, optional_text, primary, text};
+use crate::kind::{Endpoint, Period, YES_NO, anything, choice, int, memory, optional_text, primary, text};
 use crate::reason::Reason;
 
 choice! {
@@ -141,6 +141,9 @@ section! {
     durability_recovery: DurabilityRecovery = DurabilityRecovery::Manual => "durability-recovery", choice(), [shared];
     /// With `durability replicated`: milliseconds after which a replica that owes an acknowledgement is no longer in sync.
     durability_timeout: u32 = 1000 => "durability-timeout", int(200, 600_000), [shared];
+    /// Time between two comparisons of a primary's data with its replicas and its archive: seconds, or a number with `m`, `h` or `d`.
+    /// 0 disables them. The default in a group or a named cluster is `1d`. The first runs at most an hour after a start or promotion.
+    compare_interval: u64 = 0 => "compare-interval", Period::OrZero, [shared];
     /// What a replica does when a replicated command is unknown or fails: drop the link and request a full sync (`stop`),
     /// skip the command, or exit.
     propagation_error_behavior: PropagationErrorBehavior = PropagationErrorBehavior::Stop =>

@@ -142,6 +142,8 @@ fn store_base(
     let text =
         format!("Archive: stored a base of {} keys and {} bytes at offset {}", info.keys, info.size, base.offset);
     server.host.log(LogLevel::Notice, &text);
+    // A restore starts at the newest base, so only a later comparison lets `archive verify` check it.
+    server.persistence.comparisons.request();
     *unsent = None;
     Ok(true)
 }

@@ -78,9 +78,26 @@ impl<'a> ShardPlan<'a> {
             loaded = loaded.clone().and_then(|()| target.snapshot(bytes));
             progress(bytes.len() as u64);
         })?;
-        loaded.and_then(|()| target.begin_stream(info, base.offset)).map_err(Error::Local)?;
+        loaded.map_err(Error::Local)?;
+        self.feed_logs(store, info, &links, target, progress)
+    }
+
+    /// Feeds the target only the stream that follows the base.
+    pub fn read_stream(&self, store: &dyn Store, info: &BaseInfo, target: &mut dyn Target) -> Result<(), Error> {
+        self.feed_logs(store, info, &self.links(store)?, target, &|_| ())
+    }
+
+    fn feed_logs(
+        &self,
+        store: &dyn Store,
+        info: &BaseInfo,
+        links: &[Link<'_>],
+        target: &mut dyn Target,
+        progress: &dyn Fn(u64),
+    ) -> Result<(), Error> {
+        target.begin_stream(info, self.chain.base.1.offset).map_err(Error::Local)?;
         let segments = read::segments(store, links.iter().map(|link| (link.history, link.log, link.size)));
-        let goes_back = matches!(self.point, Point::Time(time) if self.goes_back(&links, time));
+        let goes_back = matches!(self.point, Point::Time(time) if self.goes_back(links, time));
         for (link, segment) in links.iter().zip(segments) {
             let segment = segment?;
             let cut = match self.point {

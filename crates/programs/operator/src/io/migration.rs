@@ -69,7 +69,7 @@ pub fn has_group(mut source: Client, group: &str) -> bool {
 /// `directives` are the names and values that the first server gets as it becomes the primary.
 pub fn cut_over(source: &mut Link, fence: [u64; 2], first: &mut Link, directives: &[String]) -> Result<(), Problem> {
     let start = Instant::now();
-    let compared = compare::compare(source, first, &mut |_| Ok(()))?;
+    let compared = scan_compare::compare(source, first, &mut |_| Ok(()))?;
     if let Some(key) = compared.different.first() {
         return Err(StepFailed.with(compared.line() + &database(key)));
     }
@@ -79,7 +79,7 @@ pub fn cut_over(source: &mut Link, fence: [u64; 2], first: &mut Link, directives
     StepFailed.unless(before == fence || !migration::is_fenced(&current), "another resource has been cut over")?;
     source.ask(&["CLIENT", "PAUSE", PAUSE_MS, "WRITE"])?;
     let ready = catch_up(source, first).and_then(|()| {
-        compare::check_paused(source, first, &compared.busy)?;
+        scan_compare::check_paused(source, first, &compared.busy)?;
         set_limits(source, fence).and_then(|()| catch_up(source, first)).map_err(|mut problem| {
             if let Err(rollback) = set_limits(source, before) {
                 problem.message +=

@@ -131,6 +131,7 @@ fn serve(prepared: Prepared) -> io::Result<Option<thread::IoPool<'static>>> {
                 snapshot::run(server, executor);
             }
         });
+        threads.add("compare", move || snapshot::run_comparisons(server, io_threads + assemble::COMPARE));
         threads.add("group-port", move || group_port.run());
         threads.add("aof-flush", || flush::run(server));
         threads.add("aof-fsync", || disk::run_aof_sync(server));

@@ -18,6 +18,7 @@ pub mod client;
 pub mod cluster;
 pub mod command;
 pub mod commandlog;
+mod compare;
 pub mod config;
 pub mod connection;
 pub mod debug;
@@ -48,6 +49,7 @@ pub const TABLE: &[&[ControlBinding]] = &[
     cluster::TABLE,
     command::TABLE,
     commandlog::TABLE,
+    compare::TABLE,
     config::TABLE,
     connection::TABLE,
     debug::TABLE,

@@ -27,10 +27,12 @@ pub const LINK: usize = 2;
 pub const SNAPSHOTS: usize = 3;
 /// The thread that takes the archive's bases.
 pub const ARCHIVE: usize = 4;
+/// The thread that hashes the data for comparisons.
+pub const COMPARE: usize = 5;
 /// The thread for the links of an active-active site, which other servers do not have.
-pub const SITE: usize = 5;
+pub const SITE: usize = 6;
 /// How many there are without it.
-const EXECUTORS: usize = 5;
+const EXECUTORS: usize = 6;
 
 /// What is known of a server before there is one.
 pub struct Parts {

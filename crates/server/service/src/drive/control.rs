@@ -18,6 +18,7 @@ use node::control::Role;
 use node::expiry::{Expirer, Sweep};
 use node::life::shutdown::Wish;
 use node::persistence::saving;
+use node::replication::compare::CompareCron;
 use node::replication::failover;
 use node::replication::offset_report::OffsetReporter;
 use node::replication::primary::ReplicationCron;
@@ -55,6 +56,7 @@ pub struct ServerCron<'s> {
     /// For the shards that the expirer misses because the barrier is closed, with its place in the queue there.
     missed: (Sweep, Attempt),
     replicas: ReplicationCron,
+    compare: CompareCron,
     offset_reporter: OffsetReporter,
     next_tick: u64,
     disk: disk::DiskCron,
@@ -77,6 +79,7 @@ impl<'s> ServerCron<'s> {
             compression: CompressionCron::new(server, first + 1),
             builder: Builder::new(Search::of(&server.features), server.handle(), first + 1),
             replicas: ReplicationCron::default(),
+            compare: CompareCron::default(),
             offset_reporter: OffsetReporter::new(server),
             next_tick: 0,
             disk: disk::DiskCron::default(),
@@ -123,6 +126,7 @@ impl<'s> ServerCron<'s> {
         disk::follow_faults(&mut self.executor);
         saving::tick(&mut self.executor, &mut self.attempts.save, may_rewrite(self.server));
         self.replicas.tick(&mut self.executor);
+        self.compare.tick(&mut self.executor);
         self.executor.lease.release();
         self.disk.tick(&mut self.executor);
         self.stall.tick(&mut self.executor);
@@ -182,6 +186,7 @@ impl<'s> ServerCron<'s> {
         disk::follow_faults(&mut self.executor);
         saving::tick(&mut self.executor, &mut self.attempts.save, may_rewrite(self.server));
         self.replicas.tick(&mut self.executor);
+        self.compare.tick(&mut self.executor);
         self.executor.lease.release();
         crate::group::port::work(&mut self.executor);
     }

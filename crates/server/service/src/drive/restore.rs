@@ -1,5 +1,6 @@
 //! Restores one shard of an archive into a server that has no clients and no event loops. Nothing expires meanwhile.
 
+mod comparison;
 mod selection;
 
 use ::archive::format::BaseInfo;
@@ -12,10 +13,12 @@ use node::import::{Loading, Replay, inherit_origin};
 use node::run::execution::busy::NoOtherClients;
 use node::run::{Executor, OwnTask};
 use node::server::Server;
+use persistence::compare::Hex;
 use persistence::load::{Batches, Loader, Logged, Options, Refused, Scanned, Start};
 use rdb::encode::Form;
 use resp::args::{Args, OwnedArgs};
 
+pub use self::comparison::{Comparison, LastComparison};
 pub use self::selection::{Dumped, Selection, Ttls};
 use crate::commands;
 
@@ -37,6 +40,12 @@ pub struct Restore<'s> {
     loader: Option<Loader>,
     replay: Replay,
     log: Batches,
+    /// The offset after the bytes that `log` has been fed.
+    fed: u64,
+    /// The offset at which the data are to be hashed.
+    pub hashes_at: Option<u64>,
+    /// Their digest there.
+    pub digest: Option<Hex>,
 }
 
 impl<'s> Restore<'s> {
@@ -46,7 +55,8 @@ impl<'s> Restore<'s> {
         let mut attempt = executor.new_attempt(OwnTask::Load);
         while executor.lease.take_global_lock(&mut attempt) != Taken::Yes {}
         let loader = Loader::new(&Loading(server), Options { keep_expired: true, ..Options::default() });
-        Restore { executor, loader: Some(loader), replay: Replay::default(), log: Batches::new(0) }
+        let (replay, log) = (Replay::default(), Batches::new(0));
+        Restore { executor, loader: Some(loader), replay, log, fed: 0, hashes_at: None, digest: None }
     }
 
     /// Checks that the snapshot is complete.
@@ -209,11 +219,23 @@ impl Target for Restore<'_> {
 
     fn begin_stream(&mut self, info: &BaseInfo, offset: u64) -> Result<(), String> {
         self.end_snapshot()?;
-        self.log = Batches::new(offset);
+        (self.log, self.fed) = (Batches::new(offset), offset);
         self.select(info.stream_db)
     }
 
-    fn stream(&mut self, bytes: &[u8]) -> Result<(), String> {
+    fn stream(&mut self, mut bytes: &[u8]) -> Result<(), String> {
+        let distance = self.hashes_at.and_then(|offset| usize::try_from(offset.checked_sub(self.fed)?).ok());
+        if let Some(before) = distance.filter(|_| self.digest.is_none()).and_then(|len| bytes.split_off(..len)) {
+            self.apply_log(before)?;
+            self.digest = Some(self.executor.digest_now());
+        }
+        self.apply_log(bytes)
+    }
+}
+
+impl Restore<'_> {
+    fn apply_log(&mut self, bytes: &[u8]) -> Result<(), String> {
+        self.fed += bytes.len() as u64;
         let Restore { executor, replay, log, .. } = self;
         let mut fail = |command: &Logged<'_>, refusal| {
             Err(format!("at offset {}: {}", command.start.operation, refused(command.args, refusal)))

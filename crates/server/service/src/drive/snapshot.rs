@@ -1,4 +1,4 @@
-//! Connects the snapshot thread of the `persistence` crate to a server.
+//! Connects the snapshot and comparison threads of the `persistence` crate to a server.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +17,11 @@ use crate::shutdown;
 /// Runs jobs until the server exits. The thread is executor `me`, and does nothing else.
 pub fn run(server: &Server, me: usize) {
     server.persistence.run_jobs(&ServerOwner(server), &mut background(server, me));
+}
+
+/// The same for the walks of comparisons.
+pub fn run_comparisons(server: &Server, me: usize) {
+    server.persistence.comparisons.run(&ServerOwner(server), &mut background(server, me));
 }
 
 /// Runs one job to its end.

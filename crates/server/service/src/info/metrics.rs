@@ -36,11 +36,13 @@ enum Is {
     Up,
     /// This word is 1, anything else 0.
     Word(&'static str),
+    /// Like `Word`, but `none` has no sample.
+    WordIfKnown(&'static str),
     /// The number of items between commas.
     Count,
 }
 
-use Is::{Count, Millis, Ok, Same, Up, Word};
+use Is::{Count, Millis, Ok, Same, Up, Word, WordIfKnown};
 
 /// The field of INFO, the name of the metric, and what it tells.
 const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
@@ -200,6 +202,13 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("master_last_io_seconds_ago", "master_last_io_seconds_ago", Gauge, Same, "Seconds since data from the primary."),
     ("master_sync_in_progress", "master_sync_in_progress", Gauge, Same, "Whether a full sync is being received."),
     ("slave_repl_offset", "slave_repl_offset", Gauge, Same, "Replication offset applied by this replica."),
+    (
+        "compare_last_status",
+        "compare_last_status",
+        Gauge,
+        WordIfKnown("equal"),
+        "Whether this replica's data equalled its primary's in the last comparison. Absent before the first.",
+    ),
     ("used_cpu_sys", "cpu_sys_seconds_total", Counter, Same, "System CPU time."),
     ("used_cpu_user", "cpu_user_seconds_total", Counter, Same, "User CPU time."),
     ("used_cpu_busy_poll", "cpu_busy_poll_seconds_total", Counter, Same, "The part of the CPU time spent polling."),
@@ -407,6 +416,9 @@ fn render(info: &str, open: bool) -> String {
     }
     for (field, name, kind, is, help) in TABLE {
         let Some(value) = known.get(field) else { continue };
+        if matches!(is, WordIfKnown(_)) && *value == "none" {
+            continue;
+        }
         page.head(name, *kind, help);
         match is {
             Same => page.line(name, "", value.trim_end_matches('%')),
@@ -414,7 +426,7 @@ fn render(info: &str, open: bool) -> String {
             Ok => page.line(name, "", if *value == "ok" { "1" } else { "0" }),
             Up => page.line(name, "", if *value == "up" { "1" } else { "0" }),
             Count => page.line(name, "", &value.split_terminator(',').count().to_string()),
-            Word(word) => page.line(name, "", if value == word { "1" } else { "0" }),
+            Word(word) | WordIfKnown(word) => page.line(name, "", if value == word { "1" } else { "0" }),
         }
     }
     let impaired = BTreeSet::from_iter(fields.iter().filter_map(|(field, value)| impaired_labels(field, value)));

@@ -2,6 +2,7 @@
 
 use node::run::admission::write_check::write_error;
 use node::server::{Readiness, Server};
+use persistence::compare::{Failure, Hex, Status, Verdict};
 
 use super::Page;
 
@@ -53,6 +54,33 @@ pub(super) fn write(page: &mut Page<'_>) {
     };
     page.field("ready", ready);
     page.field("ready_reason", reason);
+    // Sentinels ask every second, and have no use for them.
+    if !is_for_sentinel {
+        write_comparison(page);
+    }
+}
+
+fn write_comparison(page: &mut Page<'_>) {
+    let Status { processed, last, verdict, failed } = page.server.persistence.comparisons.status();
+    let text = |number: Option<Hex>| number.map_or("none".to_owned(), |number| number.to_string());
+    page.field("compare_in_progress", u64::from(processed.is_some()));
+    page.field("compare_processed", processed.unwrap_or(0));
+    page.field("compare_last_id", text(last.as_ref().map(|last| last.id)));
+    page.field("compare_last_digest", text(last.as_ref().map(|last| last.digest)));
+    page.field("compare_last_time", last.map_or(0, |last| last.time).to_string());
+    let status = match verdict {
+        None => "none",
+        Some(Verdict::Equal) => "equal",
+        Some(Verdict::Different) => "different",
+    };
+    page.field("compare_last_status", status);
+    let reason = match failed {
+        None => "none",
+        Some((_, Failure::Abandoned)) => "abandoned",
+        Some((_, Failure::LocalWrites)) => "local-writes",
+    };
+    page.field("compare_failed_id", text(failed.map(|(id, _)| id)));
+    page.field("compare_failed_reason", reason);
 }
 
 /// Continues the `slave<n>` lines with the replicas that refuse to sync. Only Sentinels get these: clients route reads by such lines,

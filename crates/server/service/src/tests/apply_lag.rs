@@ -166,6 +166,27 @@ fn the_stream_is_stored_under_the_global_lock_only_if_that_is_for_data() {
 }
 
 #[test]
+fn a_comparison_is_acknowledged_before_it_begins_and_then_has_the_data_of_its_offset() {
+    let mut it = Replica::busy();
+    let (server, comparisons) = (it.node.server, &it.node.server.persistence.comparisons);
+    let mut reader = Executor::new(server, crate::commands::table(), 0);
+    let mut attempt = reader.new_attempt(OwnTask::InPassing);
+    assert_eq!(reader.lease.take_global_lock_for_data(&mut attempt), Taken::Yes);
+    let empty = reader.digest_now();
+    it.queue(&RecordKind::Compare.words(1));
+    it.queue(&["INCR", "n"]);
+    it.queue(&RecordKind::Compared.words(format_args!("1 {empty}")));
+    assert_eq!((it.send(&["INCR n"]), comparisons.status().processed), (it.acked(), None));
+    reader.lease.release();
+    assert_eq!(it.apply(), Ok(()));
+    let mut walk = comparisons.take_walk().expect("it has begun");
+    assert!(it.ask("INFO replication").contains("compare_last_status:none"));
+    while walk.step(&mut crate::drive::snapshot::background(server, 0)) {}
+    comparisons.walked(&walk);
+    assert!(it.ask("INFO replication").contains("compare_last_status:equal"));
+}
+
+#[test]
 fn no_acknowledgement_passes_what_has_to_be_applied_first() {
     let words = |line: &str| Vec::from_iter(line.split(' ').map(str::to_owned));
     let commands = ["NEWCOMMAND a", "SET a", "SELECT 16", "CLUSTER SETSLOT 1 STABLE"].map(words);

@@ -11,6 +11,7 @@ mod change_feed;
 mod client_memory;
 mod cluster_actions;
 mod cluster_bus;
+mod compare;
 mod cut_aof;
 mod eviction;
 mod expiry;

@@ -18,6 +18,7 @@ mod cli_bad_input;
 mod cli_formats;
 mod cli_modes;
 mod cli_terminal;
+mod compare;
 mod compression;
 mod console;
 mod dashboard;

@@ -42,9 +42,18 @@ fn samples(kind: RecordKind) -> (Vec<u8>, Vec<u8>) {
             "rubellite:optional:shared-config:1 seven",
         ),
         RecordKind::Committed => pair("rubellite:optional:committed:1 7", "rubellite:optional:committed:1 seven"),
+        RecordKind::Compare => {
+            pair("rubellite:optional:compare:1 5292cae0b0883e19 7", "rubellite:optional:compare:1 ?")
+        }
+        RecordKind::Compared => {
+            pair("rubellite:optional:compared:1 5292cae0b0883e19 98de11bee01be30a", "rubellite:optional:compared:1 ")
+        }
         RecordKind::ExportRevoked => cut(format!("cluster-export-revoked {JOB}").as_bytes()),
     }
 }
+
+/// The kinds whose damaged forms are skipped.
+const HARMLESS: [RecordKind; 2] = [RecordKind::Compare, RecordKind::Compared];
 
 fn ping(text: &[u8]) -> Vec<u8> {
     encode(&[&b"PING"[..], text])
@@ -54,7 +63,7 @@ fn set(key: &str) -> Vec<u8> {
     encode(&["SET", key, "1"])
 }
 
-/// Every kind, then two texts that may be skipped, each before a write. Returns the stream and its number of keys.
+/// Every kind, then texts that may be skipped, with writes after them. Returns the stream and its number of keys.
 fn intact_stream(set_name: &str) -> (Vec<u8>, i64) {
     let mut stream = Vec::new();
     for kind in RecordKind::ALL {
@@ -64,13 +73,14 @@ fn intact_stream(set_name: &str) -> (Vec<u8>, i64) {
         let write = encode(&[name, &format!("{kind:?}"), "1"]);
         stream.extend([encode(&["MULTI"]), ping(&text), write, encode(&["EXEC"])].concat());
     }
+    stream.extend(HARMLESS.into_iter().flat_map(|kind| ping(&samples(kind).1)));
     stream.extend([ping(b"rubellite:optional:index:1 x"), set("optional"), ping(b"hello"), set("text")].concat());
     (stream, RecordKind::ALL.len() as i64 + 2)
 }
 
 /// Streams that must stop after their first write, each with the offset of the record.
 fn refused_streams() -> impl Iterator<Item = (Vec<u8>, usize)> {
-    let damaged = RecordKind::ALL.iter().map(|kind| samples(*kind).1);
+    let damaged = RecordKind::ALL.iter().filter(|kind| !HARMLESS.contains(kind)).map(|kind| samples(*kind).1);
     let texts = damaged.chain([b"rubellite:required:index:1 x".to_vec()]);
     texts.map(|text| ([set("before"), ping(&text), set("after")].concat(), set("before").len()))
 }

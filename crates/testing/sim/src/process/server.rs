@@ -11,6 +11,7 @@
 //! Invariant: when an event has been handled, mailboxes are empty, everything that may leave has left, and only a slow
 //! command (`threads.rs`) holds a lock. Without one no request is parked: that would be a deadlock.
 
+mod compare;
 mod observe;
 mod slow_apply;
 
@@ -106,6 +107,7 @@ pub struct ServerProgram<'s> {
     follower: Follower<'s>,
     link: Link,
     slow_apply: Option<slow_apply::SlowApply<'s>>,
+    walker: compare::Walker,
     tokens: Vec<Option<ConnId>>,
     conns: BTreeMap<ConnId, usize>,
     job: Option<(Micros, Job)>,
@@ -202,6 +204,7 @@ impl<'s> ServerProgram<'s> {
             follower: replica::follower(server, service::commands::table(), background(server, assemble::LINK)),
             link: Link::Idle,
             slow_apply: None,
+            walker: compare::Walker::default(),
             tokens: Vec::new(),
             conns: BTreeMap::new(),
             job: None,
@@ -423,6 +426,7 @@ impl<'s> ServerProgram<'s> {
             .min(worker)
             .min(link)
             .min(job)
+            .min(self.walker.deadline())
             .min(node)
             .min(self.migrator.deadline())
             .min(self.peers.deadline())
@@ -440,7 +444,9 @@ impl<'s> ServerProgram<'s> {
         if self.hung_call.is_none() {
             self.work_on_disk(u);
         }
+        self.step_comparison(u);
         if self.cron.is_due() {
+            self.compare_at_random(u);
             self.cron.tick();
         }
         if let Some(watcher) = &mut self.watcher {
@@ -589,7 +595,7 @@ impl<'s> ServerProgram<'s> {
                 for line in std::mem::take(&mut *self.desk.log.lock()) {
                     u.trace.say(u.now, || format!("{kind} {}: {line}", self.pid.0));
                 }
-                return;
+                return self.watch_comparisons(u);
             }
         }
         panic!("the threads of a server wake each other without end");
@@ -744,10 +750,12 @@ impl<'s> ServerProgram<'s> {
         text
     }
 
-    /// The reply to `DEBUG DIGEST`. Asking ends a slow operation, behind which a Sentinel's `CLIENT KILL` may have been waiting.
+    /// The reply to `DEBUG DIGEST`, and the digest of a comparison. Asking ends a slow operation, behind which a Sentinel's `CLIENT KILL` may have been waiting.
     pub fn digest(&mut self, u: &mut Universe) -> String {
         let connection = |it: &mut Self| it.threads.of(LOCAL).peek(LOCAL).map(|client| client.id());
         let (before, digest) = (connection(self), self.ask(&["DEBUG", "DIGEST"], u));
-        if connection(self) == before { digest } else { self.ask(&["DEBUG", "DIGEST"], u) }
+        let digest = if connection(self) == before { digest } else { self.ask(&["DEBUG", "DIGEST"], u) };
+        self.calm_down(u);
+        self.comparison_digest().map_or("the server is locked".to_owned(), |own| format!("{digest}{own}"))
     }
 }

@@ -40,6 +40,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 
 use node::server::Server;
+use roster::weaken::Rule;
 
 use crate::check::{Ledger, Violation};
 use crate::fault::{Fault, plan, stretch};
@@ -143,6 +144,7 @@ pub fn run(scenario: &Scenario, template: &Template, orders: &Orders) -> Outcome
             progress.stopped = 1;
         }
     }
+    (progress.comparisons, progress.compared) = (world.u.comparisons_started, world.u.comparisons_finished.len());
     let cluster = world.cluster.as_ref();
     let (promises, replicated) =
         cluster.map_or((world.ledger.len(), world.ledger.with_replicas(1)), cluster::Watch::promises);
@@ -440,6 +442,9 @@ impl<'s> World<'s> {
 
     /// Lets everything happen that is due by a moment.
     fn pass(&mut self, until: Micros) -> Result<(), String> {
+        // The recorded seeds of the other weakened rules need no comparisons.
+        self.u.compares =
+            self.u.now < self.faults_end && self.scenario.weakened.is_none_or(|it| it == Rule::CompareLate);
         while let Some(event) = self.u.next(until) {
             self.happen(event)?;
         }

@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 
 use client::Value;
 use discovery::Fields;
-use operate::compare::{self, Key};
 use operate::link::Link;
+use operate::scan_compare::{self, Key};
 
 use super::seated::{SEND_AWAY, Seated};
 use crate::error::{Error, Result};
@@ -59,7 +59,7 @@ impl Succession<'_> {
         let ready = ready
             .map_err(Error::from)
             .and_then(|_| self.catch_up(paused))
-            .and_then(|()| Ok(compare::check_paused(&mut self.leader.link, &mut self.heir.link, &self.busy)?));
+            .and_then(|()| Ok(scan_compare::check_paused(&mut self.leader.link, &mut self.heir.link, &self.busy)?));
         if let Err(why) = ready {
             // The first error is the one to tell.
             let _ = self.leader.link.try_ask(&["CLIENT", "UNPAUSE"]);

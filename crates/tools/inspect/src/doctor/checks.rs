@@ -5,6 +5,7 @@ mod balance;
 mod causes;
 mod clients;
 mod cluster;
+mod copies;
 mod drift;
 mod durability;
 mod failover;
@@ -29,6 +30,7 @@ mod survival;
 use client::Address;
 use discovery::Fields;
 
+pub use self::copies::REFILL;
 use super::survival::group::Group;
 use super::survival::{Risk, risks};
 use crate::picture::{Picture, Server};
@@ -144,6 +146,7 @@ const CHECKS: &[&[Check]] = &[
     recovery::CHECKS,
     serving::CHECKS,
     replication::CHECKS,
+    copies::CHECKS,
     cluster::CHECKS,
     balance::CHECKS,
     sentinel::CHECKS,

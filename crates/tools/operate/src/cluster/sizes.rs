@@ -8,10 +8,10 @@ use cluster_admin::{Node, NodeId, Picture, Slot, Weights};
 use inspect::picture::Server;
 use inspect::text::{bytes, shown_bytes};
 
-use crate::compare;
 use crate::error::Result;
 use crate::finding::Finding;
 use crate::link::Link;
+use crate::scan_compare;
 
 /// A slot with fewer bytes is no problem for any shard.
 const SMALL: u64 = 1 << 20;
@@ -23,7 +23,7 @@ pub fn estimate(link: &mut Link, server: &Server, shards: usize, findings: &mut 
     // The bytes of each slot, and its largest key.
     let mut slots: BTreeMap<Slot, (u64, (u64, Vec<u8>))> = BTreeMap::new();
     let mut measured = 0;
-    let keys = compare::walk(link, |link, _, keys| {
+    let keys = scan_compare::walk(link, |link, _, keys| {
         let commands: Vec<_> = keys.iter().map(|key| vec![&b"MEMORY"[..], b"USAGE", key]).collect();
         for (key, size) in keys.iter().zip(link.pipeline(&commands)?) {
             let size = size.as_int().map_or(1, i64::unsigned_abs);

@@ -2,6 +2,7 @@
 
 pub(crate) mod accounts;
 mod commit;
+mod compare;
 mod dataset;
 pub mod denials;
 pub mod durability;

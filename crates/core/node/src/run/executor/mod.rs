@@ -125,6 +125,8 @@ pub enum OwnTask {
     SharedConfig,
     /// A step of a group's member.
     Group,
+    /// The records of a comparison.
+    Compare,
 }
 
 fn own_attempt(task: OwnTask, me: usize) -> Attempt {

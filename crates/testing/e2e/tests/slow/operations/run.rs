@@ -94,6 +94,7 @@ impl Run {
         data::writes_are_kept(nodes, &records)?;
         index::equals_a_scan(nodes)?;
         fixed.compare(&Snapshot::of_fixed_data(nodes)?, Check::Writes, "the data that no client changes")?;
+        eventually(|| data::comparisons_agree(nodes))?;
         eventually(|| status::tools_report_health(nodes))
     }
 
@@ -103,6 +104,7 @@ impl Run {
         data::writes_are_kept(&scene.nodes, &scene.workload.records())?;
         eventually(|| data::sessions_have_expired(&scene.nodes))?;
         eventually(|| data::copies_are_equal(&scene.nodes))?;
+        eventually(|| data::comparisons_agree(&scene.nodes))?;
         if scene.nodes.setup.has(Feature::Archive) {
             scene.observe(scene.restore_points.iter().try_for_each(|point| point.is_restorable(&scene.nodes)));
             scene.observe(archive::has_latest_data(&scene.nodes));

@@ -1,6 +1,7 @@
 //! Replication between Rubellite, Redis and Valkey.
 
 mod clocks;
+mod compare;
 mod dual_channel;
 mod failover;
 mod field_expiry;

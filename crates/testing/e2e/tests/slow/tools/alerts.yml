@@ -17,6 +17,14 @@ tests:
     promql_expr_test:
       - { expr: &firing 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: [] }
 
+  - name: one of two replicas has other data
+    interval: 1m
+    input_series:
+      - { series: 'redis_compare_last_status{job="rubellite", group="g", instance="b"}', values: 1+0x10 }
+      - { series: 'redis_compare_last_status{job="rubellite", group="g", instance="c"}', values: 0+0x10 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 10m, exp_samples: [{ labels: '{alertname="RubelliteDataDiffer"}', value: 1 }] }
+
   - name: a member is out of sync, and a setting is weakened
     interval: 1m
     input_series:

@@ -31,6 +31,7 @@ const EXAMPLES: &[&[(&str, &str)]] = &[
     serving::EXAMPLES,
     fence::EXAMPLES,
     replication::EXAMPLES,
+    copies::EXAMPLES,
     cluster::EXAMPLES,
     balance::EXAMPLES,
     sentinel::EXAMPLES,

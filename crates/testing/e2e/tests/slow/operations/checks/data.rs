@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use e2e::Reply;
 use e2e::load::Record;
+use e2e::{Program, Reply};
 
 use crate::operations::deployment::{Deployment, Kind, Node};
 use crate::operations::features::{Feature, Setup};
@@ -110,4 +110,17 @@ pub fn copies_are_equal(deployment: &Deployment) -> Checked {
     deployment
         .all(Kind::Remote)
         .try_for_each(|remote| all.compare(&Snapshot::of([remote], "*")?, Check::Copies, "the other site"))
+}
+
+/// No comparison has found a difference, and one more finds every replica equal. It also holds under load.
+pub fn comparisons_agree(deployment: &Deployment) -> Checked {
+    for node in deployment.data_nodes() {
+        ensure!(Copies, !node.has_logged("the data differ"), "a comparison has found other data on {node}");
+    }
+    let Some(replica) = deployment.replicas().pop() else { return Ok(()) };
+    let mut command = Program::ours().by_own_name();
+    command.arg("compare");
+    let output = deployment.tool(command, &deployment[replica].address());
+    ensure!(Copies, output.status.success(), "rubellite compare: {}{}", output.stdout, output.stderr);
+    Ok(())
 }

@@ -12,7 +12,7 @@ const ADDRESSES: &[(Scope, &str)] =
 /// What makes a run short, and independent of the machine. Runs with the default settings omit it.
 const TUNING: &[(Scope, &str)] = &[
     (Scope::Servers, "threads 2; repl-diskless-sync-delay 0; repl-backlog-size 1mb; cluster-node-timeout $TIMEOUT"),
-    (Scope::Servers, "busy-reply-threshold 30000"),
+    (Scope::Servers, "busy-reply-threshold 30000; compare-interval 3"),
     (Scope::NonMembers, "durability-timeout 2500"),
     (
         Scope::Sentinels,

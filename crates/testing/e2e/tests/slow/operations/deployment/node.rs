@@ -251,6 +251,11 @@ impl Node {
         warnings.filter(|warning| seen.insert(*warning)).take(4).collect::<Vec<_>>().join(" | ")
     }
 
+    /// Whether any of its processes has logged this text.
+    pub fn has_logged(&self, text: &str) -> bool {
+        self.earlier_logs.contains(text) || self.process.log().contains(text)
+    }
+
     pub fn cluster_id(&self) -> Checked<String> {
         Ok(self.query("CLUSTER MYID")?.text())
     }

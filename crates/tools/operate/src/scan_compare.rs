@@ -1,4 +1,5 @@
-//! Whether two servers hold the same data, while clients write.
+//! Whether two servers hold the same data, read key by key while clients write. It needs no shared offset, so it also works for a move
+//! from Redis or Valkey.
 //!
 //! ```text
 //!   SCAN of the old one, or RANDOMKEY where there are many ─► keys ─► DUMP on both ─┬─ alike: done
