@@ -117,7 +117,7 @@ fn each_difference_is_named_under_writes_and_the_remedy_repairs_it() {
         assert_compares(&primary, 1, &["function library \"lib\" is not on the primary", "refill"]);
     });
     let (_, report) = tool("doctor", &primary, &[]);
-    assert!(report.contains("but not with the primary") && report.contains("REPL_NONE"), "{report}");
+    assert!(report.contains("it agreed with") && report.contains("REPL_NONE"), "{report}");
     replicas[0].wait_for_log("the data differ from the primary's");
 }
 
@@ -281,5 +281,27 @@ fn the_digest_of_each_type_is_fixed() {
     let mut lines = Vec::from_iter(reply.items()[5].items().iter().map(line));
     lines.sort();
     lines.push(format!("all {}", server.info("compare_last_digest")));
-    assert_eq!(lines, ["PINNED"]);
+    assert_eq!(
+        lines,
+        [
+            "array e501cbcf5dfb0c69",
+            "bloom ef8c015c309abb31",
+            "cms 00647748d0ebffae",
+            "cuckoo 81178998028deedd",
+            "hash e0bdb164a674396c",
+            "hll fa4bbe5937950610",
+            "json 3c33f92244a33acf",
+            "list e0fbf1d872003429",
+            "series abae70a524433c4c",
+            "set a8c1fb13be4c1874",
+            "stream 7d990846c5036390",
+            "string c17bbe206b718fad",
+            "suggestions 6890158c4f4e1806",
+            "tdigest 0fe5def51ff781db",
+            "topk f379c4ea2a810748",
+            "vectors ef77c80963bd44a1",
+            "zset 79dea8cccaf0148d",
+            "all ee605b0e34cbf051"
+        ]
+    );
 }

@@ -14,7 +14,7 @@ use service::drive::{assemble, snapshot};
 use super::{ServerProgram, background};
 use crate::world::{Micros, Universe};
 
-/// Of a thousand ticks of a primary with replicas, so many start a comparison.
+/// Of a thousand ticks of a primary with a replica that answers, so many start a comparison.
 const START_PER_MILLE: u64 = 100;
 /// The time between two steps of a walk, at least and at most.
 const STEP: (Micros, Micros) = (100, 30_000);
@@ -51,8 +51,9 @@ impl ServerProgram<'_> {
     }
 
     pub(super) fn compare_at_random(&mut self, u: &mut Universe) {
-        let server = self.server;
-        let may_start = u.compares && self.is_primary() && server.replication.replica_count() > 0;
+        let (server, now) = (self.server, self.server.engine.now().0);
+        let has_replica = || server.replication.with(|state| state.online().any(|replica| replica.lag(now) <= 1));
+        let may_start = u.compares && self.is_primary() && has_replica();
         if !may_start || !u.random.chance(START_PER_MILLE) {
             return;
         }
