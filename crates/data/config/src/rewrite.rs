@@ -21,7 +21,7 @@
 //! New lines come in the order of the table, where the peers' order is that of a hash table.
 
 use crate::directive::Directive;
-use crate::directives::group::{COMPARE_INTERVAL, GROUP_DEFAULTS, MIN_COPIES};
+use crate::directives::group::{COMPARE_INTERVAL, MIN_COPIES};
 use crate::directives::{self, Config};
 use crate::kind::RewriteLine;
 use crate::line::{self, Place};
@@ -65,12 +65,13 @@ pub fn rewrite(old: &[u8], config: &Config, generated: &[Generated], mode: Mode,
             Stands::Nowhere if directive.name == MIN_COPIES && config.has_default_min_copies() => {
                 page.put(option, Vec::new(), every);
             }
+            Stands::Nowhere if directive.name == COMPARE_INTERVAL => {
+                let line = RewriteLine::new(name, &directive.show(config), !config.has_default_compare_interval());
+                page.put(option, vec![line], every);
+            }
             // Without its line, the server would start with the default of `group` or `cluster`.
             Stands::Nowhere if differs_from_implied_default(directive, config) => {
                 page.put(option, directive.setting.lines(name, config), true);
-            }
-            Stands::Nowhere if directive.name == COMPARE_INTERVAL && has_group_default(directive, config) => {
-                page.put(option, vec![RewriteLine::new(name, &directive.show(config), false)], every);
             }
             Stands::Nowhere => page.put(option, directive.setting.lines(name, config), every),
             Stands::AsItIs => page.keep(option),
@@ -85,12 +86,6 @@ pub fn rewrite(old: &[u8], config: &Config, generated: &[Generated], mode: Mode,
         if names_included(option, sources) { page.put_behind(option, lines) } else { page.put(option, lines, every) }
     }
     sources.secrets.mark(&text, &page.text())
-}
-
-fn has_group_default(directive: &Directive, config: &Config) -> bool {
-    let is_default =
-        |(name, value): &(&str, &str)| *name == directive.name && directive.show(config) == value.as_bytes();
-    config.has_group_guarantees() && GROUP_DEFAULTS.iter().any(is_default)
 }
 
 fn differs_from_implied_default(directive: &Directive, config: &Config) -> bool {

@@ -17,6 +17,7 @@ mod sums;
 mod walk;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use engine::background::{Background, Sleeper};
 use engine::ticket::Wake;
@@ -28,10 +29,13 @@ use platform::Platform;
 pub use self::record::{End, Hex, Start};
 pub use self::sums::{BUCKETS, KeyDigest, Library, Listing, Sums};
 pub use self::walk::Walk;
-use crate::save::{Owner, Pace};
 
 /// The longest wait for the first comparison of a primary, and for the next after one that was abandoned.
 const FIRST_MS: u64 = 3_600_000;
+/// After working this long, the thread rests twice as long. That is gentler than a snapshot, because all copies walk at once, and a
+/// commit waits for the slowest.
+const WORK: Duration = Duration::from_micros(500);
+const LONGEST_REST: Duration = Duration::from_millis(10);
 
 /// How a replica's data compared with its primary's.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -213,17 +217,23 @@ impl Comparisons {
     }
 
     /// The loop of the comparison thread. It returns when the server exits.
-    pub fn run(&self, owner: &dyn Owner, shards: &mut Background<'_, Shard>) {
-        while !owner.is_over() {
+    pub fn run(&self, is_over: &dyn Fn() -> bool, shards: &mut Background<'_, Shard>) {
+        while !is_over() {
             let Some(mut walk) = self.take_walk() else {
                 self.sleeper.sleep();
                 continue;
             };
-            let mut pace = Pace::new(&self.platform, owner);
+            let mut began = self.platform.micros();
             while walk.step(shards) {
-                if pace.rest(&self.platform, owner) && owner.is_over() {
+                let worked = Duration::from_micros(self.platform.micros().saturating_sub(began));
+                if worked < WORK {
+                    continue;
+                }
+                if is_over() {
                     return;
                 }
+                self.platform.host.sleep((worked * 2).min(LONGEST_REST));
+                began = self.platform.micros();
             }
             self.walked(&walk);
         }

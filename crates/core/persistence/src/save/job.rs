@@ -214,7 +214,7 @@ impl Persistence {
         // Like a forked child, a save does not see later changes of `rdb-key-save-delay`.
         let config = owner.config();
         let delay = config.snapshot.rdb_key_save_delay;
-        let mut pace = Pace::new(&self.platform, owner);
+        let mut pace = Pace { began: self.platform.clock.nanos(), activity: owner.activity() };
         // Replicas see at once that a snapshot is coming.
         export.step(shards, sink)?;
         sink.flush()?;
@@ -275,19 +275,15 @@ impl Persistence {
 
 /// While clients are served, the thread works half of the time. With fewer CPUs than busy threads, a thread that never sleeps gets
 /// time slices of milliseconds, and clients wait for each of them.
-pub(crate) struct Pace {
+struct Pace {
     /// When the thread last rested, in ns.
     began: u64,
     activity: u64,
 }
 
 impl Pace {
-    pub(crate) fn new(platform: &Platform, owner: &dyn Owner) -> Self {
-        Pace { began: platform.clock.nanos(), activity: owner.activity() }
-    }
-
     /// True if it was time to rest.
-    pub(crate) fn rest(&mut self, platform: &Platform, owner: &dyn Owner) -> bool {
+    fn rest(&mut self, platform: &Platform, owner: &dyn Owner) -> bool {
         let worked = Duration::from_nanos(platform.clock.nanos().saturating_sub(self.began));
         if worked < WORK {
             return false;

@@ -30,7 +30,6 @@ use log_text::Complaint;
 
 pub use self::error::{BeginError, SaveError};
 pub use self::finish::Saved;
-pub(crate) use self::job::Pace;
 pub use self::job::{Job, Jobs, Owner};
 pub use self::rewrites::Rewrites;
 pub use self::schedule::{Due, SyncNeed, Turn};

@@ -79,6 +79,15 @@ impl Config {
         self.membership.is_some() && self.replication.durability_min_copies == 2 && !self.sources.names(MIN_COPIES)
     }
 
+    /// Whether [`COMPARE_INTERVAL`] has the value that this server gets without a line for it.
+    pub(crate) fn has_default_compare_interval(&self) -> bool {
+        let mut usual = Config::default();
+        if self.has_group_guarantees() {
+            usual.apply_defaults(&GROUP_DEFAULTS);
+        }
+        self.replication.compare_interval == usual.replication.compare_interval
+    }
+
     /// The directives that protect less than [`GROUP_DEFAULTS`].
     pub fn weaker_than_group_defaults(&self) -> Vec<&'static str> {
         let checks = [

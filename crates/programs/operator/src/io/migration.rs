@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use client::Client;
 use discovery::Fields;
-use operate::compare;
 use operate::link::Link;
+use operate::scan_compare;
 
 use crate::desired::migration::{self, LIMITS};
 use crate::problem::{Cause::StepFailed, Problem};

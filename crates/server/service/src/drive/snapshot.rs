@@ -21,7 +21,7 @@ pub fn run(server: &Server, me: usize) {
 
 /// The same for the walks of comparisons.
 pub fn run_comparisons(server: &Server, me: usize) {
-    server.persistence.comparisons.run(&ServerOwner(server), &mut background(server, me));
+    server.persistence.comparisons.run(&|| server.is_over(), &mut background(server, me));
 }
 
 /// Runs one job to its end.
