@@ -155,7 +155,8 @@ impl Registry {
 
     /// The subcommands of a container.
     pub fn subcommands(&self, container: RowId) -> impl Iterator<Item = (RowId, &'static Row)> + '_ {
-        self.iter().filter(move |(id, _)| self.parents[id.index()] == container.0)
+        let ids = self.all_subcommands(container).iter().filter(|id| self.names[id.index()].is_some());
+        ids.map(|&id| (id, self.row(id)))
     }
 
     /// The subcommands of a container, those that nobody can call as well.
