@@ -57,7 +57,7 @@ use tls::Caller;
 
 pub use balance::Placement;
 pub use handler::{Connections, Handler, LimitedHandler, Reenter, Verdict};
-pub use hang_ups::{has_hung_up, has_seen_all_hang_ups};
+pub use hang_ups::has_hung_up;
 pub use inbox::{ConnInfo, Inbox, Incoming};
 pub use pool::{DiskWork, Pool, Workload};
 pub use siblings::Sibling;

@@ -34,16 +34,11 @@ thread_local! {
     static KNOWN: Cell<Known> = const { Cell::new(Known::Never) };
 }
 
-/// Whether every connection that was closed before the running request arrived has been reported to its handler.
-pub fn has_seen_all_hang_ups() -> bool {
-    KNOWN.get() == Known::All
-}
-
 /// Whether the peer of any thread's socket has closed it before the running request arrived, and that is not reported
 /// yet. The caller keeps `is_watched` for the life of the socket, and starts it as false.
 pub fn has_hung_up(socket: RawFd, is_watched: &mut bool) -> bool {
     match KNOWN.get() {
-        _ if has_seen_all_hang_ups() => false,
+        Known::All => false,
         Known::Never => stream::has_hung_up(socket),
         _ if *is_watched => may_set_have_hang_ups() && stream::has_hung_up(socket),
         _ => {

@@ -7,11 +7,12 @@ mod pool;
 use std::collections::HashMap;
 use std::io::{self, IoSlice, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 use std::sync::mpsc::{Receiver, Sender, SyncSender, channel};
 use std::time::Duration;
 
-use runtime::reactor::{Inbox, Incoming, READ_SIZE, Stream, has_seen_all_hang_ups};
+use runtime::reactor::{Inbox, Incoming, READ_SIZE, Stream, has_hung_up};
 use runtime::{ConnInfo, Connections, Handler, LimitedHandler, Reactor, Reenter, Verdict};
 
 #[derive(Default)]
@@ -232,6 +233,13 @@ impl Bench {
         assert_eq!(self.lines.clients.len(), 1);
         self.lines.clients.values_mut().next().unwrap()
     }
+}
+
+/// A thread that has seen all hang-ups does not check a socket, so it misses one that was never in its poll.
+fn has_seen_all_hang_ups() -> bool {
+    let (socket, peer) = pair();
+    peer.shutdown(std::net::Shutdown::Both).unwrap();
+    !has_hung_up(socket.as_raw_fd(), &mut false)
 }
 
 fn pair() -> (UnixStream, UnixStream) {
