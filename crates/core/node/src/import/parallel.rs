@@ -116,6 +116,11 @@ impl<'a> Plan<'a> {
         Plan { server, source, db, commands: Vec::new(), joined: Vec::new(), has_links: false }
     }
 
+    /// Makes room for this many more commands.
+    pub fn reserve(&mut self, commands: usize) {
+        self.commands.reserve(commands);
+    }
+
     /// Adds an operation of a stream and returns true, if it has only `SELECT` and data commands that touch nothing but the keys they name.
     #[inline]
     pub fn add(&mut self, mut operation: impl Iterator<Item = Args<'a>>) -> bool {

@@ -28,8 +28,9 @@ impl Applier<'_> {
         if batch.operations().len() < self.grain || !self.may_divide() {
             return Ok(None);
         }
-        let (mut plan, mut ends) = (Plan::new(self.server, Source::Primary, self.client.db), Vec::new());
-        let mut size = 0;
+        let mut plan = Plan::new(self.server, Source::Primary, self.client.db);
+        plan.reserve(batch.operations().len());
+        let (mut size, mut ends) = (0, Vec::with_capacity(batch.operations().len()));
         for operation in batch.operations() {
             if !plan.add(operation.commands()) {
                 break;
