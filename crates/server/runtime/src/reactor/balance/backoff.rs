@@ -24,6 +24,11 @@ impl Backoff {
     }
 
     pub(super) fn note_failure(&mut self, now: Duration, throughput: Option<f32>) {
+        // No split was tried since the last failure. One lack of CPUs merges many threads, a pair in each window.
+        if !self.allows_split(now) {
+            self.failed_at = throughput.or(self.failed_at);
+            return;
+        }
         let is_repeated = now < self.until + LONGEST;
         self.delay = if is_repeated { (self.delay * FACTOR).clamp(FIRST, LONGEST) } else { FIRST };
         (self.until, self.failed_at) = (now + self.delay, throughput);

@@ -186,6 +186,25 @@ fn without_a_free_cpu_a_split_is_rare_and_brief() {
 }
 
 #[test]
+fn a_brief_lack_of_cpus_delays_the_next_split_only_briefly() {
+    // The milliseconds until all threads are in use again.
+    let recovery = |(loops, has_stalls): (usize, bool)| {
+        let (mut balance, demand, cpus) = (Balance::new(loops, loops + 1), vec![1.0; loops], loops as f32);
+        assert_eq!(run(&mut balance, 0..2000, &demand, cpus).pop(), Some(loops));
+        for now in (2000..2200).step_by(20) {
+            // A preempted thread looks stalled.
+            check(&mut balance, now, serving(1).filter(|_| has_stalls), 10);
+            check(&mut balance, now, None, 10);
+            run(&mut balance, now..now + 1, &demand, cpus * 0.3);
+        }
+        assert!(balance.in_use().len() < loops);
+        run(&mut balance, 2200..20_000, &demand, cpus).iter().position(|count| *count == loops).unwrap() * 20
+    };
+    let millis = [(2, false), (2, true), (8, false), (16, false), (16, true)].map(recovery);
+    assert!(millis.iter().all(|millis| *millis < 500), "{millis:?}");
+}
+
+#[test]
 fn a_thread_that_mostly_takes_cpu_from_the_clients_is_given_up() {
     // The first window has the start of the load, so the second thread seems to add much.
     let mut first = Some(500.0);
