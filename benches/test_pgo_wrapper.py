@@ -80,6 +80,24 @@ class Wrapper(unittest.TestCase):
         self.assertEqual([self.build("dev"), self.build("sim", RUBELLITE_PGO="off")], [(0, 0, False)] * 2)
         self.assertEqual(self.build(VENDOR="vendor: a distribution"), (2, 0, False))
 
+    def test_coverage_is_built_without_the_profile(self) -> None:
+        self.profile.write_text("profile")
+        self.assertEqual(self.build(RUSTFLAGS="-C instrument-coverage"), (2, 0, False))
+
+    def test_a_call_that_only_prints_succeeds(self) -> None:
+        command = ["cargo", "rustc", "--offline", "--quiet", "--release", "-p", "low", "--", "--print", "cfg"]
+        result = subprocess.run(command, cwd=self.root, env=self.environment, capture_output=True, text=True, check=False)
+        self.assertEqual(result.returncode, 0, result.stderr)
+
+    def test_a_checkout_that_converts_line_ends_builds(self) -> None:
+        shutil.copy(ROOT / ".gitattributes", self.root)
+        git = ["git", "-c", "core.autocrlf=true", "-c", "core.safecrlf=false"]
+        for arguments in ["init", "--quiet"], ["add", "utils"]:
+            subprocess.run(git + arguments, cwd=self.root, env=self.environment, check=True)
+        (self.root / "utils/pgo/rustc").unlink()
+        subprocess.run([*git, "checkout-index", "--all"], cwd=self.root, env=self.environment, check=True)
+        self.assertEqual(self.build("dev"), (2, 0, False))
+
     def test_the_training_and_all_builds_that_use_it_have_the_same_symbols(self) -> None:
         def identities(profile: str, **variables: str) -> list[str]:
             self.build(profile, **variables)
