@@ -47,6 +47,12 @@ def is_noisy(page: str, region: str, row: str, measure: str) -> bool:
     return cells(page, region, row, measure)[1] == "noisy"
 
 
+def is_undecided(page: str, region: str, row: str, measure: str) -> bool:
+    """Whether their ratio is neither a loss nor above 1 by more than its noise."""
+    found = re.fullmatch(r"([\d.]+) ±(\d+)%", cells(page, region, row, measure)[1])
+    return found is not None and round(100 * float(found[1])) <= 100 + int(found[2])
+
+
 def is_loss(page: str, region: str, row: str, measure: str) -> bool:
     """Whether the page has their ratio in bold, which marks a loss beyond the noise."""
     return cells(page, region, row, measure)[1].startswith("**")

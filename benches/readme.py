@@ -3,8 +3,8 @@
 
   benches/readme.py
 
-The README gets one table of measured figures, one sentence on where Rubellite is slower, and the chart.
-Figures that the page marks as noisy are left out.
+The README's first screen gets one figure. Its performance section gets a table, one sentence on where Rubellite is slower, and the chart.
+Figures that the page marks as noisy are left out, and a difference within the noise is marked.
 """
 
 from __future__ import annotations
@@ -14,15 +14,17 @@ import re
 import sys
 import textwrap
 
-from page import PAGE, figures, is_loss, is_noisy, regions, replace_region
+from page import PAGE, figures, is_loss, is_noisy, is_undecided, regions, replace_region
 from server import ROOT
 from table import RATE, rounded
 
 README = ROOT / "README.md"
 LINK = PAGE.relative_to(ROOT)
-# Each row of the README's table, with the region, row and measure that it has on the page.
+# The region, row and measure that the first screen's figure has on the page.
+HEADLINE = ("apps-per-core", "cache", RATE.name)
+# Each row of the README's table, with the same.
 TABLE = {
-    "Cache with pipelining, server pinned to one core, commands per second": ("apps-per-core", "cache", RATE.name),
+    "Cache with pipelining, server pinned to one core, commands per second": HEADLINE,
     "Cache without pipelining, commands per second": ("apps-unpipelined", "cache", RATE.name),
     "Memory for that cache of a million keys, MB": ("apps", "cache", "Memory, MB"),
     "Server CPU per BullMQ job, µs": ("libraries", "BullMQ", "Server CPU per job, µs"),
@@ -39,21 +41,38 @@ SLOWER = {
 }
 
 
-def introduction(conditions: str) -> str:
-    found = re.search(r"^- (Rubellite \S+) .*?, against ([^;\n]+).*\n- (\d+ cores \(.*\))", conditions, re.M)
+def setup(page: str) -> tuple[str, str, str]:
+    """Our server, the peer and the cores."""
+    found = re.search(r"^- (Rubellite \S+) .*?, against ([^;\n]+).*\n- (\d+ cores \(.*\))", regions(page)["conditions"], re.M)
     ours, peer, cores = (found or sys.exit("the page's conditions do not name the servers and the cores")).groups()
-    better = "the better of " if " and " in peer else ""
+    return ours, f"the better of {peer}" if " and " in peer else peer, cores
+
+
+def headline(page: str) -> str:
+    link = "[Performance](#performance) has the conditions, and shows where Rubellite is slower."
+    if is_noisy(page, *HEADLINE):
+        return link
+    ours, peer = map(rounded, figures(page, *HEADLINE))
+    return f"As a cache with pipelining, on one core, it serves {ours} commands per second, against {peer} for {setup(page)[1]}.\n{link}"
+
+
+def introduction(page: str) -> str:
+    ours, peer, cores = setup(page)
     return (
-        f"{ours} on {cores}, shared with the load generator. The peer is {better}{peer},\n"
-        f"which by default use{'' if better else 's'} one thread. "
+        f"{ours} on {cores}, shared with the load generator. The peer is {peer},\n"
+        f"which by default use{'' if ' and ' in peer else 's'} one thread. "
         f"[Performance]({LINK}) has the method, the noise and all other results."
     )
 
 
 def table(page: str) -> str:
-    steady = {label: figures(page, *cell) for label, cell in TABLE.items() if not is_noisy(page, *cell)}
-    rows = (f"| {label} | {rounded(ours)} | {rounded(peer)} |" for label, (ours, peer) in steady.items())
-    return "\n".join(["| Measure | Rubellite | Peer |", "|---|--:|--:|", *rows])
+    lines = ["| Measure | Rubellite | Peer |", "|---|--:|--:|"]
+    for label, cell in TABLE.items():
+        if not is_noisy(page, *cell):
+            ours, peer = map(rounded, figures(page, *cell))
+            note = " (the difference is within the noise)" if is_undecided(page, *cell) else ""
+            lines.append(f"| {label}{note} | {ours} | {peer} |")
+    return "\n".join(lines)
 
 
 def slower(page: str) -> str:
@@ -70,11 +89,11 @@ def slower(page: str) -> str:
 
 def section(page: str) -> str:
     chart = f"![Ratios of CPU time, throughput and memory for the main and the slowest workloads]({LINK.with_suffix('.svg')})"
-    return "\n\n".join(filter(None, [introduction(regions(page)["conditions"]), table(page), slower(page), chart]))
+    return "\n\n".join(filter(None, [introduction(page), table(page), slower(page), chart]))
 
 
 def updated(readme: str, page: str) -> str:
-    return replace_region(readme, "performance", section(page))
+    return replace_region(replace_region(readme, "performance", section(page)), "headline", headline(page))
 
 
 if __name__ == "__main__":

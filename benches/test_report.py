@@ -72,6 +72,23 @@ class Readme(unittest.TestCase):
         with mock.patch("readme.SLOWER", {"for SET": ("apps", "SET", "directly")}):
             self.assertEqual(readme.slower(page), "")
 
+    def test_a_difference_within_the_noise_is_marked(self) -> None:
+        rates: dict[str, float] = {"ahead": 1050, "just ahead": 1030, "just behind": 970, "behind": 950}
+        with mock.patch("readme.TABLE", {row: ("apps", row, RATE.name) for row in rates}):
+            rows = readme.table(page_with(apps=[table("Workload", rates)])).splitlines()[2:]
+        self.assertEqual(["within the noise" in row for row in rows], [False, True, True, False])
+
+    def test_the_first_screen_has_the_figure_of_the_page_unless_that_is_noisy(self) -> None:
+        def first_screen(measured: Table) -> str:
+            return regions(readme.updated(readme.README.read_text(), page_with(**{"apps-per-core": [measured]})))["headline"]
+
+        expected = "2,500 commands per second, against 1,000 for the better of Valkey 1 and Redis 2."
+        self.assertIn(expected, first_screen(table("Workload", {"cache": 2500})))
+        noisy = table("Workload", {})
+        with contextlib.redirect_stdout(io.StringIO()):
+            noisy.add("cache", [[[500, 1]], [[1000, 2]], [[2000, 2]]])
+        self.assertNotRegex(first_screen(noisy), r"\d")
+
     def test_a_missing_row_is_an_error(self) -> None:
         page = page_with(apps=[table("Workload", {"renamed": 1})])
         self.assertRaisesRegex(SystemExit, "`apps` .* no row `cache`", readme.section, page)
@@ -100,6 +117,7 @@ class Run(unittest.TestCase):
             "libraries.install": self.install,
             "readme.README": self.readme,
             "readme.TABLE": {"Relayed": ("group", "relayed GET", RATE.name)},
+            "readme.HEADLINE": ("group", "relayed GET", RATE.name),
             "readme.SLOWER": {},
             "report.PAGE": self.page,
             "report.CHART": self.directory / "chart.svg",
