@@ -128,12 +128,6 @@ impl User {
         self.all_selectors().any(|selector| selector.all_keys || selector.allows_key(key, KeyFlags::ACCESS))
     }
 
-    /// The same for a key of this database.
-    pub fn may_read_in(&self, db: u32, key: &[u8]) -> bool {
-        let mut selectors = self.all_selectors().filter(|it| it.all_databases || it.databases.contains(&db));
-        selectors.any(|selector| selector.all_keys || selector.allows_key(key, KeyFlags::ACCESS))
-    }
-
     /// Whether a selector allows this command and lets every key be read, as SORT's patterns need.
     pub fn may_read_everything(&self, asked: &Asked<'_>) -> bool {
         let mut keys = None;

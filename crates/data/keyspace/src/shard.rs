@@ -182,6 +182,9 @@ impl Shard {
         self.publish_counts();
         // The keys may be put back: they keep a copy of what a snapshot goes on with.
         self.orphan_all(&mut old, Value::clone);
+        if old.tables.walking() & 0b10 != 0 {
+            self.give_way(SnapshotId::SECOND);
+        }
         for k in 0..2 {
             if let Some(sink) = &mut self.sinks[k] {
                 walk_rest(&mut old, k as u8, sink.as_mut());

@@ -10,6 +10,8 @@ use crate::availability::excuse::{Excuse, PerExcuse};
 
 /// Fewer runs vary too much for the limits.
 pub const MIN_RUNS: usize = 20;
+/// So do fewer comparisons.
+const MIN_COMPARISONS: usize = 100;
 
 /// The sums over some runs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -80,7 +82,7 @@ impl Limits {
             () if acknowledged < self.min_writes * runs => Err(Shortfall::Writes),
             () if excused * 100 > self.max_excused_percent * acknowledged => Err(Shortfall::Excused),
             () if stopped * 100 > self.max_stopped_percent * runs => Err(Shortfall::Stopped),
-            () if compared * 2 < comparisons => Err(Shortfall::Comparisons),
+            () if comparisons >= MIN_COMPARISONS && compared * 2 < comparisons => Err(Shortfall::Comparisons),
             () => Excuse::ALL.into_iter().find(is_frequent).map_or(Ok(()), |it| Err(Shortfall::Outages(it))),
         }
     }
@@ -145,7 +147,7 @@ mod tests {
         let each = |n| [n; Excuse::ALL.len()];
         let limits =
             Limits { min_writes: 50, max_excused_percent: 10, max_stopped_percent: 5, max_outages_percent: each(10) };
-        let (comparisons, compared) = (10, 5);
+        let (comparisons, compared) = (100, 50);
         let edge = Progress {
             runs: 20,
             acknowledged: 1000,
@@ -155,7 +157,7 @@ mod tests {
             comparisons,
             compared,
         };
-        assert_eq!(limits.check(Progress { compared: 4, ..edge }), Err(Shortfall::Comparisons));
+        assert_eq!(limits.check(Progress { compared: 49, ..edge }), Err(Shortfall::Comparisons));
         assert_eq!(limits.check(Progress { outages: each(3), ..edge }), Err(Shortfall::Outages(Excuse::Founding)));
         assert_eq!(limits.check(edge), Ok(()));
         assert_eq!(limits.check(Progress { acknowledged: 999, ..edge }), Err(Shortfall::Writes));

@@ -207,8 +207,8 @@ pub struct Universe {
     pub slow_apply: u64,
     /// Whether primaries start comparisons now.
     pub compares: bool,
-    /// How many they have started.
-    pub comparisons_started: usize,
+    /// The IDs of those that they have started while their disks worked.
+    pub comparisons_started: std::collections::BTreeSet<u64>,
     /// The IDs of those that a replica has finished.
     pub comparisons_finished: std::collections::BTreeSet<u64>,
 }
@@ -228,7 +228,7 @@ impl Universe {
             events: 0,
             slow_apply: 0,
             compares: false,
-            comparisons_started: 0,
+            comparisons_started: Default::default(),
             comparisons_finished: Default::default(),
         }
     }

@@ -70,6 +70,12 @@ impl<'a> Replayer<'a> {
         let mut last = LastComparison::default();
         if self.job.options.compares {
             self.job.plan.shards[index].read_stream(self.job.store, self.info(index), &mut last)?;
+            if last.found.is_none() {
+                let name = self.job.label(index);
+                self.say(format_args!(
+                    "Not compared with {name}: no DURABILITY COMPARE has finished since its newest base"
+                ));
+            }
         }
         self.replay(index, dump, last.found.map(|it| it.offset), |restore| {
             last.found.map_or(Ok(()), |comparison| self.compare(index, comparison, restore))?;
@@ -109,7 +115,7 @@ impl<'a> Replayer<'a> {
         if restore.digest != Some(digest) {
             return Err(Error::Local(format!(
                 "the restored data differ from those that {name} had at offset {offset}. Run 'rubellite compare' to \
-                 check its replicas, and ARCHIVE BASE to store its current data"
+                 check its replicas, then ARCHIVE BASE to store its current data, and DURABILITY COMPARE to check those"
             )));
         }
         self.say(format_args!("The restored data equal those that {name} had at offset {offset}: digest {digest}"));

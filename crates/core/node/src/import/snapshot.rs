@@ -110,7 +110,7 @@ impl Staged {
 pub fn flush(executor: &mut Executor<'_>) {
     let (server, control) = (executor.server, executor.control());
     server.persistence.aof.diverge();
-    server.persistence.comparisons.abandon();
+    server.persistence.comparisons.data_replaced();
     executor.restore_catalog(&persistence::StoredCatalog::default());
     super::restore_shadows(executor, None);
     let mut space = executor.lease.space(DbIndex(0));

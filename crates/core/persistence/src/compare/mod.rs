@@ -8,7 +8,7 @@
 //!
 //! Invariants
 //! 1. A comparison only reports. It changes no data, role or link.
-//! 2. The status changes only when this server has both digests. A comparison that is abandoned leaves it as it was.
+//! 2. A verdict needs both digests, and ends with the data that it is about. A comparison that is abandoned leaves the last one.
 //! 3. The walk uses the second snapshot bit, so saves and full syncs run beside it. It gives way to a slot export and to a flush.
 //! 4. A replica judges itself, and reports nothing to its primary.
 
@@ -19,6 +19,7 @@ mod walk;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::Config;
 use engine::background::{Background, Sleeper};
 use engine::ticket::Wake;
 use journal::{Journal, ReplId};
@@ -123,14 +124,27 @@ impl Comparisons {
         Status { processed: state.running.as_ref().map(|running| running.sums.processed()), ..state.status.clone() }
     }
 
+    /// Bytes of memory that only the running one needs. They do not count against `maxmemory`.
+    pub fn memory(&self) -> u64 {
+        self.state.lock().running.as_ref().map_or(0, |running| running.sums.kept() as u64)
+    }
+
     /// Starts one in place of any other. False while a slot export is scanning. The caller holds the global lock.
-    pub fn begin(&self, start: &Start, is_primary: bool, shards: &mut [&mut Shard], libraries: &[Library]) -> bool {
+    pub fn begin(
+        &self,
+        start: &Start,
+        is_primary: bool,
+        shards: &mut [&mut Shard],
+        libraries: &[Library],
+        config: &Config,
+    ) -> bool {
         let databases = shards.first().map_or(0, |shard| shard.databases());
         let sums = Arc::new(Sums::new(databases, libraries, start.buckets.clone()));
         let history = (!is_primary).then(|| self.journal.history().id);
         let mut state = self.state.lock();
         self.restart(&mut state);
-        let Some(walk) = Walk::begin(sums.clone(), shards) else {
+        let memory_limit = usize::try_from(config.snapshot.snapshot_memory_limit).unwrap_or(usize::MAX);
+        let Some(walk) = Walk::begin(sums.clone(), shards, memory_limit) else {
             state.status.failed = Some((start.id, Failure::Abandoned));
             return false;
         };
@@ -145,6 +159,7 @@ impl Comparisons {
         let mut state = self.state.lock();
         self.fail(&mut state);
         state.status.failed = Some((id, Failure::LocalWrites));
+        state.status.verdict.take_if(|verdict| *verdict == Verdict::Equal);
     }
 
     /// The primary's result has reached this replica.
@@ -181,9 +196,10 @@ impl Comparisons {
         Some(End { id, digest: Some(digest) })
     }
 
-    /// The data are about to be replaced. A primary still concludes the comparison.
-    pub fn abandon(&self) {
+    /// The data are about to be replaced, so the verdict on them ends. A primary still concludes the comparison.
+    pub fn data_replaced(&self) {
         let mut state = self.state.lock();
+        state.status.verdict = None;
         state.running.iter().for_each(|running| running.sums.abandon());
         self.judge(&mut state);
     }

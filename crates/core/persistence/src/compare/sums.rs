@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 
 use keyspace::shadow::Layer;
 use keyspace::{Db, DbIndex, HandOver, Shard};
@@ -63,6 +63,8 @@ pub struct Sums {
     listing: Mutex<Listing>,
     /// Clones that share the memory of their values.
     deferred: Mutex<Vec<(Head, Value)>>,
+    /// Bytes of those clones, and of large values that have left the keyspace before they were hashed.
+    kept: AtomicUsize,
     /// How many databases clients have. The others hold metadata and indexes.
     databases: usize,
     /// Keys, and elements of large collections.
@@ -73,8 +75,8 @@ pub struct Sums {
 impl Sums {
     pub(super) fn new(databases: usize, libraries: &[Library], listed: BTreeSet<u16>) -> Self {
         let sums = (0..BUCKETS).map(|_| AtomicU64::new(0)).collect();
-        let (listing, deferred, processed, is_abandoned) = Default::default();
-        let sums = Sums { sums, listed, listing, deferred, databases, processed, is_abandoned };
+        let (listing, deferred, kept, processed, is_abandoned) = Default::default();
+        let sums = Sums { sums, listed, listing, deferred, kept, databases, processed, is_abandoned };
         libraries.iter().for_each(|(name, code)| sums.add(None, name, Fingerprint::default().bytes(code)));
         sums
     }
@@ -105,6 +107,10 @@ impl Sums {
 
     pub(super) fn processed(&self) -> u64 {
         self.processed.load(Relaxed)
+    }
+
+    pub(super) fn kept(&self) -> usize {
+        self.kept.load(Relaxed)
     }
 
     pub(super) fn note_processed(&self, count: u64) {
@@ -142,7 +148,9 @@ impl Sums {
 
     /// Leaves a value to [`Sums::add_deferred`].
     pub(super) fn defer(&self, head: Head, value: &Value) {
-        self.deferred.lock().push((head, value.clone()));
+        let clone = value.clone();
+        self.kept.fetch_add(clone.memory(), Relaxed);
+        self.deferred.lock().push((head, clone));
     }
 
     /// Hashes one such value. False if there is none.
@@ -151,6 +159,7 @@ impl Sums {
         if !self.is_abandoned() {
             self.add_value(&head, Fingerprint::of(&value));
         }
+        self.kept.fetch_sub(value.memory(), Relaxed);
         true
     }
 
@@ -173,15 +182,22 @@ impl Sums {
 }
 
 /// Hashes what a shard hands over.
-pub(super) struct Sink(pub Arc<Sums>);
+pub(super) struct Sink {
+    pub sums: Arc<Sums>,
+    /// `snapshot-memory-limit`. No value is deferred beyond it, so a writer then hashes what it changes.
+    pub memory_limit: usize,
+}
 
 impl HandOver for Sink {
     fn hand_over(&mut self, db: DbIndex, entry: &Entry<Value>, _access: u32) {
+        let room = self.memory_limit.saturating_sub(self.sums.kept());
         match entry.payload() {
-            Payload::Value(value @ Value::Extension(_)) if value.memory() > SLOW_BYTES && self.0.covers(db) => {
-                self.0.defer(Head { db, name: entry.key().into(), expire: entry.expire() }, value);
+            Payload::Value(value @ Value::Extension(_))
+                if (SLOW_BYTES..room).contains(&value.memory()) && self.sums.covers(db) =>
+            {
+                self.sums.defer(Head { db, name: entry.key().into(), expire: entry.expire() }, value);
             }
-            _ => self.0.add_entry(db, entry),
+            _ => self.sums.add_entry(db, entry),
         }
     }
 
@@ -189,11 +205,19 @@ impl HandOver for Sink {
         unreachable!("a comparison gives way to a flush");
     }
 
+    fn keeps(&mut self, bytes: usize) {
+        self.sums.kept.fetch_add(bytes, Relaxed);
+    }
+
+    fn lets_go(&mut self, bytes: usize) {
+        self.sums.kept.fetch_sub(bytes, Relaxed);
+    }
+
     fn give_way(&mut self) {
-        self.0.abandon();
+        self.sums.abandon();
     }
 
     fn is_closed(&self) -> bool {
-        self.0.is_abandoned()
+        self.sums.is_abandoned()
     }
 }

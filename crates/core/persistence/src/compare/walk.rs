@@ -23,11 +23,13 @@ pub struct Walk {
 
 impl Walk {
     /// Fixes the data that will be hashed. `None` while a slot export is scanning. `O(tables)`.
-    pub(super) fn begin(sums: Arc<Sums>, shards: &mut [&mut Shard]) -> Option<Walk> {
+    pub(super) fn begin(sums: Arc<Sums>, shards: &mut [&mut Shard], memory_limit: usize) -> Option<Walk> {
         if !shards.iter_mut().all(|shard| shard.free_snapshot_id(SnapshotId::SECOND)) {
             return None;
         }
-        shards.iter_mut().for_each(|shard| shard.begin_snapshot(SnapshotId::SECOND, Box::new(Sink(sums.clone()))));
+        shards.iter_mut().for_each(|shard| {
+            shard.begin_snapshot(SnapshotId::SECOND, Box::new(Sink { sums: sums.clone(), memory_limit }))
+        });
         Some(Walk { sums, shards: 0..shards.len() as u16, cursor: WalkCursor::default(), table: None })
     }
 

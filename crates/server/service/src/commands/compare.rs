@@ -1,7 +1,13 @@
 //! DURABILITY COMPARE, DURABILITY DIGESTS.
 
+use std::collections::BTreeMap;
+
+use ::acl::Asked;
+use keyspace::DbIndex;
 use node::replication::compare;
+use node::run::admission;
 use persistence::compare::{KeyDigest, Start};
+use resp::args::OwnedArgs;
 use resp::error;
 
 use super::{Call, ControlBinding, Done, free, global};
@@ -20,12 +26,8 @@ fn digests(call: &mut Call<'_, '_>) -> Done {
         call.client.out.null();
         return Ok(());
     };
-    let (control, listing) = (call.executor.control(), last.sums.listing());
-    let (is_free, user) = (control.users.is_free(call.client.user), control.users.get(call.client.user));
-    let may_read = |key: &&KeyDigest| {
-        is_free || key.db.zip(user).is_some_and(|(db, user)| user.may_read_in(db.0.into(), &key.name))
-    };
-    let (keys, out) = (Vec::from_iter(listing.keys.iter().filter(may_read)), &mut call.client.out);
+    let listing = last.sums.listing();
+    let (keys, out) = (visible_keys(call, &listing.keys), &mut call.client.out);
     out.map(5);
     out.bulk(b"id");
     out.bulk(last.id.to_string().as_bytes());
@@ -45,4 +47,26 @@ fn digests(call: &mut Call<'_, '_>) -> Done {
         out.integer(count as i64);
     }
     Ok(())
+}
+
+/// The keys that the user's rules let both this command and `SCAN` read.
+fn visible_keys<'k>(call: &mut Call<'_, '_>, keys: &'k [KeyDigest]) -> Vec<&'k KeyDigest> {
+    let (registry, control) = (&call.executor.server.registry, call.executor.control());
+    if control.users.is_free(call.client.user) {
+        return keys.iter().collect();
+    }
+    let Some(user) = control.users.get(call.client.user) else { return Vec::new() };
+    let readable = |name: &str, words: &[&str], db: DbIndex| {
+        let (id, args) = (registry.by_fullname(name.as_bytes())?, OwnedArgs::from_slices(words));
+        let asked = admission::asked(&control, call.client, id, registry.row(id), args.as_args());
+        Some(user.readable_keys(&Asked { db: db.0.into(), ..asked }))
+    };
+    let mut tests = BTreeMap::new();
+    let is_visible = |key: &&KeyDigest| {
+        let Some(db) = key.db else { return false };
+        let both =
+            || [readable("durability|digests", &["durability", "digests"], db), readable("scan", &["scan", "0"], db)];
+        tests.entry(db).or_insert_with(both).iter().all(|test| test.as_ref().is_some_and(|allows| allows(&key.name)))
+    };
+    keys.iter().filter(is_visible).collect()
 }

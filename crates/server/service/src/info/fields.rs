@@ -249,7 +249,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("compare_last_id compare_last_digest compare_last_time",
             "The last comparison with a result here: its ID, the digest of this server's data, and its end in Unix seconds. `none` and 0 before the first."),
         ("compare_last_status",
-            "`equal` or `different`, for the data of this replica and its primary in that comparison; otherwise `none`. A promoted replica stays `different` until its next result."),
+            "`equal` or `different`, for the data of this replica and its primary in that comparison; otherwise `none`, also after a full sync. A promoted replica stays `different` until its next result."),
         ("compare_failed_id compare_failed_reason",
             "The last comparison without a result here, and why: `abandoned`, or `local-writes` on a replica that has taken writes or evicted keys."),
         ("sentinel_guard",

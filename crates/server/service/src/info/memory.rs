@@ -61,7 +61,8 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("mem_counted_for_evict", figures.counted);
     page.field("mem_keyspace", figures.keyspace);
     page.field("mem_working", figures.working());
-    page.field("mem_working_snapshots", server.persistence.exports.memory() + server.persistence.transfers.memory());
+    let of_snapshots = server.persistence.exports.memory() + server.persistence.transfers.memory();
+    page.field("mem_working_snapshots", of_snapshots + server.persistence.comparisons.memory());
     page.field("mem_replication_backlog", figures.backlog);
     page.field("mem_total_replication_buffers", figures.backlog + figures.stream + figures.buffered);
     page.field("mem_replicas_repl_buffer", figures.buffered);

@@ -93,3 +93,17 @@ fn a_pause_refuses_a_comparison() {
     node.say(client, "CLIENT PAUSE 1000 WRITE");
     assert!(node.say(client, "DURABILITY COMPARE").contains("paused"));
 }
+
+#[test]
+fn values_that_wait_to_be_hashed_are_reported_and_stay_within_the_limit() {
+    let mut node = Node::start("snapshot-memory-limit 1mb");
+    let client = node.connect();
+    let write = |n: usize| format!("ARSET a{n} 0 {n}{}", "x".repeat(100_000));
+    (0..40).for_each(|n| drop(node.say(client, &write(n))));
+    let (before, walk) = (digest_now(&node), begin(&mut node));
+    (0..40).for_each(|n| drop(node.say(client, &format!("DEL a{n}"))));
+    let kept = node.server.persistence.comparisons.memory();
+    assert!((500_000..=1 << 20).contains(&kept), "{kept}");
+    assert!(node.say(client, "INFO memory").contains(&format!("mem_working_snapshots:{kept}\r\n")));
+    assert_eq!(finish(&mut node, walk, || "PING".to_owned()), Some(before));
+}

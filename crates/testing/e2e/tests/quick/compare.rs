@@ -93,7 +93,7 @@ fn each_difference_is_named_under_writes_and_the_remedy_repairs_it() {
     );
     under_writes(&primary, || {
         wait::until("the replica to have it", || replicas[0].run("PFCOUNT hll").integer() == 3);
-        assert_compares(&replicas[0], 0, &["All copies are equal: 2 replicas checked"]);
+        assert_compares(&replicas[0], 0, &["All connected replicas are equal: 2 replicas checked"]);
         for (words, line) in [
             ("SET value 2", "\"value\" differs on"),
             ("PEXPIREAT deadline 33177117420001", "\"deadline\" differs on"),
@@ -105,10 +105,14 @@ fn each_difference_is_named_under_writes_and_the_remedy_repairs_it() {
         ] {
             change_only(&primary, words);
             let output = assert_compares(&primary, 1, &[&format!("db 0, key {line}"), "2 different"]);
-            assert_eq!(output.matches("db 0, key").count(), 1, "{output}");
+            assert_eq!(
+                ["db 0, key", line.rsplit('"').next().unwrap()].map(|it| output.matches(it).count()),
+                [1, 1],
+                "{output}"
+            );
             assert_eq!(replicas[1].info("compare_last_status"), "different");
             repair(&output);
-            assert_compares(&primary, 0, &["All copies are equal"]);
+            assert_compares(&primary, 0, &[]);
         }
         run_all(
             &primary,
@@ -138,13 +142,14 @@ fn a_replica_that_stands_alone_is_refilled() {
     replica.boot();
     replica.wait_for_sync();
     assert_compares(&primary, 1, &["key \"key\" differs on", &format!("Only {} differs", replica.address())]);
+    assert_compares(&primary, 1, &["if it was the primary before a failover"]);
     assert!(tool("doctor", &primary, &[]).1.contains("It stands alone"));
 
     replica.shut_down("NOSAVE");
     fs::remove_file(replica.file("dump.rdb")).unwrap();
     replica.boot();
     replica.wait_for_sync();
-    assert_compares(&primary, 0, &["All copies are equal"]);
+    assert_compares(&primary, 0, &[]);
 }
 
 #[test]
@@ -154,9 +159,33 @@ fn a_copy_that_takes_no_part_is_not_called_equal() {
     assert_compares(&primary, 1, &["not checked: it has no replica"]);
     let replica = Builder::ours().config("replica-read-only no").online_replica_of(&primary);
     assert!(replica.run("DURABILITY COMPARE").is_error() && primary.run("DURABILITY COMPARE 4096").is_error());
+    assert_compares(&primary, 0, &[]);
+    let (code, output) = tool("compare", &primary, &["--replicas", "2"]);
+    assert!(code == 1 && output.contains("1 replica could not be found"), "{output}");
+    let equal = replica.info("compare_last_id");
     replica.run("SET local 1");
     assert_compares(&primary, 1, &["not checked", "it has taken writes"]);
-    assert_eq!(["status", "id"].map(|it| replica.info(&format!("compare_last_{it}"))), ["none", "none"]);
+    assert_eq!(["status", "id"].map(|it| replica.info(&format!("compare_last_{it}"))), ["none", &equal]);
+}
+
+#[test]
+fn a_verdict_ends_with_a_full_sync_and_a_promoted_copy_is_never_to_be_refilled() {
+    e2e::rubellite_only!("comparisons");
+    let [primary, other] = [(); 2].map(|()| Builder::ours().server());
+    let [equal, promoted] = [(); 2].map(|()| Builder::ours().online_replica_of(&primary));
+    compare(&primary, &[&equal], "");
+    other.run("SET unrelated 1");
+    equal.follow(other.port());
+    wait::until("the full sync", || equal.run("EXISTS unrelated") == other.run("EXISTS unrelated"));
+    assert_eq!(equal.info("compare_last_status"), "none");
+
+    change_only(&primary, "SET key 1");
+    compare(&primary, &[&promoted], "");
+    promoted.run("REPLICAOF NO ONE");
+    let (_, report) = tool("doctor", &promoted, &[]);
+    assert!(report.contains("it was promoted with data") && !report.contains("refill"), "{report}");
+    promoted.follow(other.port());
+    promoted.wait_for_info("compare_last_status", "none");
 }
 
 #[test]
@@ -188,6 +217,12 @@ fn a_user_learns_only_the_names_that_it_may_read() {
     let (code, output) = tool("compare", &primary, &["--user", "ann", "-a", "secret"]);
     assert!(code == 1 && output.contains("\"open:1\"") && output.contains("may not read"), "{output}");
     assert!(["hidden:1", "written:1", "open:2"].iter().all(|name| !output.contains(name)), "{output}");
+    assert!(!output.contains("--askpass") && output.contains("REDISCLI_AUTH"), "{output}");
+    for rules in ["~* +@all -@read", "+@all (~* +ping)", "+@all (~* +scan)"] {
+        run_all(&primary, &[&format!("ACL SETUSER bob reset on >secret {rules}")]);
+        let replies = primary.connect().run_all(&["AUTH bob secret", "DURABILITY DIGESTS"]).unwrap();
+        assert_eq!((replies[1].items()[5].items().len(), replies[1].items()[9].integer()), (0, 3), "{rules}");
+    }
     assert_compares(&primary, 1, &["\"hidden:1\"", "db 1, key \"open:2\""]);
 }
 
@@ -199,6 +234,11 @@ fn an_archive_is_verified_against_the_last_comparison() {
     let verify = || {
         flush(&primary);
         let output = archive.run(&["archive", "verify", &archive.url]);
+        assert_ne!(
+            output.stdout.contains("Not compared"),
+            format!("{output:?}").contains("restored data"),
+            "{output:?}"
+        );
         (output.status.success(), output.stdout.contains("restored data equal"), output.stderr.contains("data differ"))
     };
     run_all(&primary, &["SET a 1 EX 1000", "ARCHIVE BASE", "SELECT 2", "SADD b 1 2"]);

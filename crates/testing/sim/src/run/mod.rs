@@ -144,7 +144,8 @@ pub fn run(scenario: &Scenario, template: &Template, orders: &Orders) -> Outcome
             progress.stopped = 1;
         }
     }
-    (progress.comparisons, progress.compared) = (world.u.comparisons_started, world.u.comparisons_finished.len());
+    progress.comparisons = world.u.comparisons_started.len();
+    progress.compared = world.u.comparisons_started.intersection(&world.u.comparisons_finished).count();
     let cluster = world.cluster.as_ref();
     let (promises, replicated) =
         cluster.map_or((world.ledger.len(), world.ledger.with_replicas(1)), cluster::Watch::promises);

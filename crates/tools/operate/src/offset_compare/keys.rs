@@ -17,8 +17,8 @@ pub(super) type Key = (i64, Vec<u8>);
 /// The keys that differ.
 #[derive(Default)]
 pub(super) struct Found {
-    /// With what is wrong on each replica.
-    pub keys: BTreeMap<Key, Vec<String>>,
+    /// With what is wrong, and on which replicas.
+    pub keys: BTreeMap<Key, BTreeMap<&'static str, Vec<String>>>,
     /// Why there may be others.
     pub notes: BTreeSet<&'static str>,
 }
@@ -93,7 +93,7 @@ impl Found {
                 (None, Some(_)) if !is_partial => "is not on the primary, but on",
                 _ => continue,
             };
-            self.keys.entry(key.clone()).or_default().push(format!("{what} {address}"));
+            self.keys.entry(key.clone()).or_default().entry(what).or_default().push(address.to_string());
         }
         if is_partial || primary.differing_buckets(replica).any(|bucket| !listed.contains(&bucket)) {
             self.notes.insert("More keys differ than one comparison can name.");

@@ -14,7 +14,7 @@ mod round;
 use std::time::Duration;
 
 use arguments::login::{LOGIN, ONE_SERVER, SENTINEL, SERVER, TLS};
-use arguments::{Arguments, Grammar};
+use arguments::{Arguments, Flags, Grammar, flag};
 use client::Address;
 use inspect::access::Access;
 use inspect::picture::{Picture, Server, order};
@@ -27,6 +27,9 @@ use crate::error::{Error, Result};
 use crate::interrupt::Interrupt;
 use crate::screen::{self, Screen, say};
 
+const EXPECTED: Flags =
+    &[flag!("--replicas", "<count>", "Fail unless at least this many replicas are found, in all shards.")];
+
 pub const GRAMMAR: Grammar = Grammar {
     usage: "\
 Usage: rubellite compare [HOST:PORT] [options]
@@ -34,8 +37,10 @@ Usage: rubellite compare [HOST:PORT] [options]
 Checks that all copies hold the same data: a primary and its replicas, a group, or each shard of a cluster. The copies
 hash their data at one replication offset while clients write. It names the keys that differ, and says how to repair
 them. It changes no data. To compare a Redis or Valkey server with its successor, use `rubellite adopt`.
+
+Outside a group or a cluster, a primary knows only the replicas that are connected. Name a Sentinel, or give --replicas.
 ",
-    flags: &[SERVER, LOGIN, SENTINEL, TLS],
+    flags: &[EXPECTED, SERVER, LOGIN, SENTINEL, TLS],
     notes: "Exit code: 0 if every copy was checked and is equal, 1 if not, 2 if the server could not be reached.\n",
     operands: ONE_SERVER,
     usage_code: 2,
@@ -47,9 +52,12 @@ struct Counts {
     equal: i64,
     different: i64,
     unchecked: i64,
+    /// Primaries without a result.
+    failed: i64,
 }
 
 pub fn main(mut arguments: Arguments) -> Result<()> {
+    let expected = arguments.number("--replicas", 0..=1_000_000).map_err(Error::Usage)?;
     let access = Access::from_arguments(&mut arguments, Duration::from_secs(10)).map_err(Error::Usage)?;
     screen::name_deployment(&access)?;
     let picture = Surveyor::new(&access, Depth::STATUS).survey(&[access.server.address()]).allow_unreachable()?;
@@ -70,11 +78,29 @@ pub fn main(mut arguments: Arguments) -> Result<()> {
         counts.unchecked += 1;
         say(&format!("{address}: not checked: {why}"))?;
     }
-    let Counts { equal, different, unchecked } = counts;
-    match (equal, different + unchecked) {
-        (0, 0) => Err(Error::Check("there are no copies to compare".to_owned())),
-        (_, 0) => say(&format!("All copies are equal: {} checked.", several(equal, "replica"))),
-        _ => Err(Error::Check(format!("{different} different, {unchecked} not checked, {equal} equal"))),
+    let primaries = picture.data().filter(|server| !server.is_replica());
+    let in_sync: i64 = primaries.filter_map(|primary| Some((primary.info.int("durability_copies")? - 1).max(0))).sum();
+    let missing = in_sync.max(expected.unwrap_or(0)) - (counts.equal + counts.different + counts.unchecked);
+    if missing > 0 {
+        counts.unchecked += missing;
+        say(&format!("{} could not be found", several(missing, "replica")))?;
+    }
+    let has_list =
+        expected.is_some() || picture.servers.iter().any(|it| it.is_member() || it.is_in_cluster() || it.is_sentinel());
+    conclude(&counts, has_list)
+}
+
+/// `has_list`: a replica that is disconnected would have been noticed.
+fn conclude(&Counts { equal, different, unchecked, failed }: &Counts, has_list: bool) -> Result<()> {
+    let (all, text) = (
+        if has_list { "copies" } else { "connected replicas" },
+        format!("{different} different, {unchecked} not checked, {equal} equal"),
+    );
+    match (equal, different + unchecked, failed) {
+        (0, 0, _) => Err(Error::Check("there are no copies to compare".to_owned())),
+        (_, 0, 0) => say(&format!("All {all} are equal: {} checked.", several(equal, "replica"))),
+        (_, _, 0) => Err(Error::Check(format!("replicas: {text}"))),
+        _ => Err(Error::Check(format!("replicas: {text}; {} without a comparison", several(failed, "shard")))),
     }
 }
 
@@ -107,7 +133,7 @@ fn compare(mut shard: Shard<'_>, counts: &mut Counts) -> Result<()> {
         Ok(round) => round,
         Err(error @ (Error::Interrupted | Error::Output(_))) => return Err(error),
         Err(error) => {
-            counts.unchecked += 1 + shard.replicas.len() as i64;
+            (counts.unchecked, counts.failed) = (counts.unchecked + shard.replicas.len() as i64, counts.failed + 1);
             return say(&format!("  not checked: {error}"));
         }
     };

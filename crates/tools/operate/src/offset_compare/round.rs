@@ -75,7 +75,7 @@ impl Shard<'_> {
             return Err(Error::Check(why));
         }
         if self.replicas.is_empty() {
-            return Err(Error::Check("it has no replica".to_owned()));
+            return Err(Error::Check("it has no replica that answers".to_owned()));
         }
         let mut link = Link::open(self.access, &self.primary.address)?;
         let words = ["DURABILITY", "COMPARE"].map(str::to_owned);
@@ -124,7 +124,8 @@ impl Shard<'_> {
                 (_, "local-writes") if own.is("compare_failed_id", id) => {
                     Outcome::Unchecked("it has taken writes or evicted keys since its last full sync".to_owned())
                 }
-                _ if own.is("compare_failed_id", id) => Outcome::Missed,
+                _ if own.is("compare_failed_id", id) || own.is("compare_last_id", id) => Outcome::Missed,
+                _ if own.is("master_sync_in_progress", "1") => Outcome::Unchecked("it is in a full sync".to_owned()),
                 _ if !own.is_linked() => Outcome::Unchecked("its link to the primary is down".to_owned()),
                 _ if behind > 0 => return Ok(Seen::NotYet(format!("{replica} is {behind} bytes behind"))),
                 _ => return Ok(Seen::NotYet(format!("{replica} has {}", progress(&own)))),

@@ -9,9 +9,9 @@ use crate::run::Executor;
 impl Executor<'_> {
     /// Begins to hash the data as they are now. False while a slot export is scanning. The executor holds the global lock.
     pub fn begin_comparison(&mut self, start: &Start) -> bool {
-        let (server, is_primary, libraries) = (self.server, !self.control().is_replica(), self.libraries());
+        let (server, control, libraries) = (self.server, self.control(), self.libraries());
         let mut shards: Vec<&mut Shard> = self.lease.all_shards().collect();
-        server.persistence.comparisons.begin(start, is_primary, &mut shards, &libraries)
+        server.persistence.comparisons.begin(start, !control.is_replica(), &mut shards, &libraries, &control.config)
     }
 
     /// The digest that a comparison would have, computed without releasing the global lock.

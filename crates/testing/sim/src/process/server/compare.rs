@@ -62,8 +62,9 @@ impl ServerProgram<'_> {
             let payload = start.to_string();
             self.with_global_lock(|_| primary::append_record(server, RecordKind::Compare, payload.as_bytes()));
             self.walker.late = Some((start, server.journal.end().0));
-        } else if let Some(Ok(_)) = self.with_global_lock(|executor| compare::start(executor, BTreeSet::new())) {
-            u.comparisons_started += 1;
+        } else if let Some(Ok(id)) = self.with_global_lock(|executor| compare::start(executor, BTreeSet::new())) {
+            // Replicas get only what the primary can write, so these cannot be expected to finish.
+            u.comparisons_started.extend(self.hung_call.is_none().then_some(id.0));
         }
     }
 

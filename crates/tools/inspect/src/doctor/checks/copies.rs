@@ -6,14 +6,14 @@ use crate::picture::{Picture, Server};
 use crate::text::{listed, shell_word, shown, span};
 
 /// How a replica is made to take a full sync, in every topology.
-pub const REFILL: &str = "stop it, delete its RDB file and its AOF directory, and start it";
+pub const REFILL: &str = "while it is a replica, stop it, move its RDB file and its AOF directory away, and start it";
 
 pub const CHECKS: &[Check] = &[
     Check {
         name: "data-differ",
         gravity: Danger,
         title: "A replica's data differ from its primary's",
-        why: "Reads from it return other data, and a failover to it would change the data for all clients.",
+        why: "Reads from it return other data, and a failover to it changes the data for all clients.",
         look: Look::Member(differs),
     },
     Check {
@@ -32,6 +32,12 @@ fn compare_command(server: &Server) -> String {
 
 fn differs(picture: &Picture, server: &Server) -> Option<Case> {
     server.info.is("compare_last_status", "different").then_some(())?;
+    if !server.is_replica() {
+        let advice = "Keep the files of the former primary, which have the data that clients saw before. The replicas \
+                      may still have them too.";
+        let fact = "it was promoted with data that differed from its former primary's";
+        return Some(Case::new(fact).say(advice).run(compare_command(server)));
+    }
     let same = |other: &Server, field: &str| other.info.is(field, server.info.text(field));
     let others = picture.data().filter(|it| it.address != server.address && same(it, "compare_last_id"));
     let (agreeing, rest): (Vec<_>, Vec<_>) = others.partition(|other| same(other, "compare_last_digest"));
@@ -45,7 +51,10 @@ fn differs(picture: &Picture, server: &Server) -> Option<Case> {
         _ => format!("in the last comparison it agreed with {}, but not with the primary", names(&agreeing)),
     };
     let advice = match agreeing.is_empty() && !equal.is_empty() {
-        true => format!("It stands alone, so refill it: {REFILL}."),
+        true => format!(
+            "It stands alone. If it was the primary before a failover, clients have seen its values, so inspect the \
+ keys first. Then refill it: {REFILL}."
+        ),
         false => "Inspect the keys, and write them again on the primary. A script that calls \
                   redis.set_repl(redis.REPL_NONE) is a possible cause."
             .to_owned(),
