@@ -40,9 +40,12 @@ fn every_metric_that_is_drawn_or_judged_is_served() {
     primary.connect().expect("SET k v", "OK");
     assert!(primary.run("INCR k").is_error());
     replica.wait_for_sync();
+    primary.run("DURABILITY COMPARE");
+    replica.wait_for_info("compare_last_status", "equal");
 
     let served = pages.map(|port| get(port, "/metrics")).concat();
     assert!(served.contains("\nredis_cluster_slots_owned 100\n") && served.contains("\nredis_cluster_state 0\n"));
+    assert_eq!(served.matches("\nredis_compare_last_status ").count(), 1, "a server without a verdict has no sample");
     for asked in [DASHBOARD, ALERTS].map(names) {
         assert!(asked.len() > 10, "{asked:?}");
         assert_eq!(&asked - &names(&served), BTreeSet::new());
