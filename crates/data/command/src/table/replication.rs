@@ -53,9 +53,7 @@ pub static ROWS: &[Row] = &[
         .tips(&["nondeterministic_output"])
         .args(&[integer("bucket").optional().multiple()]),
     Row::new("durability|digests", Group::Server, "9.1.0", 2)
-        .summary(
-            "Show the digests of the last comparison: of each bucket, and of each key in the buckets that it named",
-        )
+        .summary("Show the last comparison's digests: of each bucket, and of each key in the buckets it named")
         .complexity("O(N), N = keys in those buckets, at most 100,000.")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE])
         .tips(&["nondeterministic_output"]),
