@@ -109,10 +109,14 @@ type Few<'s> = SmallVec<[(u64, ItemText<'s>, f64); TOGETHER]>;
 /// that memory is waited for once and not for each.
 fn sift<'s>(members: Members<'s>, others: &[Input<'s>], mut f: impl FnMut(u64, &ItemText<'s>, f64) -> bool) {
     if others.iter().all(|input| input.members.len() <= structures::table::CACHED) {
-        return members.all(|member, score| {
-            let text = member.text();
-            f(hash(&text), &text, score)
-        });
+        // A build with a profile would call this for each member, which costs ZDIFF a tenth of its time.
+        return members.all(
+            #[inline(always)]
+            |member, score| {
+                let text = member.text();
+                f(hash(&text), &text, score)
+            },
+        );
     }
     let mut few: Few<'s> = SmallVec::new();
     let mut show = |few: &mut Few<'s>| {
