@@ -214,8 +214,8 @@ fn a_server_that_refuses_its_restart_stops_the_roll() {
 
 #[test]
 fn older_servers_and_separate_sentinels_need_a_hook() {
-    let (released, programs) = (Builder::of(&Program::released()), Programs::find().unwrap());
-    let (members, older) = (released.members(3), Program::named_by(&programs.older));
+    let (old, programs) = (Builder::of(&Program::rubellite_0_6()), Programs::find().unwrap());
+    let (members, older) = (old.members(3), Program::named_by(&programs.older));
     let watched = Builder::ours().config_file().sentinel_programs(&[older]).group(1, 1);
     for (task, server, option, text) in [
         ("restart", &members.servers[0], "--service", "lacks CONFIG CHECK"),
