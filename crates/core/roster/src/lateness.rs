@@ -29,6 +29,8 @@ pub(crate) enum Delay {
     /// Half a timeout longer than at its best. A lossy link causes many of these before it causes a drop.
     Long = 1,
     Overdue = 3,
+    /// Three timeouts. One such delay is not yet often, because every server that dies causes it.
+    Stalled = OFTEN as isize - 1,
 }
 
 #[derive(Default, Debug)]
@@ -91,7 +93,7 @@ impl Lateness {
     pub fn dropped(&mut self, now: u64, copy: CopyId) {
         self.change(copy, |it| {
             // An acknowledgement of another replica can cause the drop before a tick has seen the missed timeout.
-            it.set_delay(now, Delay::Overdue);
+            it.set_delay(now, it.delay.max(Delay::Overdue));
             let is_recent = it.dropped_at.replace(now).is_some_and(|at| now < at + FORGET_MS);
             let is_relapse = !std::mem::take(&mut it.has_restarted) && is_recent && !is_weak(Rule::Relapse);
             it.relapses = if is_relapse { it.relapses.saturating_add(1) } else { 0 };

@@ -250,6 +250,39 @@ fn a_leader_with_a_lossy_link_hands_over_before_a_drop_and_stays_out() -> Verdic
 }
 
 #[test]
+fn a_leader_hands_over_while_its_lossy_link_keeps_the_replicas_silent() -> Verdict {
+    for (earlier_delays, expected) in [(&[][..], false), (&[1], false), (&[1, 2], true)] {
+        let mut model = Model::group(1, 3)?;
+        for n in earlier_delays {
+            model.write(0)?;
+            stall(&mut model, *n, 800)?;
+            run(&mut model, 500, disks([2; 3]))?;
+        }
+        run(&mut model, 500, disks([2; 3]))?;
+        // TCP backs off, so that neither acknowledgements nor reports arrive.
+        (1..3).for_each(|n| model.servers[n].is_stalled = true);
+        model.write(0)?;
+        model.run(8_000)?;
+        model.call(0, |member, at| member.set_health(at.now, Health::default(), false))?;
+        assert_eq!(model.servers[0].member.should_hand_over(model.now), expected, "{earlier_delays:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn the_elected_successor_of_a_leader_with_late_replicas_does_not_blame_itself() -> Verdict {
+    let mut model = Model::group(1, 3)?;
+    let suspect = [Health::default(), Health { fault: Some(Impairment::Late), ..Health::default() }, Health::default()];
+    run(&mut model, 100, suspect)?;
+    for n in [1, 2, 1, 2] {
+        run(&mut model, 11_000, disks([2; 3]))?;
+        stall(&mut model, n, 1_500)?;
+    }
+    assert!(!model.servers[0].member.should_hand_over(model.now));
+    Ok(())
+}
+
+#[test]
 fn distant_replicas_are_not_late() -> Verdict {
     let mut model = Model::group(1, 3)?;
     model.acks_in_flight = 6;

@@ -56,6 +56,8 @@ pub(crate) struct Plan {
     pub begun: Ms,
     /// Who asked for it prefers a loss to waiting (`FORCE`).
     pub insists: bool,
+    /// The primary's link is the reason for the failover, which therefore goes on if the handover fails.
+    pub has_bad_link: bool,
     /// The only replica that may be promoted (`TO`).
     pub target: Option<InstanceId>,
     /// The primary has no part in it any more.
@@ -373,10 +375,10 @@ impl Sentinel {
 
     /// What was asked for did not come about, and the primary lives.
     fn hand_over_failed(&mut self, id: GroupId, event: &str, out: &mut Outbox) {
-        if !self.group(id).failover.plan.insists {
+        let (primary, plan) = (self.group(id).primary, &self.group(id).failover.plan);
+        if !plan.insists && !plan.has_bad_link {
             return self.abort_planned(id, event, out);
         }
-        let (primary, plan) = (self.group(id).primary, &self.group(id).failover.plan);
         if plan.told && plan.is_mine {
             self.send_abort(primary, false, out);
         }

@@ -224,7 +224,7 @@ impl Sentinel {
     }
 
     /// The replicas that are up, belong to this group, and accept this Sentinel's login.
-    fn eligible(&self, id: GroupId) -> impl Iterator<Item = &Instance> {
+    pub(crate) fn eligible(&self, id: GroupId) -> impl Iterator<Item = &Instance> {
         self.group(id).replicas.values().map(|id| self.instance(*id)).filter(|replica| {
             !replica.s_down
                 && !replica.foreign

@@ -7,18 +7,22 @@
 //!   shutdown_wants_failover:1 ───────────────────► when it is its turn: a coordinated failover
 //! ```
 //!
-//! An impaired primary shows `durability_wants_failover:1` instead.
+//! An impaired primary shows `durability_wants_failover:1` instead. If its link is the cause, the handover may fail for the same reason, so
+//! the failover then goes on without the primary. The roster keeps that from losing a write.
 //!
 //! All Sentinels hear the request at once. They take turns in the order of their IDs, so that the vote is not split, and one that has
 //! voted lately leaves the failover to its candidate. A coordinated failover needs a majority and loses no write.
 
 use newtypes::LogLevel;
+use roster::Impairment;
 
 use crate::event::Outbox;
 use crate::failover::Mode;
 use crate::instance::{GroupId, HandOver, InstanceId, Ms, Role};
 use crate::machine::Sentinel;
+use crate::member::field;
 use crate::text::text;
+use crate::witness::{is_impaired, reported};
 
 /// How long each Sentinel leaves to the one before it.
 const TURN: Ms = 500;
@@ -32,6 +36,9 @@ const ASK_AGAIN: Ms = 200;
 
 /// How long the handover of an impaired primary may pause writes. No operator has asked for it, and no exit will end it.
 const IMPAIRED_LIMIT: Ms = 15_000;
+
+/// The same if its replicas are late. A handover that takes longer is waiting for retransmissions.
+const LOSSY_LIMIT: Ms = 3_000;
 
 impl Sentinel {
     /// A server has published [`crate::STOPPING`]. Any client could have, so only its INFO is believed.
@@ -68,11 +75,18 @@ impl Sentinel {
         if !is_due || self.candidate(id, false).is_none() {
             return false;
         }
-        let is_impaired = crate::witness::is_impaired(primary);
+        let is_lossy = field(primary, b"durability_impairment") == Some(Impairment::ReplicasLate.name().as_bytes());
+        // It cannot distinguish replicas that are down from those that it does not reach.
+        if is_lossy && Some(self.eligible(id).count()) < reported(primary, b"durability_min_copies") {
+            return false;
+        }
+        let is_impaired = is_impaired(primary);
         let why = if is_impaired { " is impaired" } else { " is shutting down" };
         self.log(LogLevel::Notice, text!(self.described(primary.id), why, " and asks for a failover"), out);
         self.start_failover(id, Mode::Coordinated, out);
-        self.group_mut(id).failover.plan.by = is_impaired.then_some(self.now + IMPAIRED_LIMIT);
+        let by = is_impaired.then_some(self.now + if is_lossy { LOSSY_LIMIT } else { IMPAIRED_LIMIT });
+        let plan = &mut self.group_mut(id).failover.plan;
+        (plan.by, plan.has_bad_link) = (by, is_lossy);
         true
     }
 }

@@ -83,7 +83,7 @@ impl Part {
 }
 
 /// A number in a server's last INFO.
-fn reported<T: TryFrom<i64>>(server: &Instance, wanted: &[u8]) -> Option<T> {
+pub(crate) fn reported<T: TryFrom<i64>>(server: &Instance, wanted: &[u8]) -> Option<T> {
     T::try_from(resp::integer::parse(field(server, wanted)?)?).ok()
 }
 

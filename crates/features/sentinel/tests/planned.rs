@@ -560,6 +560,22 @@ fn an_impaired_primary_hands_over_although_it_fails_its_pings() {
 }
 
 #[test]
+fn a_primary_with_a_lossy_link_is_replaced_without_its_help_if_the_others_can_commit() {
+    for (impairment, replicas_up, is_replaced) in
+        [("replicas-late", 2, true), ("replicas-late", 1, false), ("disk-slow", 2, false)]
+    {
+        let mut it = willing(69, FailsOver::Never);
+        it.server(3).hung = replicas_up == 1;
+        it.run(40_000);
+        it.server(1).extra_info =
+            format!("durability_impairment:{impairment}\r\ndurability_min_copies:2\r\ndurability_wants_failover:1\r\n");
+        it.publish(1, sentinel::STOPPING);
+        it.run(8_000);
+        assert_eq!(it.any_heard("+promoted-slave", 0), is_replaced, "{impairment} {replicas_up}: {}", it.story());
+    }
+}
+
+#[test]
 fn after_a_durable_hand_over_all_members_follow_at_once_and_the_new_primary_keeps_its_clients() {
     for is_durable in [false, true] {
         let mut it = Universe::new(3, FILE, 70).with_servers(3);

@@ -6,7 +6,7 @@ use super::status::Standing;
 use super::{Member, Moment, State};
 use crate::health::{Health, Impairment};
 use crate::id::CopyId;
-use crate::leader::BULK_BYTES;
+use crate::leader::{BULK_BYTES, Leader};
 use crate::weaken::{Rule, is_weak};
 
 /// How long a copy that has restarted too waits for its primary to load. Taking over without it needs the wait of rule 22.
@@ -55,6 +55,10 @@ impl Member {
     pub fn health_reported(&mut self, now: u64, copy: CopyId, health: Health) {
         if let State::Leading(leader) = &mut self.state {
             leader.health.report(now, copy, health);
+            // The former primary has asked to be replaced, even if the handover failed and this reign began with an election.
+            if health.fault == Some(Impairment::Late) {
+                self.handed_over_at.get_or_insert(now);
+            }
         }
     }
 
@@ -82,7 +86,7 @@ impl Member {
     fn are_replicas_late(&self, now: u64) -> bool {
         let State::Leading(leader) = &self.state else { return false };
         let is_fit = |copy: &&CopyId| {
-            **copy != self.stored.copy && !leader.health.impairment(now, **copy).is_some_and(Impairment::delays_commits)
+            **copy != self.stored.copy && !fault_of(leader, now, **copy).is_some_and(Impairment::delays_commits)
         };
         let replicas = || leader.health.copies().filter(is_fit);
         let punctual = replicas().filter(|copy| !leader.lateness.is_often_late(now, **copy)).count();
@@ -101,10 +105,13 @@ impl Member {
         else {
             return false;
         };
-        let is_healthy = |copy: &&CopyId| {
-            **copy != self.stored.copy
-                && (own == Impairment::ReplicasLate || !leader.is_late(now, **copy, self.timeout()))
-                && leader.health.impairment(now, **copy) < Some(own.min(Impairment::DiskFailing))
+        let is_healthy = |copy: &&CopyId| match own {
+            _ if **copy == self.stored.copy => false,
+            Impairment::ReplicasLate => fault_of(leader, now, **copy) < Some(own),
+            _ => {
+                !leader.is_late(now, **copy, self.timeout())
+                    && leader.health.impairment(now, **copy) < Some(own.min(Impairment::DiskFailing))
+            }
         };
         let needed = if own.delays_commits() { self.min_copies() } else { 1 };
         // This leader may be unable to add a healthy replica. Its successor can.
@@ -132,4 +139,10 @@ impl Member {
             && !self.fault.is_some_and(Impairment::delays_commits)
             && (!self.is_unverified() || self.settings.is_group && has_waited && !is_primary_loaded)
     }
+}
+
+/// A replica's impairment, unless the leader's own link may be the cause: a lossy one first delays a replica, and then silences it.
+fn fault_of(leader: &Leader, now: u64, copy: CopyId) -> Option<Impairment> {
+    let impairment = leader.health.impairment(now, copy);
+    impairment.filter(|it| *it != Impairment::Silent || !leader.lateness.is_often_late(now, copy))
 }

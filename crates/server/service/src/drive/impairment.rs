@@ -109,7 +109,8 @@ fn find_successor(executor: &mut Executor<'_>, own: Option<Impairment>) -> bool 
     let impairment = |it: &Replica| server.durability.with(|state, at| state.impairment_of(at.now, it.id())).flatten();
     let mut candidates = crate::shutdown::candidates(server);
     candidates.retain(|it| impairment(it) < own);
-    let Some(node) = &server.cluster else { return !candidates.is_empty() };
+    // Behind a lossy link this server may have no replica left. The Sentinels see them better.
+    let Some(node) = &server.cluster else { return !candidates.is_empty() || own == Some(Impairment::ReplicasLate) };
     let rank = |it: &Replica| Some((impairment(it), Reverse(it.acked()), NodeId::parse(&it.announced().node_id?)?));
     let best = candidates.iter().filter_map(rank).filter(|(.., id)| node.ask(|it| it.is_failover_candidate(id))).min();
     let is_sent = best.is_some_and(|(.., id)| primary::request_take_over(executor, id.as_bytes()));
