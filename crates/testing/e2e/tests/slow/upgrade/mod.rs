@@ -85,7 +85,7 @@ fn upgrade_group(group: &mut Group, loads: &[&Load]) {
 #[test]
 fn the_earlier_releases_build() {
     let releases =
-        [(Program::released(), "0.7.0"), (Program::rubellite_0_6(), "0.6.0"), (Program::rubellite_0_5(), "0.5.0")];
+        [(Program::released(), "0.8.0"), (Program::rubellite_0_6(), "0.6.0"), (Program::rubellite_0_5(), "0.5.0")];
     for (program, version) in releases {
         assert_eq!(Server::start_program(&program, &[]).info("rubellite_version"), version);
     }
