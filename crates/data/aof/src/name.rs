@@ -53,5 +53,6 @@ mod tests {
         assert_eq!(names.base(12, false), b"appendonly.aof.12.base.aof");
         assert_eq!(names.increment(3), b"appendonly.aof.3.incr.aof");
         assert_eq!(names.manifest(), b"appendonly.aof.manifest");
+        assert_eq!(names.stem(), b"appendonly.aof", "the single file of Redis 6");
     }
 }

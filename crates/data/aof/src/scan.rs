@@ -444,6 +444,19 @@ mod tests {
     }
 
     #[test]
+    fn the_bytes_of_complete_commands_are_taken_once() {
+        let (first, second) = (command(&["set", "a", "1"]), command(&["del", "b"]));
+        let (bytes, mut scanner) = ([&first[..], &second].concat(), Scanner::new(0));
+        let taken = [&bytes[..5], &bytes[5..first.len() + 5], &bytes[first.len() + 5..]].map(|chunk| {
+            scanner.feed(chunk);
+            while scanner.next().unwrap().is_some() {}
+            scanner.take_bytes()
+        });
+        assert_eq!(taken, [Vec::new(), first, second]);
+        assert_eq!(scanner.good_up_to(), bytes.len() as u64);
+    }
+
+    #[test]
     fn what_is_missing_is_told() {
         for (bytes, lack) in [
             (&b"*1\r\n$4\r\nping\r\n"[..], Lack::Nothing),
