@@ -80,3 +80,17 @@ impl Progress {
         levels.iter().filter(|level| self.of(*level) < offset).last()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn merged_replies_wait_for_the_levels_of_both() {
+        let both = Levels::NONE.with(Level::Fsynced, true).union(Levels::NONE.with(Level::Committed, true));
+        for behind in [Level::Fsynced, Level::Committed] {
+            let progress = Progress::new(|level| if level == behind { 9 } else { 10 });
+            assert_eq!([9, 10].map(|offset| progress.lagging(both, offset)), [None, Some(behind)]);
+        }
+    }
+}

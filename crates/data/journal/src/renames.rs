@@ -73,9 +73,11 @@ pub fn original_name<'a>(args: &Args<'a>) -> Option<&'a [u8]> {
 
 #[cfg(test)]
 mod tests {
-    use newtypes::DbIndex;
+    use newtypes::{DbIndex, ReplOffset};
+    use resp::args::OwnedArgs;
 
     use super::*;
+    use crate::{History, Journal, ReplId};
 
     /// The words of each operation that is appended for these commands.
     fn appended(commands: &[&[&[u8]]], unframed: bool) -> Option<Vec<String>> {
@@ -98,5 +100,24 @@ mod tests {
         let both: [&[&[u8]]; 2] = [&[b"SET", b"a", b"1"], &[b"DEL", b"b"]];
         assert_eq!(appended(&both, false).unwrap(), ["SET a 1 PING renamed-command:del drop b"]);
         assert_eq!(appended(&both, true).unwrap(), ["SET a 1", "PING renamed-command:del drop b"]);
+    }
+
+    #[test]
+    fn the_stream_has_the_new_name() {
+        let renames = [(b"del".to_vec(), b"drop".to_vec())].into_iter().collect();
+        let journal = Journal::new(History::new(ReplId::NONE), ReplOffset(0), 1 << 20).with_renames(renames);
+        journal.wake(ReplId::from_entropy([1; 20]));
+        let mut operation = Operation::new();
+        operation.command(DbIndex(0), Kind::Command, &[b"DEL", b"b"], None);
+        let (start, _) = journal.append(&operation);
+        let stream = journal.read(start, usize::MAX).unwrap().pieces.concat();
+        assert!(stream.ends_with(b"*2\r\n$4\r\ndrop\r\n$1\r\nb\r\n*1\r\n$4\r\nEXEC\r\n"), "{}", stream.escape_ascii());
+    }
+
+    #[test]
+    fn only_its_own_record_gives_the_original_name() {
+        for (text, name) in [("renamed-command:del", Some(&b"del"[..])), ("durability del", None), ("del", None)] {
+            assert_eq!(original_name(&OwnedArgs::from_slices(&["PING", text]).as_args()), name, "{text}");
+        }
     }
 }
