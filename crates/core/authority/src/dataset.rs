@@ -170,4 +170,10 @@ mod tests {
         let it = Dataset::parse(b"sentinel_watcher0:id=x,ip=::1,lip=::1,lport=6379\r\n");
         assert_eq!(it.watchers, [Watcher { id: b"x".to_vec(), route }]);
     }
+
+    #[test]
+    fn a_server_is_loading_only_if_it_says_so() {
+        let infos = ["loading:1\r\n", "loading:0\r\nasync_loading:0\r\n", ""];
+        assert_eq!(infos.map(|info| Dataset::parse(info.as_bytes()).loading), [true, false, false]);
+    }
 }

@@ -301,3 +301,135 @@ impl Monitored {
         (self.claims, self.is_holding) = (None, false);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use log_text::start::{CONFIRMED, UNGUARDED};
+
+    use super::*;
+    use crate::dataset::Dataset;
+
+    const OWN: &str = "10.0.0.1";
+
+    /// A server that starts at time 0. Its data files end at `position`, which is empty if it has no keys.
+    fn start(is_primary: bool, position: &str, file: Option<(Vec<u8>, Vec<u8>)>) -> Monitored {
+        let (mut it, has_keys) = (Monitored::default(), !position.is_empty());
+        it.loaded(!has_keys, false);
+        it.start(0, Start { is_primary, is_in_cluster: false, has_keys, position: position.to_owned(), file });
+        it
+    }
+
+    /// These Sentinels name the primary of an epoch.
+    fn hellos(it: &mut Monitored, now: i64, sentinels: &[u8], primary: &str, epoch: u64) {
+        for n in sentinels {
+            let text = format!("10.0.0.9,26379,{n:040},{epoch},m,{primary},6379,{epoch}");
+            let hello = Hello::parse(text.as_bytes()).expect("a hello");
+            it.sentinel_seen(now, &hello, None);
+            it.hello(now, &hello, primary == OWN);
+        }
+    }
+
+    /// A primary with keys and three Sentinels.
+    fn primary() -> Monitored {
+        let mut it = start(true, "900", None);
+        hellos(&mut it, 0, &[1, 2, 3], OWN, 1);
+        it
+    }
+
+    /// What others read in its INFO.
+    fn reported(it: &Monitored) -> Dataset {
+        let mut info = String::new();
+        it.info(&mut |name, value| info += &format!("{name}:{value}\r\n"));
+        Dataset::parse(info.as_bytes())
+    }
+
+    #[test]
+    fn only_hellos_from_after_a_stall_end_the_wait() {
+        let mut it = primary();
+        assert!(it.stalled(1_000, 1));
+        hellos(&mut it, 1_000, &[1, 2, 3], OWN, 1);
+        assert_eq!((it.tick(1_000, false, true), reported(&it).holds_writes), (Some(Verdict::Waits), true));
+        hellos(&mut it, 2_000, &[1, 2], OWN, 1);
+        assert!(!it.stalled(2_000, 1), "another thread reports the same stall");
+        assert_eq!(it.tick(2_000, false, true), Some(Verdict::Released(CONFIRMED)));
+        assert_eq!((it.cause(), reported(&it).holds_writes), (None, false));
+    }
+
+    #[test]
+    fn sentinels_that_have_missed_a_failover_do_not_confirm_the_replaced_primary() {
+        for stalls in [false, true] {
+            let mut it = primary();
+            hellos(&mut it, 1_000, &[1], "10.0.0.2", 2);
+            if stalls {
+                it.stalled(2_000, 1);
+            }
+            hellos(&mut it, 3_000, &[2, 3], OWN, 1);
+            assert_eq!(it.tick(3_000, false, true), Some(Verdict::Waits));
+            assert_eq!(it.cause().as_deref(), Some(log_text::wait::REPLACED));
+        }
+    }
+
+    #[test]
+    fn a_restart_waits_for_sentinels_that_were_silent_after_a_stall_but_not_after_a_restart() {
+        let mut it = primary();
+        it.stalled(0, 1);
+        for waits in [true, false] {
+            assert_eq!(it.tick(10_000, false, true), Some(Verdict::Released(UNGUARDED)));
+            it = start(true, "900", it.unwritten(10_000, Vec::new()));
+            assert_eq!(it.tick(0, false, true), Some(if waits { Verdict::Waits } else { Verdict::Open }));
+        }
+    }
+
+    #[test]
+    fn a_restarted_replica_verifies_its_primary_before_the_first_hello() {
+        let mut it = primary();
+        it.tick(0, true, false);
+        assert!(start(false, "900", it.unwritten(0, Vec::new())).verifies_primary(|| false));
+    }
+
+    #[test]
+    fn an_empty_primary_is_not_ready_until_a_connected_sentinel_has_named_it() {
+        let mut it = start(true, "", None);
+        assert_eq!(it.contact(RECONNECT_MS, || false), Contact::Settled);
+        assert_eq!(it.contact(RECONNECT_MS, || true), Contact::Unconfirmed);
+        hellos(&mut it, RECONNECT_MS, &[1], OWN, 1);
+        assert_eq!(it.contact(RECONNECT_MS, || true), Contact::Settled);
+    }
+
+    #[test]
+    fn a_primary_that_loads_other_files_than_it_left_is_edited() {
+        let mut it = primary();
+        it.shut_down("900".to_owned());
+        let file = it.unwritten(0, Vec::new());
+        let states = ["900", "400"].map(|position| start(true, position, file.clone()).state());
+        assert_eq!(states, [DataState::Unsettled, DataState::Edited]);
+    }
+
+    #[test]
+    fn with_a_roster_a_claim_stops_only_a_primary_that_has_just_started() {
+        for (now, is_stale) in [(0, true), (GRACE_MS, false)] {
+            let mut it = primary();
+            it.observe(now, Activity { has_written: true, is_held: false, has_roster: true, lacks_replicas: false });
+            assert_eq!(it.refused_by(now, ("10.0.0.2".to_owned(), 6379), true), is_stale);
+            assert_eq!(reported(&it).holds_writes, is_stale);
+        }
+    }
+
+    #[test]
+    fn replicas_that_refuse_to_sync_are_listed_for_the_sentinels() {
+        let mut it = primary();
+        it.refused_by(0, ("10.0.0.2".to_owned(), 6379), true);
+        it.refused_by(0, ("10.0.0.3".to_owned(), 6380), false);
+        assert_eq!(Vec::from_iter(it.refusers()), [("10.0.0.2", 6379, true), ("10.0.0.3", 6380, false)]);
+    }
+
+    #[test]
+    fn the_keys_of_an_earlier_full_sync_count_only_after_the_next_one() {
+        let mut it = Monitored::default();
+        it.loaded_leftover();
+        it.loaded(false, false);
+        assert!(it.has_only_leftover());
+        it.synced();
+        assert!(!it.has_only_leftover() && reported(&it).origin != Origin::Leftover);
+    }
+}

@@ -284,6 +284,8 @@ mod tests {
             assert!(replica.judge(now, own, &primary(DataState::Unsettled)).is_err_and(|refusal| refusal.claims));
         }
         assert!(replica.judge(2 * FAILOVER_MS, own, &primary(DataState::Settled)).is_ok());
+        replica.synced();
+        assert!(!replica.distrusts_primary());
     }
 
     #[test]
@@ -304,6 +306,48 @@ mod tests {
         let primary = Dataset { history, fork: Some(400), end: 400, ..empty_primary("x") };
         assert!(replica.judge(0, Own { ignored_bytes: 499, ..own }, &primary).is_err());
         assert!(replica.judge(0, Own { ignored_bytes: 500, ..own }, &primary).is_ok());
+    }
+
+    /// A primary that has restarted from a file which ends at this offset of history `a`.
+    fn restarted(end: u64, state: DataState) -> Dataset {
+        let history = ["b", "a"].map(|it| id(it).as_bytes().to_vec()).into();
+        Dataset { history, fork: Some(end), end, origin: Origin::Loaded, state: Some(state), ..empty_primary("x") }
+    }
+
+    #[test]
+    fn a_restored_primary_is_refused_only_by_a_replica_that_has_kept_running() {
+        for was_linked in [true, false] {
+            let (mut replica, own) = replica();
+            let verdict = replica.judge(0, Own { was_linked, ..own }, &restarted(400, DataState::Edited));
+            assert_eq!(verdict.err().map(|refusal| refusal.claims), was_linked.then_some(true));
+        }
+    }
+
+    #[test]
+    fn a_replica_refuses_a_file_from_several_failovers_ago() {
+        let (mut replica, own) = replica();
+        let history = History::parse(format!("{},{}:600,{}:500", id("d"), id("c"), id("a")).as_bytes()).unwrap();
+        let watchers = vec![Watcher { id: format!("{:040}", 1).into_bytes(), route: None }];
+        let primary = Dataset { watchers, ..restarted(400, DataState::Unsettled) };
+        assert!(replica.judge(0, Own { history, ..own }, &primary).is_err_and(|refusal| refusal.claims));
+    }
+
+    #[test]
+    fn after_a_power_failure_a_replica_refuses_a_primary_that_has_kept_less() {
+        for (end, syncs) in [(400, false), (900, true)] {
+            let (mut replica, mut own) = replica();
+            replica.loaded_unverified();
+            own.history.shift(id("e"), ReplOffset(300));
+            assert_eq!(replica.judge(0, own, &restarted(end, DataState::Unsettled)).is_ok(), syncs);
+        }
+    }
+
+    #[test]
+    fn a_promoted_replica_knows_how_much_it_has_of_its_former_primary() {
+        let (replica, mut own) = replica();
+        assert_eq!(replica.dataset(own).fork, None);
+        own.history.shift(id("e"), ReplOffset(700));
+        assert_eq!(replica.dataset(own).fork, Some(700), "the sync guard admits the other replicas up to here");
     }
 
     #[test]
@@ -402,6 +446,7 @@ mod tests {
         let (mut replica, own) = replica();
         assert!(replica.judge_position(0, own, id("a"), ReplOffset(5_000)).is_ok());
         assert!(replica.judge_position(0, own, id("b"), ReplOffset(5_000)).is_err());
-        assert!(replica.may_ask(0, true).is_err());
+        assert!(replica.may_ask(0, true).is_err_and(|refusal| !refusal.is_restart));
+        assert!(replica.may_ask(0, false).is_err_and(|refusal| refusal.is_restart), "Sentinels have to find it");
     }
 }
