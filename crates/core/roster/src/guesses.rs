@@ -61,3 +61,14 @@ impl Hints {
         (self.has_loaded_expired_keys || later > 0) && self.unsaved_changes == later && !self.has_saved && !self.has_aof
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_primary_that_restarts_from_an_aof_without_an_id_is_intact_if_it_has_most_keys() {
+        assert_eq!([10, 6, 5].map(|keys| is_intact(Origin::Untracked, keys, 10)), [true, true, false]);
+        assert!(!is_intact(Origin::Empty, 10, 10), "clients have written those since");
+    }
+}

@@ -71,6 +71,28 @@ fn a_copy_id_survives_a_restart_only_with_proof() {
 }
 
 #[test]
+fn a_stronger_proof_waits_for_the_writes_from_while_the_aof_was_failing() {
+    let (found, at) = (Found { boot: "now", aof: true, end: 9, ..Found::default() }, |end| Moment { now: 0, end });
+    let written = stored(Proof::Written { boot: "now".to_owned() });
+    let mut member = Member::new(Some(written), &found, Settings::default(), false, 1, 0);
+    member.stores(at(10), &Proof::Synced, 9);
+    member.limit_proof(&Proof::None);
+    for (fsynced, proof) in [(10, Proof::None), (50, Proof::Synced)] {
+        member.stores(at(50), &Proof::Synced, fsynced);
+        assert_eq!(member.stored().proof, proof);
+    }
+}
+
+#[test]
+fn a_primary_that_loses_its_copy_id_is_still_ranked_without_what_it_appended_while_it_did_not_lead() {
+    let found = Found { boot: "now", aof: true, end: 9, ..Found::default() };
+    let written = stored(Proof::Written { boot: "now".to_owned() });
+    let file = Member::new(Some(written), &found, Settings::default(), true, 1, 0).stored().clone();
+    let member = Member::new(Some(file), &Found { boot: "later", end: 500, ..found }, Settings::default(), true, 2, 0);
+    assert_eq!((member.is_member(), member.copy_info(Moment { now: 0, end: 500 }).offset), (false, 9));
+}
+
+#[test]
 fn marks_follow_the_proof() {
     let copy = "000000000000000d".parse().unwrap();
     let (former, dropping) = (Some(copy), [copy].into());

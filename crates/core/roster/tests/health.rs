@@ -334,14 +334,15 @@ fn replicas_that_take_long_to_store_large_operations_are_no_reason_to_hand_over(
 
 #[test]
 fn late_replicas_are_noticed_under_a_steady_load_of_any_size() -> Verdict {
-    for bytes_per_tick in [1_000, 10 * PROGRESS_BYTES] {
+    // In the last load, the ticks alternate between half the average and one and a half times as much.
+    for (bytes_per_tick, swing) in [(1_000, 0), (10 * PROGRESS_BYTES, 0), (20 * PROGRESS_BYTES, 10 * PROGRESS_BYTES)] {
         let mut model = Model::group(1, 3)?;
         run(&mut model, 3_000, disks([2; 3]))?;
         let (now, reign) = (model.now, model.servers[0].member.roster().expect("it leads").reign);
         let replicas = [1, 2].map(|n| model.servers[n].member.stored().copy);
         let leader = &mut model.servers[0].member;
         let is_noticed = (1..400).any(|step| {
-            let at = Moment { now: now + 100 * step, end: PROGRESS_BYTES + step * bytes_per_tick };
+            let at = Moment { now: now + 100 * step, end: PROGRESS_BYTES + step * bytes_per_tick + step % 2 * swing };
             leader.set_health(at.now, disks([2; 3])[0], false);
             leader.tick(at);
             for copy in replicas {

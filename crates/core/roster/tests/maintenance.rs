@@ -155,6 +155,19 @@ fn witnesses_that_fail_one_after_the_other_lose_their_seats() -> Verdict {
     Ok(())
 }
 
+#[test]
+fn a_witness_that_returns_learns_at_once_that_it_has_lost_its_seat() -> Verdict {
+    let mut model = settled(2, 6, 1)?;
+    let seat = seats(&model)[0];
+    model.sides[2 + seat] = 1;
+    model.run(4 * TIMEOUT)?;
+    model.sides[2 + seat] = 0;
+    model.run(TIMEOUT)?;
+    assert!(!seats(&model).contains(&seat));
+    assert_eq!(model.witnesses[seat].answer("group", None).roster(), model.servers[0].member.roster());
+    Ok(())
+}
+
 fn primary() -> Member {
     let settings = Settings::default();
     Member::new(None, &Found::default(), settings, true, 1, 0)
@@ -184,6 +197,15 @@ fn a_new_sentinel_takes_the_seat_of_one_that_has_disconnected() {
     member.sentinel_disconnected("a");
     assert_eq!(seats_after_calls(&mut member, &mut records, 0, ["b", "c", "d"]), "bcd");
     assert_eq!(seats_after_calls(&mut member, &mut records, 0, ["c", "d", "e"]), "bcde");
+}
+
+#[test]
+fn sentinels_are_summoned_once_when_a_request_waits_for_them() {
+    let (mut member, mut records) = (primary(), Witnesses::new(1));
+    seats_after_calls(&mut member, &mut records, 0, ["a", "b", "c"]);
+    assert!(!member.take_summons(0));
+    member.configure(Moment { now: 0, end: 0 }, Settings { timeout_ms: 2000, ..Settings::default() });
+    assert_eq!([member.take_summons(0), member.take_summons(0)], [true, false]);
 }
 
 #[test]
