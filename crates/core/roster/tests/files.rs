@@ -34,6 +34,26 @@ fn a_witness_keeps_its_promises_and_refuses_a_damaged_file() {
 }
 
 #[test]
+fn names_and_rosters_that_would_damage_a_file_are_refused() {
+    assert_eq!(["my-group", "my group", "a,b", "a\nb"].map(roster::is_name), [true, false, false, false]);
+    let endless = ROSTER.replace("/7/", &format!("/{}/", u64::MAX));
+    for text in [endless, ROSTER.replace("000000000000000c,", "")] {
+        assert!(text.parse::<Roster>().is_err(), "{text}");
+    }
+}
+
+#[test]
+fn a_witness_shows_the_seats_until_the_mode_is_switched_off() {
+    let mut witness = Witnesses::new(1);
+    let record = witness.answer("group", Some(&format!("{ROSTER} learn").parse().unwrap()));
+    assert_eq!((Vec::from_iter(record.seat_names()), record.is_off_since((1, 7))), (vec!["w0", "w1", "w2"], false));
+    let last = ROSTER.replace("/7/", "/8/").replace("/on", "/off");
+    let record = witness.answer("group", Some(&format!("{last} learn").parse().unwrap()));
+    assert_eq!(record.seat_names().count(), 0);
+    assert_eq!([(1, 7), (1, 9)].map(|rank| record.is_off_since(rank)), [true, false]);
+}
+
+#[test]
 fn the_file_of_a_server_has_a_stable_format_and_refuses_damage() {
     let stored = stored(Proof::Written { boot: "b-1".to_owned() });
     let file = stored.to_file();
@@ -71,6 +91,15 @@ fn a_copy_id_survives_a_restart_only_with_proof() {
 }
 
 #[test]
+fn a_copy_id_survives_with_an_aof_that_ends_at_the_floor() {
+    let stored = Stored { marks: Marks { floor: Some(9), ..Marks::default() }, ..stored(Proof::Synced) };
+    for (end, survives) in [(9, true), (8, false)] {
+        let found = Found { aof: true, end, ..Found::default() };
+        assert_eq!(Member::new(Some(stored.clone()), &found, Settings::default(), true, 1, 0).is_member(), survives);
+    }
+}
+
+#[test]
 fn a_stronger_proof_waits_for_the_writes_from_while_the_aof_was_failing() {
     let (found, at) = (Found { boot: "now", aof: true, end: 9, ..Found::default() }, |end| Moment { now: 0, end });
     let written = stored(Proof::Written { boot: "now".to_owned() });
@@ -90,6 +119,21 @@ fn a_primary_that_loses_its_copy_id_is_still_ranked_without_what_it_appended_whi
     let file = Member::new(Some(written), &found, Settings::default(), true, 1, 0).stored().clone();
     let member = Member::new(Some(file), &Found { boot: "later", end: 500, ..found }, Settings::default(), true, 2, 0);
     assert_eq!((member.is_member(), member.copy_info(Moment { now: 0, end: 500 }).offset), (false, 9));
+}
+
+#[test]
+fn a_former_primary_that_has_acknowledged_is_ranked_by_its_whole_stream_after_a_restart() {
+    let (found, at) = (Found { aof: true, end: 9, ..Found::default() }, |end| Moment { now: 0, end });
+    let former = Stored { copy: "000000000000000d".parse().unwrap(), ..stored(Proof::Synced) };
+    let mut member = Member::new(Some(former), &found, Settings::default(), true, 1, 0);
+    member.role_changed(at(9), false);
+    member.announced(at(9), &ROSTER.parse().unwrap());
+    let file = member.stored().clone();
+    member.saved();
+    assert!(member.acknowledge(0, 500).is_some());
+    let file = member.unsaved().cloned().unwrap_or(file);
+    let member = Member::new(Some(file), &Found { end: 500, ..found }, Settings::default(), false, 2, 0);
+    assert_eq!(member.copy_info(at(500)).offset, 500);
 }
 
 #[test]

@@ -74,13 +74,21 @@ fn a_restarted_successor_does_not_give_way_to_the_uncommitted_tail_of_its_predec
 
 #[test]
 fn only_the_aof_is_rolled_back_after_the_replica_has_shut_down() {
-    depends_on(Rule::Floor, || {
-        let (mut model, Image(stream, _)) = with_image(2, 0)?;
-        model.shut_down(1)?;
-        model.run(TIMEOUT)?;
-        model.start_from(0, Image(stream, model.image(0).1))?;
-        replica_returns(&mut model, Reason::NotMember)
-    });
+    for restarts in [false, true] {
+        depends_on(Rule::Floor, || {
+            let (mut model, Image(stream, _)) = with_image(2, 0)?;
+            model.shut_down(1)?;
+            model.run(TIMEOUT)?;
+            if restarts {
+                model.crash(0);
+                model.restart(0)?;
+                model.run(2 * TIMEOUT)?;
+                assert_eq!(model.standing(0), Standing::Leading);
+            }
+            model.start_from(0, Image(stream, model.image(0).1))?;
+            replica_returns(&mut model, Reason::NotMember)
+        });
+    }
 }
 
 #[test]
