@@ -406,6 +406,18 @@ fn a_leader_with_a_failing_disk_keeps_its_late_successors() -> Verdict {
 }
 
 #[test]
+fn a_leader_is_stuck_only_while_it_cannot_commit() -> Verdict {
+    let mut model = Model::group(1, 3)?;
+    for is_cut_off in [true, false] {
+        model.sides[0] = u64::from(is_cut_off);
+        assert_eq!(commits(&mut model, 0, 10 * TIMEOUT)?, !is_cut_off);
+        let is_stuck = [5, 20].map(|timeouts| model.servers[0].member.is_stuck(model.now, timeouts * TIMEOUT));
+        assert_eq!(is_stuck, [is_cut_off, false]);
+    }
+    Ok(())
+}
+
+#[test]
 fn a_group_that_stops_keeps_all_its_members() -> Verdict {
     for is_leader_stopping in [true, false] {
         let mut model = Model::group(1, 3)?;

@@ -121,6 +121,40 @@ fn the_mode_is_switched_off_and_on_by_the_leader() -> Verdict {
 }
 
 #[test]
+fn a_replaced_primary_stays_out_when_its_successor_switches_the_mode_off() -> Verdict {
+    let mut model = settled(2, 3, 1)?;
+    model.sides[0] = 1;
+    model.promote(1, false)?;
+    model.run(3 * TIMEOUT)?;
+    let off = Settings { is_replicated: false, ..model.servers[1].settings };
+    model.call(1, |member, at| member.configure(at, off))?;
+    model.run(TIMEOUT)?;
+    model.sides[0] = 0;
+    assert!(!commits(&mut model, 0, 5 * TIMEOUT)?);
+    assert_eq!([0, 1].map(|n| model.standing(n)), [Standing::Outside(Reason::Replaced), Standing::Off]);
+    Ok(())
+}
+
+#[test]
+fn a_replica_takes_over_if_its_leader_has_died_after_the_votes_for_its_addition() -> Verdict {
+    let mut model = settled(2, 3, 1)?;
+    model.sides[1] = 1;
+    model.run(2 * TIMEOUT)?;
+    model.crash(0);
+    let without = model.servers[0].member.roster().cloned().expect("it led");
+    let mut with = roster::Roster { version: without.version + 1, ..without.clone() };
+    assert!(with.members.insert(model.servers[1].member.stored().copy));
+    let vote = format!("{without} accept 2.5 {with}").parse().unwrap();
+    model.witnesses.iter_mut().for_each(|witness| _ = witness.answer("group", Some(&vote)));
+    model.sides[1] = 0;
+    model.run(3 * TIMEOUT)?;
+    assert_eq!(model.promote(1, false)?, Promotion::Pending);
+    model.run(TIMEOUT)?;
+    assert!(commits(&mut model, 1, 2 * TIMEOUT)?);
+    Ok(())
+}
+
+#[test]
 fn a_replica_that_does_not_know_its_shard_yet_waits_instead_of_following_unverified() -> Verdict {
     let model = settled(1, 3, 1)?;
     let greeting = model.servers[0].member.greeting();
