@@ -676,8 +676,8 @@ impl Member {
 
     /// From now on writes may be stored no better than this.
     pub fn limit_proof(&mut self, limit: &Proof) {
+        self.next_proof.take_if(|(proof, _)| proof != limit);
         if self.stored.proof != *limit {
-            self.next_proof.take_if(|(proof, _)| proof != limit);
             self.set_proof(self.stored.proof.weaker(limit));
         }
     }

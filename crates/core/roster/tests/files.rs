@@ -113,6 +113,20 @@ fn a_stronger_proof_waits_for_the_writes_from_while_the_aof_was_failing() {
 }
 
 #[test]
+fn a_stronger_proof_that_was_called_off_waits_for_the_writes_since() {
+    let (found, at) = (Found { boot: "now", aof: true, end: 9, ..Found::default() }, |end| Moment { now: 0, end });
+    let written = Proof::Written { boot: "now".to_owned() };
+    let mut member = Member::new(Some(stored(written.clone())), &found, Settings::default(), false, 1, 0);
+    member.stores(at(10), &Proof::Synced, 9);
+    member.limit_proof(&written);
+    member.limit_proof(&Proof::Synced);
+    for (fsynced, proof) in [(10, written), (5000, Proof::Synced)] {
+        member.stores(at(5000), &Proof::Synced, fsynced);
+        assert_eq!(member.stored().proof, proof);
+    }
+}
+
+#[test]
 fn a_primary_that_loses_its_copy_id_is_still_ranked_without_what_it_appended_while_it_did_not_lead() {
     let found = Found { boot: "now", aof: true, end: 9, ..Found::default() };
     let written = stored(Proof::Written { boot: "now".to_owned() });
