@@ -40,6 +40,8 @@ fn run(steps: &str) {
     let script =
         format!("mkdir \"$1\" && git -C \"$0\"/.. archive {RELEASE_0_8} utils CHANGELOG.md LICENSE | tar -x -C \"$1\"");
     shell(&script, Path::new(UTILS), &old);
+    // The script would take the version from the binary.
+    shell("sed -i 's/^version=.*/version=0.8.0/' \"$1\"/utils/debian/build", Path::new(UTILS), &old);
     build(&old.join("utils"), binary, directory.path(), "old");
     fs::copy(format!("{HERE}/package.sh"), old.with_file_name("package.sh")).unwrap();
     let machine = Machine::new("host", hosts.host(0), directory.path(), "127.0.0.1 localhost\n", Init::Systemd);
