@@ -29,8 +29,6 @@ pub(crate) enum Delay {
     /// Half a timeout longer than at its best. A lossy link causes many of these before it causes a drop.
     Long = 1,
     Overdue = 3,
-    /// Three timeouts. One such delay is not yet often, because every server that dies causes it.
-    Stalled = OFTEN as isize - 1,
 }
 
 #[derive(Default, Debug)]
@@ -71,10 +69,11 @@ impl Lateness {
         }
     }
 
-    /// A process has connected under this ID. A new one has a clean record, so a rolling restart bars no copy for long.
-    pub fn connected(&mut self, copy: CopyId, process: ProcessId) {
+    /// A replica has connected. A new process has a clean record, so a rolling restart bars no copy for long.
+    /// If its last connection began before this reign, `is_verified` shows that it has not restarted.
+    pub fn connected(&mut self, copy: CopyId, process: ProcessId, is_verified: bool) {
         self.change(copy, |it| {
-            if it.process.replace(process) != Some(process) {
+            if it.process.replace(process).map_or(!is_verified, |known| known != process) {
                 (it.late_at, it.relapses, it.has_restarted) = ([None; OFTEN], 0, true);
             }
         });
@@ -93,7 +92,7 @@ impl Lateness {
     pub fn dropped(&mut self, now: u64, copy: CopyId) {
         self.change(copy, |it| {
             // An acknowledgement of another replica can cause the drop before a tick has seen the missed timeout.
-            it.set_delay(now, it.delay.max(Delay::Overdue));
+            it.set_delay(now, Delay::Overdue);
             let is_recent = it.dropped_at.replace(now).is_some_and(|at| now < at + FORGET_MS);
             let is_relapse = !std::mem::take(&mut it.has_restarted) && is_recent && !is_weak(Rule::Relapse);
             it.relapses = if is_relapse { it.relapses.saturating_add(1) } else { 0 };
@@ -120,5 +119,25 @@ impl Lateness {
 
     pub fn is_often_late(&self, now: u64, copy: CopyId) -> bool {
         self.0.get(&copy).and_then(|it| it.late_at[0]).is_some_and(|at| now < at + WINDOW_MS)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_restart_clears_the_delays_of_a_replica_that_connected_before_the_reign() {
+        for is_verified in [true, false] {
+            let (mut lateness, copy) = (Lateness::default(), CopyId(1));
+            (1..=2).for_each(|offset| {
+                lateness.observe(0, copy, offset, Delay::None, false);
+                lateness.observe(0, copy, offset, Delay::Overdue, false);
+            });
+            lateness.connected(copy, ProcessId(1), is_verified);
+            assert_eq!(lateness.is_often_late(0, copy), is_verified);
+            lateness.connected(copy, ProcessId(2), true);
+            assert!(!lateness.is_often_late(0, copy));
+        }
     }
 }

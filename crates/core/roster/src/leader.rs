@@ -429,7 +429,6 @@ impl Leader {
             let delay = match progress.best_delay {
                 // It has yet to catch up.
                 None => Delay::None,
-                Some(_) if progress.is_overdue(at.now, 3 * timeout) => Delay::Stalled,
                 Some(_) if progress.is_overdue(at.now, timeout) => Delay::Overdue,
                 Some(best) if progress.is_overdue(at.now, best + timeout / 2) => Delay::Long,
                 Some(_) => Delay::None,

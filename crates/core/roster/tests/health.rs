@@ -251,7 +251,7 @@ fn a_leader_with_a_lossy_link_hands_over_before_a_drop_and_stays_out() -> Verdic
 
 #[test]
 fn a_leader_hands_over_while_its_lossy_link_keeps_the_replicas_silent() -> Verdict {
-    for (earlier_delays, expected) in [(&[][..], false), (&[1], false), (&[1, 2], true)] {
+    for (earlier_delays, expected) in [(&[1, 2][..], false), (&[1, 1, 1], false), (&[1, 2, 1, 2, 1, 2], true)] {
         let mut model = Model::group(1, 3)?;
         for n in earlier_delays {
             model.write(0)?;

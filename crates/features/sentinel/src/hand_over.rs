@@ -24,7 +24,8 @@
 //! | does not know FAILOVER, or does not let us | is cut off, as by the original | refused, or aborted | is cut off |
 //! | is gone | is replaced | is replaced | is replaced |
 //!
-//! Under `durability replicated`, another replica is chosen if the primary drops the first from the in-sync set.
+//! Under `durability replicated`, another replica is chosen if the primary drops the first from the in-sync set. A primary that has asked for
+//! the failover because of its link is cut off if it does not hand over in time (`stopping.rs`).
 //!
 //! *Draining* is a hand-over without FAILOVER: writes are paused until the replica has the primary's offset, and then both receive
 //! `REPLICAOF`. A primary that an administrator has paused blocks our hello and everything after it, so the order is sent on a new
@@ -376,7 +377,7 @@ impl Sentinel {
     /// What was asked for did not come about, and the primary lives.
     fn hand_over_failed(&mut self, id: GroupId, event: &str, out: &mut Outbox) {
         let (primary, plan) = (self.group(id).primary, &self.group(id).failover.plan);
-        if !plan.insists && !plan.has_bad_link {
+        if !(plan.insists || plan.has_bad_link && self.could_commit_without_primary(id)) {
             return self.abort_planned(id, event, out);
         }
         if plan.told && plan.is_mine {

@@ -18,7 +18,7 @@ use roster::Impairment;
 
 use crate::event::Outbox;
 use crate::failover::Mode;
-use crate::instance::{GroupId, HandOver, InstanceId, Ms, Role};
+use crate::instance::{GroupId, HandOver, Instance, InstanceId, Ms, Role};
 use crate::machine::Sentinel;
 use crate::member::field;
 use crate::text::text;
@@ -65,7 +65,10 @@ impl Sentinel {
             (self.is_beside_primary(id, Some(it)), &it.name) < own && self.link(it.id).commands.is_ready()
         };
         let turn = group.sentinels.values().filter(is_before).count() as Ms;
-        let is_due = self.now - since >= turn * TURN
+        let is_lossy = field(primary, b"durability_impairment") == Some(Impairment::ReplicasLate.name().as_bytes());
+        // The primary's own Sentinel shares its link.
+        let delay = turn * TURN + if is_lossy && own.0 { LOSSY_LIMIT } else { 0 };
+        let is_due = self.now - since >= delay
             && primary.info_refresh > Some(self.now - VALID)
             && primary.role_reported == Role::Primary
             && primary.hand_over == HandOver::Idle
@@ -75,9 +78,7 @@ impl Sentinel {
         if !is_due || self.candidate(id, false).is_none() {
             return false;
         }
-        let is_lossy = field(primary, b"durability_impairment") == Some(Impairment::ReplicasLate.name().as_bytes());
-        // It cannot distinguish replicas that are down from those that it does not reach.
-        if is_lossy && Some(self.eligible(id).count()) < reported(primary, b"durability_min_copies") {
+        if is_lossy && !self.could_commit_without_primary(id) {
             return false;
         }
         let is_impaired = is_impaired(primary);
@@ -88,5 +89,11 @@ impl Sentinel {
         let plan = &mut self.group_mut(id).failover.plan;
         (plan.by, plan.has_bad_link) = (by, is_lossy);
         true
+    }
+
+    /// Whether enough replicas answer this Sentinel now. The primary cannot distinguish those that are down from those that it does not reach.
+    pub(crate) fn could_commit_without_primary(&self, id: GroupId) -> bool {
+        let answers = |it: &&Instance| self.now - self.link(it.id).last_avail <= 2 * self.periods.ping;
+        Some(self.eligible(id).filter(answers).count()) >= reported(self.primary_of(id), b"durability_min_copies")
     }
 }

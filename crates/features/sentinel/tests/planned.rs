@@ -561,17 +561,22 @@ fn an_impaired_primary_hands_over_although_it_fails_its_pings() {
 
 #[test]
 fn a_primary_with_a_lossy_link_is_replaced_without_its_help_if_the_others_can_commit() {
-    for (impairment, replicas_up, is_replaced) in
-        [("replicas-late", 2, true), ("replicas-late", 1, false), ("disk-slow", 2, false)]
-    {
+    // The time at which one of the two replicas is lost counts from the request.
+    for (impairment, lost_at, is_replaced) in [
+        ("replicas-late", None, true),
+        ("replicas-late", Some(-40_000), false),
+        ("replicas-late", Some(0), false),
+        ("disk-slow", None, false),
+    ] {
         let mut it = willing(69, FailsOver::Never);
-        it.server(3).hung = replicas_up == 1;
-        it.run(40_000);
+        (0..3).for_each(|node| assert!(it.sentinel(node, "set mymaster down-after-milliseconds 30000").is_ok()));
+        it.server(3).hung = lost_at.is_some();
+        it.run(lost_at.map_or(0, i64::unsigned_abs));
         it.server(1).extra_info =
             format!("durability_impairment:{impairment}\r\ndurability_min_copies:2\r\ndurability_wants_failover:1\r\n");
         it.publish(1, sentinel::STOPPING);
         it.run(8_000);
-        assert_eq!(it.any_heard("+promoted-slave", 0), is_replaced, "{impairment} {replicas_up}: {}", it.story());
+        assert_eq!(it.any_heard("+promoted-slave", 0), is_replaced, "{impairment} {lost_at:?}: {}", it.story());
     }
 }
 

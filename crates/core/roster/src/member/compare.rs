@@ -174,7 +174,7 @@ impl Member {
         let Some(claim) = greeting.claim() else { return self.greeting() };
         let mut is_rejected = false;
         if let State::Leading(leader) = &mut self.state {
-            leader.lateness.connected(claim.copy, claim.process);
+            leader.lateness.connected(claim.copy, claim.process, claim.is_verified);
             let has_shrunk = leader.offset_of(claim.copy).is_some_and(|acknowledged| claim.end < acknowledged);
             is_rejected = (is_duplicate || has_shrunk) && !is_weak(Rule::Unique);
         }
