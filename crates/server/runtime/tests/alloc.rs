@@ -146,7 +146,10 @@ fn jemalloc_agrees() {
     assert!(alloc::version().starts_with("5."));
     assert!(alloc::report().starts_with(b"___ Begin jemalloc statistics ___"));
     assert!(alloc::resident_of_process() > 0);
+    // jemalloc skips a purge while its background thread is in one.
+    alloc::set_background_thread(false);
     alloc::purge();
+    alloc::set_background_thread(true);
     alloc::flush_thread_cache();
     assert!(alloc::stats().resident + BIG as u64 / 2 < stats.resident, "what is free goes back to the system");
 }
