@@ -313,7 +313,7 @@ pub fn merge(bytes: &[u8], into: &mut Registers) -> Result<(), Corrupt> {
 
 fn merge_dense(bytes: &[u8], into: &mut Registers) {
     #[cfg(all(target_arch = "x86_64", not(miri)))]
-    if is_x86_feature_detected!("ssse3") {
+    if is_x86_feature_detected!("avx2") {
         // SAFETY: the processor has these instructions.
         return unsafe { merge_wide(bytes, into) };
     }
@@ -326,25 +326,26 @@ fn merge_plain(bytes: &[u8], into: &mut Registers) {
     }
 }
 
-/// Sixteen registers at a time: each three bytes get a word, in which their four registers move apart.
+/// 32 registers at a time: each three bytes get a word, in which their four registers move apart.
 #[cfg(all(target_arch = "x86_64", not(miri)))]
-#[target_feature(enable = "ssse3")]
+#[target_feature(enable = "avx2")]
 fn merge_wide(bytes: &[u8], into: &mut Registers) {
     use std::arch::x86_64::*;
     // Twelve bytes are read with the four before them, so that the last read ends with the string.
-    let spread = _mm_setr_epi8(4, 5, 6, -1, 7, 8, 9, -1, 10, 11, 12, -1, 13, 14, 15, -1);
+    let spread = _mm256_broadcastsi128_si256(_mm_setr_epi8(4, 5, 6, -1, 7, 8, 9, -1, 10, 11, 12, -1, 13, 14, 15, -1));
     let bytes = &bytes[HEADER - 4..DENSE_LEN];
-    for (at, values) in into.as_chunks_mut::<16>().0.iter_mut().enumerate() {
-        // SAFETY: the slice has 16 bytes.
-        let packed = unsafe { _mm_loadu_si128(bytes[at * 12..at * 12 + 16].as_ptr().cast()) };
-        let words = _mm_shuffle_epi8(packed, spread);
-        let part = |words, mask| _mm_and_si128(words, _mm_set1_epi32(mask));
-        let pairs = _mm_or_si128(part(words, 0x0000_0fff), part(_mm_slli_epi32::<4>(words), 0x0fff_0000));
-        let own = _mm_or_si128(part(pairs, 0x003f_003f), part(_mm_slli_epi32::<2>(pairs), 0x3f00_3f00));
-        // SAFETY: the array has 16 bytes.
-        let former = unsafe { _mm_loadu_si128(values.as_ptr().cast()) };
+    for (at, values) in into.as_chunks_mut::<32>().0.iter_mut().enumerate() {
+        let bytes = &bytes[at * 24..at * 24 + 28];
+        // SAFETY: both slices have at least 16 bytes.
+        let packed = unsafe { _mm256_loadu2_m128i(bytes[12..].as_ptr().cast(), bytes.as_ptr().cast()) };
+        let words = _mm256_shuffle_epi8(packed, spread);
+        let part = |words, mask| _mm256_and_si256(words, _mm256_set1_epi32(mask));
+        let pairs = _mm256_or_si256(part(words, 0x0000_0fff), part(_mm256_slli_epi32::<4>(words), 0x0fff_0000));
+        let own = _mm256_or_si256(part(pairs, 0x003f_003f), part(_mm256_slli_epi32::<2>(pairs), 0x3f00_3f00));
+        // SAFETY: the array has 32 bytes.
+        let former = unsafe { _mm256_loadu_si256(values.as_ptr().cast()) };
         // SAFETY: as above.
-        unsafe { _mm_storeu_si128(values.as_mut_ptr().cast(), _mm_max_epu8(former, own)) };
+        unsafe { _mm256_storeu_si256(values.as_mut_ptr().cast(), _mm256_max_epu8(former, own)) };
     }
 }
 
