@@ -226,12 +226,13 @@ fn documents_are_folded_after_an_upgrade_and_unfolded_for_a_downgrade() {
 
     // Without preparation, the earlier release refuses the AOF and the snapshot.
     assert!(servers[0].shut_down("SAVE").success());
-    for has_aof in ["yes", "no"] {
+    // The AOF may have a `site-splice` record before the first folded document.
+    for (has_aof, cause) in [("yes", "rubellite:required:"), ("no", "rubellite:required:folded-json")] {
         let folder = servers[0].folder().to_str().unwrap();
         let mut server = Server::prepare(&old, &["--site-name", "eu", "--appendonly", has_aof, "--dir", folder]);
         server.spawn();
         assert!(!server.wait_for_end().success());
-        server.wait_for_log("rubellite:required:folded-json");
+        server.wait_for_log(cause);
     }
     servers[0].boot();
     restart(&mut servers, 0, &new);
