@@ -185,7 +185,7 @@ pub struct Member {
     stalls: Stalls,
     /// The time of the first tick.
     loaded_at: Option<u64>,
-    /// When this server last took over from a primary that handed over to it.
+    /// When this server last took over from a primary that handed over to it or asked to be replaced.
     handed_over_at: Option<u64>,
     /// When it last led replicas that were often late.
     suspected_at: Option<u64>,
