@@ -33,10 +33,10 @@ def chart_rollout() -> None:
 
 
 def chart_upgrade() -> None:
-    """From the last release, whose defaults gave these values 3Gi of maxmemory, volumes of 8Gi, and the cluster's default class."""
+    """From the last release. Its volumes keep their size and class, although a new release with the new values would get others."""
 
     def check() -> None:
-        assert db.maxmemory() == {3 << 30} and db.claim_template() == template
+        assert db.maxmemory() == maxmemory and db.claim_template() == template
         assert db.connect()("ACL", "GETUSER", "app") == user and db.accepting("app", "app-1") == 3
 
     with release("upgrade") as db:
@@ -46,9 +46,10 @@ def chart_upgrade() -> None:
         db.values["auth"]["aclUsers"] = {"app": {"permissions": quoted, "password": "app-1"}}
         manifests = [run("helm", "template", "db", chart, "-f-", stdin=json.dumps(db.values)) for chart in (db.chart, CHART)]
         assert all("{storage: 8Gi}" in text for text in manifests)
-        db.apply(**{"global": {"storageClass": "other"}})
-        template, user = db.claim_template(), db.connect()("ACL", "GETUSER", "app")
+        db.apply(persistence={"size": "8Gi"})
+        template, maxmemory, user = db.claim_template(), db.maxmemory(), db.connect()("ACL", "GETUSER", "app")
         db.chart = CHART
+        db.values |= {"persistence": {}, "global": {"storageClass": "other"}}
         db.helm("upgrade", str(CHART), "--reuse-values", "--dry-run=server")
         with db.writing("upgrading the chart alone"):
             assert "can fill up" in db.submit()
