@@ -83,55 +83,54 @@ pub fn add_line(to: &mut String, registry: &Registry, now: i64, info: &ClientInf
     to.push_str("id=");
     to.push_str(itoa::Buffer::new().format(info.id));
     let mut line = Line(to);
-    line.text("addr", &info.address());
-    line.text("laddr", &info.local_address());
-    line.number("fd", info.fd);
-    line.text("name", &name);
-    line.number("age", seconds(info.created));
-    line.number("idle", seconds(info.last_seen.load(Ordering::Relaxed)));
-    line.text("flags", "");
+    line.text(" addr=", &info.address());
+    line.text(" laddr=", &info.local_address());
+    line.number(" fd=", info.fd);
+    line.text(" name=", &name);
+    line.number(" age=", seconds(info.created));
+    line.number(" idle=", seconds(info.last_seen.load(Ordering::Relaxed)));
+    line.text(" flags=", "");
     add_flags(line.0, info);
-    line.text("capa", capa(info));
-    line.number("db", info.db.load(Ordering::Relaxed));
-    line.number("sub", sub(0));
-    line.number("psub", sub(1));
-    line.number("ssub", sub(2));
-    line.number("multi", info.multi.load(Ordering::Relaxed));
-    line.number("watch", info.watched.load(Ordering::Relaxed));
-    line.number("qbuf", query);
-    line.number("qbuf-free", query_free);
-    line.number("argv-mem", args);
-    line.number("multi-mem", multi);
-    line.number("rbs", STATIC_OUTPUT);
-    line.number("rbp", output.min(STATIC_OUTPUT));
-    line.number("obl", output.min(STATIC_OUTPUT));
-    line.number("oll", pieces);
-    line.number("omem", beyond);
-    line.number("tot-mem", total);
-    line.text("events", if output > 0 { "rw" } else { "r" });
-    line.text("cmd", command);
-    line.text("user", &user);
-    line.number("redir", redirect);
-    line.number("resp", info.resp.load(Ordering::Relaxed));
-    line.text("lib-name", &text(&texts.lib_name));
-    line.text("lib-ver", &text(&texts.lib_ver));
-    line.number("tot-net-in", n(&info.bytes_in));
-    line.number("tot-net-out", n(&info.bytes_out) + info.line.sent_by_others());
-    line.number("tot-cmds", n(&info.commands));
+    line.text(" capa=", capa(info));
+    line.number(" db=", info.db.load(Ordering::Relaxed));
+    line.number(" sub=", sub(0));
+    line.number(" psub=", sub(1));
+    line.number(" ssub=", sub(2));
+    line.number(" multi=", info.multi.load(Ordering::Relaxed));
+    line.number(" watch=", info.watched.load(Ordering::Relaxed));
+    line.number(" qbuf=", query);
+    line.number(" qbuf-free=", query_free);
+    line.number(" argv-mem=", args);
+    line.number(" multi-mem=", multi);
+    line.number(" rbs=", STATIC_OUTPUT);
+    line.number(" rbp=", output.min(STATIC_OUTPUT));
+    line.number(" obl=", output.min(STATIC_OUTPUT));
+    line.number(" oll=", pieces);
+    line.number(" omem=", beyond);
+    line.number(" tot-mem=", total);
+    line.text(" events=", if output > 0 { "rw" } else { "r" });
+    line.text(" cmd=", command);
+    line.text(" user=", &user);
+    line.number(" redir=", redirect);
+    line.number(" resp=", info.resp.load(Ordering::Relaxed));
+    line.text(" lib-name=", &text(&texts.lib_name));
+    line.text(" lib-ver=", &text(&texts.lib_ver));
+    line.number(" tot-net-in=", n(&info.bytes_in));
+    line.number(" tot-net-out=", n(&info.bytes_out) + info.line.sent_by_others());
+    line.number(" tot-cmds=", n(&info.commands));
 }
 
 /// A line that has begun: `name=value name=value …`.
 struct Line<'t>(&'t mut String);
 
+// A label includes its space and its `=`, which halves the number of appends.
 impl Line<'_> {
-    fn text(&mut self, name: &str, value: &str) {
-        self.0.push(' ');
-        self.0.push_str(name);
-        self.0.push('=');
+    fn text(&mut self, label: &str, value: &str) {
+        self.0.push_str(label);
         self.0.push_str(value);
     }
 
-    fn number(&mut self, name: &str, value: impl itoa::Integer) {
-        self.text(name, itoa::Buffer::new().format(value));
+    fn number(&mut self, label: &str, value: impl itoa::Integer) {
+        self.text(label, itoa::Buffer::new().format(value));
     }
 }
