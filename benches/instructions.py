@@ -5,8 +5,8 @@
   benches/instructions.py target/plain/release/rubellite [--only cache,queue] [--record] [--profiles DIRECTORY]
 
 The server runs one event loop under callgrind, which counts only after the data are loaded. Unlike time, the count does
-not depend on other work on the machine. It leaves out the control thread with its timers, the kernel, cache misses and
-contention between threads; apps.py has those.
+not depend on other work on the machine. It leaves out the control thread with its timers, the thread pool's monitor, the
+kernel, cache misses and contention between threads; apps.py has those.
 
 The count does depend on the build profile (use release, without the stored profile), the compiler, the C library and the CPU features that valgrind
 passes on. Where those match the baseline's, a change of more than 3% fails (10% in rows that depend on timing), and an
@@ -67,9 +67,12 @@ def play(turn: Turn, operations: int) -> int:
     return played
 
 
-def is_control(dump: pathlib.Path) -> bool:
-    """The first thread runs the timers. Its count follows the elapsed time, and so the load on the machine."""
-    return dump.name.endswith("-01")
+def follows_time(dump: pathlib.Path) -> bool:
+    """The first thread runs the timers, and the pool's monitor wakes at intervals.
+
+    Their counts follow the elapsed time, and so the load on the machine.
+    """
+    return dump.name.endswith("-01") or b"::pool::monitor::" in dump.read_bytes()
 
 
 def total(dump: pathlib.Path) -> int:
@@ -104,7 +107,7 @@ def count(binary: pathlib.Path, name: str, profiles: pathlib.Path | None) -> int
         for number in range(1, 1 + (TIMED_BATCHES if scenario.depends_on_timing else 1)):
             operations = play(turn, scenario.operations)
             monitor("dump")
-            threads = {dump: total(dump) for dump in directory.glob(f"callgrind.{number}-*") if not is_control(dump)}
+            threads = {dump: total(dump) for dump in directory.glob(f"callgrind.{number}-*") if not follows_time(dump)}
             batches.append((sum(threads.values()) / operations, threads))
         server.check_no_errors()
         instructions, threads = min(batches, key=lambda batch: batch[0])
