@@ -22,7 +22,7 @@ import sys
 from collections.abc import Callable, Iterator
 
 from rounds import take_turns
-from server import ROOT, Options, Server, all_servers, keep, parser
+from server import ROOT, Options, Program, Server, keep, parser
 from table import Measure, Table
 
 CLIENTS = ROOT / "benches/clients"
@@ -87,14 +87,20 @@ def application(options: Options, name: str, server: Server) -> Iterator[Callabl
             os.killpg(process.pid, signal.SIGKILL)
 
 
-def measure(options: Options) -> Table:
+def compare(options: Options, heading: str, programs: list[Program]) -> Table:
+    """`programs` are the sides that rounds.py expects."""
     install()
-    table = Table("Library", Measure("Server CPU per job, µs"))
+    table = Table(heading, Measure("Server CPU per job, µs"))
     for name in filter(options.wants, LIBRARIES):
-        with all_servers(options) as servers, contextlib.ExitStack() as stack:
+        with contextlib.ExitStack() as stack:
+            servers = [stack.enter_context(program.running()) for program in programs]
             sides = [stack.enter_context(application(options, name, server)) for server in servers]
             table.add(name, take_turns(options.rounds, sides))
     return table
+
+
+def measure(options: Options) -> Table:
+    return compare(options, "Library", options.all_programs())
 
 
 if __name__ == "__main__":

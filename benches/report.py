@@ -9,8 +9,8 @@ the same command continues after the last finished table, provided that the comm
 that differ from the defaults are printed on the page; `--scale 0.01 --rounds 1 --long-rounds 1 --seconds 0.02` is a
 quick test.
 
-With --other-build it measures only the libraries, for the table that shows what the stored profile gains. Pass it a
-build with RUBELLITE_PGO=off.
+With --other-build it measures only the libraries, on OURS beside a build with RUBELLITE_PGO=off, for the table that
+shows what the stored profile gains.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ import settings
 import sites
 from group import GroupOptions, group_parser
 from page import PAGE, replace_region
-from server import ROOT, Options, all_servers
+from server import ROOT, Options, Program, all_servers
 from table import Table
 
 CHART = PAGE.with_suffix(".svg")
@@ -163,7 +163,7 @@ def record(options: Options, region: str, tables: list[Table]) -> None:
 
 
 class ReportOptions(GroupOptions):
-    other_build: bool
+    other_build: pathlib.Path | None
 
 
 def draw(tables: dict[str, list[Table]], peer: str) -> str:
@@ -181,12 +181,13 @@ def draw(tables: dict[str, list[Table]], peer: str) -> str:
 
 def main() -> None:
     arguments = group_parser(__doc__)
-    arguments.add_argument("--other-build", "--pgo", action="store_true", help="OURS was built without the stored profile")
+    arguments.add_argument("--other-build", type=pathlib.Path, help="our program without the stored profile, under the name redis-server")
     options = arguments.parse_args(namespace=ReportOptions())
     if options.only or options.json:
         arguments.error("--only and --json apply to the single benchmarks")
     if options.other_build:
-        record(options, "libraries-other-build", [libraries.measure(options)])
+        plain = Program("Rubellite without a profile", [options.other_build.absolute()], options.ours_args)
+        record(options, "libraries-other-build", [libraries.compare(options, "Against no profile", [options.our_program(), plain, plain])])
         return
     changed = [
         f" --{name.replace('_', '-')} {shlex.quote(str(value))}"

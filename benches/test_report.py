@@ -162,8 +162,10 @@ class Run(unittest.TestCase):
 
     def test_a_run_of_the_other_build_rewrites_only_its_own_table(self) -> None:
         before = regions(self.page.read_text())
-        with mock.patch("sys.argv", [*sys.argv, "--other-build"]), mock.patch("libraries.measure", functools.partial(self.measure, "pgo")):
+        compare = mock.Mock(return_value=self.measure("pgo", None))
+        with mock.patch("sys.argv", [*sys.argv, "--other-build", "/plain"]), mock.patch("libraries.compare", compare):
             report.main()
+        self.assertEqual([str(side.command[0]) for side in compare.call_args.args[2]], [str(self.bin / "redis-server"), "/plain", "/plain"])
         changed = {name: text for name, text in regions(self.page.read_text()).items() if text != before[name]}
         self.assertEqual((self.calls, list(changed)), (["pgo"], ["libraries-other-build"]))
         self.assertRegex(changed["libraries-other-build"], "(?s)row of pgo.*Rubellite 9.0.0 at commit `abc`")
