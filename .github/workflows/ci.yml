@@ -15,7 +15,7 @@ permissions:
 env:
   # The `rust-version` of Cargo.toml, so that CI tests it, and a new release of clippy fails no change. There is no rust-toolchain.toml,
   # because a machine that cannot download this toolchain must still build.
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
 
 jobs:
   # Format, linters, clippy and the quick tier: what must pass before a change lands. It has not run on ARM.
@@ -29,6 +29,9 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/rust
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: .ci/run
 
   # Every check of a release, and then fresh seeds.
@@ -82,7 +85,7 @@ jobs:
   alpine:
     runs-on: ubuntu-latest
     timeout-minutes: 40
-    container: rust:1.95.0-alpine
+    container: rust:1.100.1-alpine
     steps:
       - run: apk add --no-cache git make musl-dev
       - uses: actions/checkout@v4

@@ -161,7 +161,7 @@ impl Chain {
     /// Offers the first blocks to `send`, with at most `most` bytes. Returns how many bytes were offered, and how many it took.
     #[inline(never)]
     pub fn offer(&self, most: usize, send: &mut dyn FnMut(&[IoSlice<'_>]) -> usize) -> (usize, usize) {
-        let (mut pieces, mut unpacked) = (SmallVec::<[Cow<'_, [u8]>; SLICES]>::new(), 0);
+        let (mut pieces, mut unpacked) = (SmallVec::<Cow<'_, [u8]>, SLICES>::new(), 0);
         for piece in self.pieces(0..most).take(SLICES) {
             unpacked += if let Cow::Owned(bytes) = &piece { bytes.len() } else { 0 };
             pieces.push(piece);
@@ -169,7 +169,7 @@ impl Chain {
                 break;
             }
         }
-        let slices: SmallVec<[IoSlice<'_>; SLICES]> = pieces.iter().map(|piece| IoSlice::new(piece)).collect();
+        let slices: SmallVec<IoSlice<'_>, SLICES> = pieces.iter().map(|piece| IoSlice::new(piece)).collect();
         (slices.iter().map(|slice| slice.len()).sum(), send(&slices))
     }
 

@@ -101,7 +101,7 @@ impl Value {
     pub fn pairs(&self) -> impl Iterator<Item = (&Value, &Value)> {
         let value = if let Value::Attributed(_, value) = self { value } else { self };
         let map = if let Value::Map(pairs) = value { pairs.as_slice() } else { &[] };
-        let flat = value.as_array().unwrap_or_default().chunks_exact(2);
+        let flat = value.as_array().unwrap_or_default().as_chunks::<2>().0.iter();
         map.iter().map(|(name, value)| (name, value)).chain(flat.map(|pair| (&pair[0], &pair[1])))
     }
 

@@ -41,7 +41,7 @@ const MOST_BYTES: usize = 4096;
 /// The bits of the first two bytes that hold the length. The others count the further bytes of the mask.
 const LENGTH_BITS: u32 = 13;
 
-type Buffer = SmallVec<[u8; 256]>;
+type Buffer = SmallVec<u8, 256>;
 
 /// See the module's page.
 #[repr(transparent)]
@@ -134,9 +134,9 @@ impl Record {
         assert_eq!(len >> LENGTH_BITS, 0, "the length fits its bits");
         let [low, high] = ((further << LENGTH_BITS | len) as u16).to_le_bytes();
         let [a, b, c, d, e, f, ..] = names.into_address().to_le_bytes();
-        let mut bytes = Buffer::from_slice(&[low, high, mask[0], MARK, a, b, c, d, e, f]);
-        bytes.extend_from_slice(&mask[1..=further]);
-        values.iter().for_each(|part| bytes.extend_from_slice(part));
+        let mut bytes = Buffer::inline([low, high, mask[0], MARK, a, b, c, d, e, f]);
+        bytes.extend_from_slice_copy(&mask[1..=further]);
+        values.iter().for_each(|part| bytes.extend_from_slice_copy(part));
         Record { block: Block::copy_of(&bytes) }
     }
 
@@ -240,7 +240,7 @@ impl Record {
         }
         let (mut names, count) = (Buffer::new(), self.fields() + 1);
         if Texts(list.bytes()).count() < count {
-            names.extend_from_slice(list.bytes());
+            names.extend_from_slice_copy(list.bytes());
         } else {
             self.names().try_for_each(|own| encode(Item::Bytes(own), &mut names))?;
         }

@@ -7,7 +7,7 @@
 use std::collections::{BinaryHeap, HashMap, HashSet, VecDeque};
 use std::hash::{BuildHasher, Hash};
 
-use smallvec::{Array, SmallVec};
+use smallvec::SmallVec;
 
 use crate::hint::unlikely;
 
@@ -43,7 +43,7 @@ trim! {
     [K: Eq + Hash, S: BuildHasher] HashSet<K, S>, SMALL_TABLE;
 }
 
-impl<A: Array> Trim for SmallVec<A> {
+impl<T, const N: usize> Trim for SmallVec<T, N> {
     fn trim(&mut self) {
         if self.capacity() > SMALL && self.len() < self.capacity() / 4 {
             self.grow(2 * self.len());

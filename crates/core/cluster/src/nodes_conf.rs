@@ -140,7 +140,7 @@ impl NodesConf {
         if words.len().is_multiple_of(2) {
             return Err(None);
         }
-        for pair in words[1..].chunks_exact(2) {
+        for pair in words[1..].as_chunks::<2>().0 {
             let (name, value) = (pair[0], pair[1]);
             if name.eq_ignore_ascii_case(b"currentEpoch") {
                 self.current_epoch = Epoch(number(value).ok_or(None)?);

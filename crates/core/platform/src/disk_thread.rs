@@ -10,7 +10,7 @@
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, FairMutex, Mutex};
 
 use crate::event_loop;
 
@@ -19,8 +19,8 @@ use crate::event_loop;
 pub struct DiskThread {
     state: Mutex<State>,
     requested: Condvar,
-    /// Held during a pass.
-    running: Mutex<()>,
+    /// Held during a pass. Fair, so that continuous passes of the disk thread do not starve another caller.
+    running: FairMutex<()>,
     done: AtomicU64,
 }
 

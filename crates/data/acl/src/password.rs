@@ -23,7 +23,7 @@ impl PasswordHash {
             return None;
         }
         let mut bytes = [0; 32];
-        for (byte, pair) in bytes.iter_mut().zip(hex.chunks_exact(2)) {
+        for (byte, pair) in bytes.iter_mut().zip(hex.as_chunks::<2>().0) {
             *byte = digit(pair[0])? << 4 | digit(pair[1])?;
         }
         Some(PasswordHash(bytes))

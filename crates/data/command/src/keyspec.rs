@@ -216,7 +216,7 @@ pub struct KeyAt {
 }
 
 /// The keys of one command, in the order of its specs.
-pub type Keys = SmallVec<[KeyAt; 4]>;
+pub type Keys = SmallVec<KeyAt, 4>;
 
 /// The arguments are such that the command must refuse them: it has no keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -328,7 +328,7 @@ impl Row {
     pub fn keys_of(&self, args: &Args<'_>) -> Result<Keys, InvalidKeys> {
         match self.plan {
             Plan::None => Ok(Keys::new()),
-            Plan::First(flags) if args.len() > 1 => Ok(Keys::from_buf_and_len([KeyAt { index: 1, flags }; 4], 1)),
+            Plan::First(flags) if args.len() > 1 => Ok(Keys::inline([KeyAt { index: 1, flags }])),
             Plan::First(_) => Err(InvalidKeys),
             Plan::Range { first, last, step, flags } => {
                 let last = if last >= 0 { last as usize } else { args.len().saturating_sub(-last as usize) };

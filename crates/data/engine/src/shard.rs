@@ -358,7 +358,7 @@ pub struct Held<'a, T> {
 }
 
 /// Shards with their data.
-pub type List<'h, T> = SmallVec<[(ShardId, &'h mut T); 4]>;
+pub type List<'h, T> = SmallVec<(ShardId, &'h mut T), 4>;
 
 impl<'a, T> Held<'a, T> {
     /// None yet.

@@ -42,7 +42,7 @@ pub struct Chunk {
     /// Where they end: the next read begins here.
     pub end: ReplOffset,
     /// The bytes, in order.
-    pub pieces: SmallVec<[Bytes; 4]>,
+    pub pieces: SmallVec<Bytes, 4>,
 }
 
 /// The stream cannot be read at the position asked for.

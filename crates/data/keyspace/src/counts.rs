@@ -95,7 +95,7 @@ impl Counts {
     }
 
     /// The databases that have keys, by number.
-    pub fn all(&self) -> SmallVec<[(DbIndex, Tally); 2]> {
+    pub fn all(&self) -> SmallVec<(DbIndex, Tally), 2> {
         let (mut all, used) = (SmallVec::new(), self.unused_from.load(Ordering::Acquire));
         for (db, count) in (0..).map(DbIndex).zip(&self.near).take(used) {
             if count.keys.load(Ordering::Relaxed) > 0 {
@@ -137,7 +137,7 @@ pub(crate) struct Counter {
     shared: Arc<Counts>,
     /// One bit for each near database.
     near: u32,
-    far: SmallVec<[DbIndex; 2]>,
+    far: SmallVec<DbIndex, 2>,
     /// `None` for a shard that clients do not see, such as one of a staging keyspace.
     pub(crate) ledger: Option<Arc<Ledger>>,
     /// The memory that was last declared for each database.

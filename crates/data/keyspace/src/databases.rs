@@ -139,7 +139,7 @@ impl IndexMut<usize> for Databases {
 
 #[cfg(test)]
 mod tests {
-    use smallvec::smallvec;
+    use smallvec::SmallVec;
 
     use crate::{DbIndex, Expiry, Shard, ShardId, ShardMap, Space, UnixMillis};
 
@@ -153,7 +153,7 @@ mod tests {
             (held.keys, held.expires)
         };
         let mut with = |db: u16, f: &mut dyn FnMut(&mut Space<'_>)| {
-            f(&mut Space::new(map, smallvec![(ShardId(0), &mut shard)], DbIndex(db), UnixMillis(1)));
+            f(&mut Space::new(map, SmallVec::inline([(ShardId(0), &mut shard)]), DbIndex(db), UnixMillis(1)));
             (there(&shard), counted(&shard, db))
         };
         assert_eq!(with(9_999, &mut |s| assert!(!s.exists(&s.key(b"k")))), (vec![], (0, 0)));

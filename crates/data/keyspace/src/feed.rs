@@ -107,7 +107,7 @@ impl Space<'_> {
     #[inline(never)]
     pub fn publish_changes(&mut self) {
         if let Some(observer) = self.shards.first().and_then(|(_, shard)| shard.feed.as_ref()?.observer.as_ref()) {
-            let mut changes = smallvec::SmallVec::<[_; 4]>::new();
+            let mut changes = smallvec::SmallVec::<_, 4>::new();
             for (_, shard) in &self.shards {
                 let (Some(feed), mut start) = (&shard.feed, 0) else { continue };
                 for &(db, hash, end, kind) in &feed.keys {

@@ -50,7 +50,7 @@ impl Db {
 mod tests {
     use std::collections::BTreeSet;
 
-    use smallvec::smallvec;
+    use smallvec::SmallVec;
 
     use super::*;
     use crate::{DbIndex, Expiry, Shard, ShardId, ShardMap, Space, UnixMillis};
@@ -59,7 +59,8 @@ mod tests {
     fn few_keys_with_an_end_are_found_among_many_without_one() {
         for map in [ShardMap::new(1), ShardMap::by_slot(1)] {
             let mut shard = Shard::new(1, map);
-            let mut space = Space::new(map, smallvec![(ShardId(0), &mut shard)], DbIndex(0), UnixMillis(1_000));
+            let mut space =
+                Space::new(map, SmallVec::inline([(ShardId(0), &mut shard)]), DbIndex(0), UnixMillis(1_000));
             for n in 0..5000 {
                 let expiry = if n % 1000 == 7 { Expiry::At(UnixMillis(9_000)) } else { Expiry::None };
                 space.set_string(&space.key(format!("k{n}").as_bytes()), b"v", expiry);

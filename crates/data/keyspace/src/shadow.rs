@@ -390,7 +390,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use proptest::prelude::*;
-    use smallvec::smallvec;
+    use smallvec::SmallVec;
 
     use super::*;
     use crate::ShardMap;
@@ -414,7 +414,7 @@ mod tests {
         ) {
             let (map, limits, mut model) = (ShardMap::new(1), Limits::default(), BTreeMap::new());
             let mut shard = Shard::new(1, map);
-            let space = &mut Space::new(map, smallvec![(ShardId(0), &mut shard)], DbIndex(0), UnixMillis(1));
+            let space = &mut Space::new(map, SmallVec::inline([(ShardId(0), &mut shard)]), DbIndex(0), UnixMillis(1));
             let key = space.key(b"k");
             for (name, value) in &steps {
                 space.set_shadow_field(&key, name, value.as_deref(), &limits);

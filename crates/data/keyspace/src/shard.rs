@@ -185,8 +185,8 @@ impl Shard {
         if old.tables.walking() & 0b10 != 0 {
             self.give_way(SnapshotId::SECOND);
         }
-        for k in 0..2 {
-            if let Some(sink) = &mut self.sinks[k] {
+        for (k, sink) in self.sinks.iter_mut().enumerate() {
+            if let Some(sink) = sink {
                 walk_rest(&mut old, k as u8, sink.as_mut());
             }
         }

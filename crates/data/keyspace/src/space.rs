@@ -285,7 +285,7 @@ fn not_named(key: &Key<'_>) -> ! {
 
 /// The shards that an operation holds.
 pub struct Space<'a> {
-    pub(crate) shards: SmallVec<[(ShardId, &'a mut Shard); 4]>,
+    pub(crate) shards: SmallVec<(ShardId, &'a mut Shard), 4>,
     /// The position of each shard in `shards`, by its number. Entries of shards that are not there are missing or wrong.
     pub(crate) places: &'a [u16],
     /// The keys of the command in progress, if their hashes are known, and which of them it is likely to name next.
@@ -345,7 +345,7 @@ impl Drop for Space<'_> {
 impl<'a> Space<'a> {
     /// A view of the given shards, which must be in ascending order.
     #[inline(always)]
-    pub fn new(map: ShardMap, shards: SmallVec<[(ShardId, &'a mut Shard); 4]>, db: DbIndex, now: UnixMillis) -> Self {
+    pub fn new(map: ShardMap, shards: SmallVec<(ShardId, &'a mut Shard), 4>, db: DbIndex, now: UnixMillis) -> Self {
         debug_assert!(shards.is_sorted_by(|a, b| a.0 < b.0), "shards are held in ascending order");
         Self::indexed(map, shards, &[], db, now)
     }
@@ -354,7 +354,7 @@ impl<'a> Space<'a> {
     #[inline(always)]
     pub fn indexed(
         map: ShardMap,
-        shards: SmallVec<[(ShardId, &'a mut Shard); 4]>,
+        shards: SmallVec<(ShardId, &'a mut Shard), 4>,
         places: &'a [u16],
         db: DbIndex,
         now: UnixMillis,

@@ -243,7 +243,7 @@ impl Space<'_> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use smallvec::smallvec;
+    use smallvec::SmallVec;
     use value::{Hash, Limits};
 
     use super::*;
@@ -283,7 +283,7 @@ mod tests {
                         if b > 0 { shard.put_slot(zero, slot, taken) }
                     }
                 }
-                let mut space = Space::new(map, smallvec![(ShardId(0), &mut shard)], zero, UnixMillis(now));
+                let mut space = Space::new(map, SmallVec::inline([(ShardId(0), &mut shard)]), zero, UnixMillis(now));
                 let (key, other) = (space.key(KEYS[a]), space.key(KEYS[b]));
                 match step {
                     0..=2 => {

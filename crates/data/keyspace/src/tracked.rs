@@ -20,7 +20,7 @@ use structures::trim::Trim;
 use crate::{Account, Ledger};
 
 /// Ids of clients that have read a key, ascending.
-pub type Readers = SmallVec<[u64; 2]>;
+pub type Readers = SmallVec<u64, 2>;
 
 /// A shorter list of readers grows without a search for clients that have disconnected.
 const FEW_READERS: usize = 32;
@@ -114,7 +114,7 @@ impl Tracked {
             declare(self.ledger.as_deref(), bytes, memory_of(name, readers));
         } else {
             let name: Arc<[u8]> = name.into();
-            keys.insert(name.clone(), Entry { at: order.len(), readers: SmallVec::from_slice(&[reader]) });
+            keys.insert(name.clone(), Entry { at: order.len(), readers: SmallVec::inline([reader]) });
             declare(self.ledger.as_deref(), 0, memory_of(&name, &Readers::new()));
             order.push(name);
             self.totals.keys.fetch_add(1, Ordering::Relaxed);

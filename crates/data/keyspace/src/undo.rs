@@ -398,7 +398,7 @@ mod tests {
     use std::sync::Arc;
 
     use proptest::prelude::*;
-    use smallvec::smallvec;
+    use smallvec::SmallVec;
     use structures::defrag::MoveAll;
     use value::{End, Hash, Limits, List, Set, Stream, Zset};
 
@@ -540,7 +540,7 @@ mod tests {
             shard.declare_in(&ledger);
             let flag = Arc::new(WatchFlag::default());
             fn space_of(shard: &mut Shard, map: ShardMap, now: i64) -> Space<'_> {
-                let mut space = Space::new(map, smallvec![(ShardId(0), shard)], DbIndex(0), UnixMillis(now));
+                let mut space = Space::new(map, SmallVec::inline([(ShardId(0), shard)]), DbIndex(0), UnixMillis(now));
                 space.on_expired = OnExpired::Delete;
                 space
             }

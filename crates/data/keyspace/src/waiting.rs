@@ -65,7 +65,7 @@ impl Lane {
 #[derive(Default, Debug)]
 pub struct WaitKeys {
     /// The awaited keys, then the destinations.
-    keys: SmallVec<[(usize, u64); 4]>,
+    keys: SmallVec<(usize, u64), 4>,
     awaited: usize,
     /// Equal for commands with the same keys, in any order.
     digest: u64,

@@ -36,7 +36,7 @@ struct Watch {
     stale: bool,
 }
 
-type Watches = SmallVec<[Watch; 1]>;
+type Watches = SmallVec<Watch, 1>;
 
 /// What stands under a watched key after a database was emptied or exchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -54,7 +54,7 @@ impl<'s> Random<'s> {
     pub(crate) fn draw(&mut self) -> u32 {
         let state = match (self.private, self.shared) {
             (None, Some(shared)) => {
-                let (Ok(before) | Err(before)) = shared.0.fetch_update(Relaxed, Relaxed, |state| Some(next(state)));
+                let (Ok(before) | Err(before)) = shared.0.try_update(Relaxed, Relaxed, |state| Some(next(state)));
                 self.moved(before, next(before));
                 next(before)
             }

@@ -89,7 +89,7 @@ impl Sha {
         if text.len() != 40 {
             return None;
         }
-        for (byte, pair) in sha.iter_mut().zip(text.chunks_exact(2)) {
+        for (byte, pair) in sha.iter_mut().zip(text.as_chunks::<2>().0) {
             *byte = digit(pair[0])? << 4 | digit(pair[1])?;
         }
         Some(Sha(sha))

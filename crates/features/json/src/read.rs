@@ -16,7 +16,7 @@ pub fn root(value: &Value) -> Option<Ref<'_>> {
 }
 
 /// The matches of a path, within the work limits of `JSON.GET`.
-pub fn select<'a>(path: &'a Path<'a>, root: Ref<'a>) -> Result<SmallVec<[Ref<'a>; 1]>, Error> {
+pub fn select<'a>(path: &'a Path<'a>, root: Ref<'a>) -> Result<SmallVec<Ref<'a>, 1>, Error> {
     path.values(root, &mut Budget::new(root, path.text.len()))
 }
 

@@ -145,7 +145,7 @@ pub struct Client {
     /// All requests use private links.
     pub is_dedicated: bool,
     /// The links that carried writes since the last `WAIT`.
-    pub written: SmallVec<[Written; 4]>,
+    pub written: SmallVec<Written, 4>,
     /// The links that the last `WAIT` covered.
     pub waited: Vec<Key>,
     /// A link in `written` was lost.

@@ -111,7 +111,7 @@ fn reachable<'a>(tokens: &[Token<'a>], function: &[u8]) -> Option<Vec<Token<'a>>
         match *statement {
             [Word(b"local"), Word(b"function"), Word(name), ..]
             | [Word(b"local"), Word(name), Sign(b'='), Word(b"function" | [b'0'..=b'9', ..]) | Text(_), ..] => {
-                definitions.insert(name, Some(statement).filter(|_| assignments.get(name) == Some(&1)));
+                definitions.insert(name, (assignments.get(name) == Some(&1)).then_some(statement));
             }
             [Word(b"local"), ref rest @ ..] => definitions.extend(name_list(rest.iter()).map(|name| (name, None))),
             _ => {}

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 use keyspace::feed::{ChangeKind, KeyChange};
 use keyspace::{Account, Db, Ledger, ShardId, ShardMap, View};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use platform::Platform;
 use platform::background::map_in_parallel;
 use search::engine::{Deadlines, Definition, Document, Index, Source};
@@ -136,6 +136,14 @@ impl Live {
     }
 
     fn update<R>(&self, change: impl FnOnce(&mut State) -> R) -> R {
+        self.update_and_unlock(|state| drop(state), change)
+    }
+
+    fn update_and_unlock<R>(
+        &self,
+        unlock: impl FnOnce(MutexGuard<'_, State>),
+        change: impl FnOnce(&mut State) -> R,
+    ) -> R {
         let mut state = self.state.lock();
         let was_lagging = state.lead > MAX_LEAD;
         let result = change(&mut state);
@@ -152,6 +160,7 @@ impl Live {
         }
         let memory = state.index.memory();
         self.resources.ledger.resize(Account::Keyspace, std::mem::replace(&mut state.declared, memory), memory);
+        unlock(state);
         result
     }
 
@@ -196,7 +205,9 @@ impl Live {
         is_write: bool,
     ) {
         let updates = Vec::from_iter(changes.map(|change| (change, Update::of(change, definition))));
-        self.update(|state| {
+        // A build locks again at once, and would starve the clients.
+        let unlock = |state: MutexGuard<'_, State>| if is_write { drop(state) } else { MutexGuard::unlock_fair(state) };
+        self.update_and_unlock(unlock, |state| {
             state.stamp += 1;
             let backlog = state.index.backlog();
             for (&KeyChange { key, kind, .. }, update) in updates {

@@ -7,7 +7,7 @@ use crate::crdt::json::{BASE, is_edit};
 use crate::crdt::{Cell, Cleared, DeltaWriter, Dot, Header, Kind, Root, Stamp, Stored};
 use keyspace::shadow::ROOT;
 use keyspace::{Key, Space};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use value::Limits;
 
 use crate::abridged::{ABRIDGED, Ended};
@@ -40,7 +40,7 @@ fn needs_protocol_3(root: &Root) -> bool {
 }
 
 /// Cells that travel together, with their names.
-type Cells<'n> = SmallVec<[(Cow<'n, [u8]>, Stored<Cell>); 1]>;
+type Cells<'n> = SmallVec<(Cow<'n, [u8]>, Stored<Cell>), 1>;
 
 /// Cells that were listed before the horizon need it in full, or what the receiver has deleted returns. If others limit
 /// it, this leaves out either kind, but never the first cell. Returns the first name that is left out.
@@ -56,7 +56,7 @@ fn keep_one_horizon(
         return None;
     }
     let (needs_it, mut left_out) = (cells[0].1.listed < horizon, None);
-    cells.retain(|(name, cell)| {
+    cells.retain_mut(|(name, cell)| {
         let conflicts = if needs_it { limits_it(cell) } else { cell.listed < horizon };
         if conflicts && left_out.is_none() {
             left_out = Some(name.to_vec());
@@ -141,7 +141,7 @@ impl Exporter<'_> {
             let (mut cells, mut count) = if name.starts_with(BASE) {
                 self.document_cells(space, key, &names[sent..])
             } else {
-                (smallvec![(Cow::Borrowed(name), shadow::cell(space, key, base, name))], 1)
+                (SmallVec::inline([(Cow::Borrowed(name), shadow::cell(space, key, base, name))]), 1)
             };
             // A message has one horizon.
             let left_out = of_root.and_then(|horizon| keep_one_horizon(&mut cells, horizon, horizon_of));
@@ -219,7 +219,7 @@ mod tests {
     fn messages(head: (u64, u64), fields: &[(u64, u64)]) -> Vec<(u64, usize)> {
         let (map, limits) = (ShardMap::new(1), Limits::default());
         let mut shard = Shard::new(1, map);
-        let space = &mut Space::new(map, smallvec![(ShardId(0), &mut shard)], DbIndex(0), UnixMillis(1));
+        let space = &mut Space::new(map, SmallVec::inline([(ShardId(0), &mut shard)]), DbIndex(0), UnixMillis(1));
         let (key, dot) = (space.key(b"h"), |born| Dot { born: Stamp(born), writer: Writer(7) });
         let mut root = Stored { state: Root::default(), listed: Stamp(head.1) };
         root.state.head.create(dot(head.0), Kind::Hash, None);

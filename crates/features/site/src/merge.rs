@@ -35,7 +35,7 @@ const PIECE_BYTES: usize = 1 << 20;
 pub fn encode_merge(out: &mut Vec<u8>, db: DbIndex, key: &[u8], delta: &[u8]) {
     let db = number::int(db.0.into());
     let head = [&b"SITE"[..], b"MERGE", key, &db];
-    encode::command(out, &head.into_iter().chain(delta.chunks(PIECE_BYTES)).collect::<SmallVec<[_; 5]>>());
+    encode::command(out, &head.into_iter().chain(delta.chunks(PIECE_BYTES)).collect::<SmallVec<_, 5>>());
 }
 
 pub(crate) fn merge(site: &Site, ctx: &mut Context<'_, '_>) -> Done {

@@ -27,9 +27,8 @@ impl Site {
     /// Only tests turn it off.
     pub(crate) fn has_short_path(&self) -> bool {
         #[cfg(test)]
-        if self.short_writes.is_none() {
-            return false;
-        }
+        return self.short_writes.is_some();
+        #[cfg(not(test))]
         true
     }
 }
@@ -53,7 +52,7 @@ impl Place<'_> {
             (Kind::String, Some(shadow)) => Held::string(shadow.get(ROOT)?)?,
             (_, None) => return None,
             (_, Some(shadow)) => match Held::collection(shadow.get(ROOT)?)? {
-                all if self.name.is_empty() => Some(all).filter(|_| shadow.element_count() == 0)?,
+                all if self.name.is_empty() => (shadow.element_count() == 0).then_some(all)?,
                 all => all.element(shadow.get(self.name), self.exists)?,
             },
         };

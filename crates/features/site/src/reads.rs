@@ -106,7 +106,7 @@ impl Reads {
     /// Runs a command that does not write, and notes its keys.
     pub fn watch(&self, ctx: &mut Context<'_, '_>, run: impl FnOnce(&mut Context<'_, '_>) -> Done) -> Done {
         let keys = ctx.row.keys_of(&ctx.args).unwrap_or_default().into_iter().map(|at| ctx.key(at.index as usize));
-        let unnamed: SmallVec<[_; 1]> = keys.filter_map(|key| Some((key, self.unnamed(ctx.space, &key)?))).collect();
+        let unnamed: SmallVec<_, 1> = keys.filter_map(|key| Some((key, self.unnamed(ctx.space, &key)?))).collect();
         let done = run(ctx);
         unnamed.iter().for_each(|(key, before)| self.name(ctx.space, key, *before));
         done
@@ -202,7 +202,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use keyspace::{Expiry, Shard, ShardId, UnixMillis};
-    use smallvec::smallvec;
+    use smallvec::SmallVec;
 
     use super::*;
 
@@ -210,7 +210,7 @@ mod tests {
     fn batches_are_bounded_and_the_keys_of_a_large_working_set_take_turns() {
         let (map, reads) = (ShardMap::new(1), Reads::default());
         let mut shard = Shard::new(1, map);
-        let space = &mut Space::new(map, smallvec![(ShardId(0), &mut shard)], DbIndex(0), UnixMillis(5_000));
+        let space = &mut Space::new(map, SmallVec::inline([(ShardId(0), &mut shard)]), DbIndex(0), UnixMillis(5_000));
         let names: Vec<_> = (0..3 * MAX_KEYS).map(|n| n.to_string().into_bytes()).collect();
         names.iter().for_each(|name| space.set_string(&space.key(name), b"v", Expiry::None));
         let (mut named, mut sent) = (BTreeSet::new(), 0);

@@ -157,7 +157,7 @@ fn plan<'a>(
     ctx: &mut Context<'a, '_>,
     keys: &[KeyAt],
     (expired, notes): (&mut usize, &mut Notes),
-) -> SmallVec<[Target<'a>; 1]> {
+) -> SmallVec<Target<'a>, 1> {
     let (row, args, selected) = (ctx.row, ctx.args, ctx.space.db);
     let written = keys.iter().filter(|at| !at.flags.contains(KeyFlags::RO));
     // The key specs of PFMERGE demand a source, but the command does not.

@@ -144,7 +144,7 @@ impl Keyspace {
                 self.shards[map.of(key.hash).index()].links(self.db, &key, |linked| wanted.push(map.of(linked.hash)));
             }
         }
-        let held: SmallVec<[(ShardId, &mut Shard); 4]> =
+        let held: SmallVec<(ShardId, &mut Shard), 4> =
             (0u16..).map(ShardId).zip(self.shards.iter_mut()).filter(|(id, _)| wanted.contains(id)).collect();
         let mut space = Space::new(self.map, held, self.db, UnixMillis(self.now));
         space.clock.lfu = self.env.lfu;

@@ -704,7 +704,7 @@ fn every_data_command_stands_before_the_court() {
     let lists: Vec<Reply> = modules.items().iter().map(commands_of).collect();
     let of_modules: BTreeSet<String> = lists.iter().flat_map(Reply::items).map(|it| it.text().to_uppercase()).collect();
     let not_of_keys = ["server", "scripting", "cluster"];
-    for entry in groups.items().chunks_exact(2) {
+    for entry in groups.items().as_chunks::<2>().0 {
         let name = entry[0].text().to_uppercase();
         let docs: Vec<String> = entry[1].items().iter().map(Reply::to_string).collect();
         let group =

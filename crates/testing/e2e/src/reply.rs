@@ -78,7 +78,7 @@ impl Reply {
             },
             b'%' => {
                 let flat = many(from, number(rest)? * 2)?;
-                Reply::Map(flat.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect())
+                Reply::Map(flat.as_chunks::<2>().0.iter().map(|pair| (pair[0].clone(), pair[1].clone())).collect())
             }
             b'~' => Reply::Set(many(from, number(rest)?)?),
             b'>' => Reply::Push(many(from, number(rest)?)?),

@@ -34,7 +34,7 @@ impl Limiter {
     pub fn take(&self, now_ns: u64, requests: u32) -> Result<(), Duration> {
         let price = self.price_ns.saturating_mul(u64::from(requests));
         let mut wait = Duration::ZERO;
-        let paid = self.paid_ns.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |paid| {
+        let paid = self.paid_ns.try_update(Ordering::Relaxed, Ordering::Relaxed, |paid| {
             let paid = paid.max(now_ns.saturating_sub(BURST_NS.max(price))).saturating_add(price);
             if paid > now_ns + SLACK_NS {
                 wait = Duration::from_nanos(paid - now_ns - SLACK_NS);

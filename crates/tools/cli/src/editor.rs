@@ -12,9 +12,9 @@ use crossterm::event::Event;
 use parking_lot::Mutex;
 
 use reedline::{
-    ColumnarMenu, Completer, EditMode, Editor, Emacs, FileBackedHistory, Highlighter, Hinter, History, HistoryItem,
-    KeyCode, KeyModifiers, Menu, MenuBuilder, MenuEvent, MenuSettings, Painter, PromptEditMode, Reedline,
-    ReedlineEvent, ReedlineMenu, ReedlineRawEvent, Span, StyledText, Suggestion, default_emacs_keybindings,
+    ColumnarMenu, Completer, CompletionResult, EditMode, Editor, Emacs, FileBackedHistory, Highlighter, Hinter,
+    History, HistoryItem, KeyCode, KeyModifiers, Menu, MenuBuilder, MenuEvent, MenuSettings, Painter, PromptEditMode,
+    Reedline, ReedlineEvent, ReedlineMenu, ReedlineRawEvent, Span, StyledText, Suggestion, default_emacs_keybindings,
 };
 
 use crate::docs::CommandTable;
@@ -174,11 +174,11 @@ impl Hinter for SyntaxHints {
 struct Names(Arc<CommandTable>);
 
 impl Completer for Names {
-    fn complete(&mut self, line: &str, pos: usize) -> Vec<Suggestion> {
-        let Some(typed) = line.get(..pos) else { return Vec::new() };
+    fn complete(&mut self, line: &str, pos: usize) -> CompletionResult {
+        let names = line.get(..pos).map(|typed| self.0.completions(typed)).unwrap_or_default();
         let suggestion =
             |value| Suggestion { value, span: Span::new(0, pos), append_whitespace: true, ..Suggestion::default() };
-        self.0.completions(typed).into_iter().map(suggestion).collect()
+        CompletionResult::fresh(Vec::from_iter(names.into_iter().map(suggestion)))
     }
 }
 
@@ -188,6 +188,18 @@ struct Choice(ColumnarMenu);
 impl Menu for Choice {
     fn is_active(&self) -> bool {
         self.0.is_active() && !self.0.get_values().is_empty()
+    }
+
+    fn set_active(&mut self, active: bool) {
+        self.0.set_active(active);
+    }
+
+    fn clear_input(&mut self) {
+        self.0.clear_input();
+    }
+
+    fn reset_position(&mut self) {
+        self.0.reset_position();
     }
 
     fn settings(&self) -> &MenuSettings {

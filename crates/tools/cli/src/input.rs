@@ -158,7 +158,7 @@ impl Prompt for OurPrompt {
     }
 
     fn get_prompt_color(&self) -> reedline::Color {
-        reedline::Color::Reset
+        reedline::Color::Default
     }
 }
 

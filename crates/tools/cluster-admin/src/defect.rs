@@ -130,7 +130,7 @@ mod tests {
     fn of(base: &str, changes: &str) -> Vec<Defect> {
         let fields = |text: &str| Fields::of_lines(&text.replace(' ', "\n").replace('+', " "));
         let own = fields(&format!("{base} {changes}"));
-        defects(&own, &own, Some(&fields(PRIMARY)).filter(|_| base != PRIMARY))
+        defects(&own, &own, (base != PRIMARY).then_some(&fields(PRIMARY)))
     }
 
     #[test]

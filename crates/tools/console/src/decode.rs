@@ -168,7 +168,7 @@ fn lz4_block(input: &[u8]) -> Option<Decoded> {
     let (len, block) = lz4_flex::block::uncompressed_size(input).ok()?;
     // No byte of a block stands for more than 255.
     let is_likely = (4..=MAX_BYTES.min(255 * block.len())).contains(&len);
-    let bytes = is_likely.then(|| lz4_flex::decompress(block, len))?.ok().filter(|bytes| bytes.len() == len)?;
+    let bytes = is_likely.then(|| lz4_flex::block::decompress(block, len))?.ok().filter(|bytes| bytes.len() == len)?;
     Some(Decoded { formats: vec!["LZ4"], bytes: Some(bytes), ..Decoded::default() })
 }
 

@@ -148,7 +148,7 @@ pub fn details(client: &mut Link, keys: Vec<Vec<u8>>) -> Result<Vec<Json>, Error
     let words: Vec<Vec<Vec<u8>>> = keys.iter().flat_map(questions).collect();
     let replies = client.pipeline(&words)?;
     refuse_command(&replies)?;
-    let tell = |(key, replies): (&Vec<u8>, &[Value])| {
+    let tell = |(key, replies): (&Vec<u8>, &[Value; 4])| {
         json!({
             "id": json::hex(key),
             "key": json::bytes(key, CELL),
@@ -161,6 +161,6 @@ pub fn details(client: &mut Link, keys: Vec<Vec<u8>>) -> Result<Vec<Json>, Error
         })
     };
     // A key that is gone meanwhile has no type.
-    let is_there = |(_, replies): &(&Vec<u8>, &[Value])| replies[0].as_str() != Some("none");
-    Ok(keys.iter().zip(replies.chunks_exact(4)).filter(is_there).map(tell).collect())
+    let is_there = |(_, replies): &(&Vec<u8>, &[Value; 4])| replies[0].as_str() != Some("none");
+    Ok(keys.iter().zip(replies.as_chunks::<4>().0).filter(is_there).map(tell).collect())
 }

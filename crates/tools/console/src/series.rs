@@ -44,7 +44,7 @@ fn overview(ask: Ask<'_>, info: &Value) -> Result<Json, Error> {
         samples(&reply).map(|(time, value)| (time.into(), value.into())).unzip();
 
     let field = |name: &str| {
-        let mut pairs = info.as_array().unwrap_or_default().chunks_exact(2);
+        let mut pairs = info.as_array().unwrap_or_default().as_chunks::<2>().0.iter();
         pairs.find(|pair| pair[0].as_str() == Some(name)).map(|pair| &pair[1])
     };
     let cell = |value: &Value| value.as_bytes().map_or_else(|| value.as_int().into(), |bytes| json::bytes(bytes, CELL));

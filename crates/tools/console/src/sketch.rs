@@ -33,7 +33,7 @@ pub fn read(ask: Ask<'_>, kind: &str, memory: u64, from: u64) -> Result<Option<J
     let (count, columns, rows, after) = match kind {
         "TopK-TYPE" if memory <= LARGEST_LISTED => {
             let reply = ask("TOPK.LIST", &["WITHCOUNT"])?;
-            let pairs = reply.as_array().unwrap_or_default().chunks_exact(2);
+            let pairs = reply.as_array().unwrap_or_default().as_chunks::<2>().0.iter();
             let (count, end) = (pairs.len() as u64, from.saturating_add(PAGE as u64));
             let rows = pairs.skip(from as usize).take(PAGE).map(|pair| vec![cell(&pair[0]), pair[1].as_int().into()]);
             (Some(count as i64), ["item", "count"], Json::from_iter(rows), (end < count).then(|| end.to_string()))
@@ -48,7 +48,7 @@ pub fn read(ask: Ask<'_>, kind: &str, memory: u64, from: u64) -> Result<Option<J
         }
         "trietype0" => {
             let reply = ask("FT.SUGGET", &["", "WITHSCORES", "MAX", &PAGE.to_string()])?;
-            let pairs = reply.as_array().unwrap_or_default().chunks_exact(2);
+            let pairs = reply.as_array().unwrap_or_default().as_chunks::<2>().0.iter();
             let rows = Json::from_iter(pairs.map(|pair| vec![cell(&pair[0]), cell(&pair[1])]));
             (ask("FT.SUGLEN", &[])?.as_int(), ["best suggestions", "score"], rows, None)
         }

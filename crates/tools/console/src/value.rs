@@ -113,9 +113,10 @@ impl Cell {
             Cell::Data(bytes) => preview(&bytes),
             Cell::Pairs(all) => {
                 let text = |bytes: &[u8]| json::legible(&bytes[..json::boundary(bytes, CELL)]).0;
-                let lines = all.chunks_exact(2).map(|pair| format!("{}: {}", text(&pair[0]), text(&pair[1])));
+                let lines = all.as_chunks::<2>().0.iter().map(|pair| format!("{}: {}", text(&pair[0]), text(&pair[1])));
                 let mut cell = json::bytes(Vec::from_iter(lines).join("\n").as_bytes(), CELL);
-                cell["pairs"] = all.chunks_exact(2).map(|pair| Json::from_iter(pair.iter().map(preview))).collect();
+                cell["pairs"] =
+                    all.as_chunks::<2>().0.iter().map(|pair| Json::from_iter(pair.iter().map(preview))).collect();
                 cell
             }
         }
@@ -197,7 +198,7 @@ impl<'a> Reader<'a> {
         let (prefix, _) = prefix.ok_or_else(|| Error::ModuleType(kind.to_owned()))?;
         let reply = self.ask(&format!("{prefix}.INFO"), &[])?;
         let shown = |value: &Value| value.as_int().map_or_else(|| cell(value), Json::from);
-        let pairs = reply.as_array().unwrap_or_default().chunks_exact(2);
+        let pairs = reply.as_array().unwrap_or_default().as_chunks::<2>().0.iter();
         let rows = Json::from_iter(pairs.map(|pair| vec![cell(&pair[0]), shown(&pair[1])]));
         Ok(json!({ "count": null, "columns": ["parameter", "value"], "rows": rows, "after": null, "groups": null }))
     }

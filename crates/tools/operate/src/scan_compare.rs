@@ -331,7 +331,7 @@ fn groups(link: &mut Link, key: &[u8]) -> Result<Vec<Vec<Value>>> {
     let reply = link.ask(&[b"XINFO".as_slice(), b"GROUPS", key])?;
     let counts = |name: &Value| matches!(name.as_bytes(), Some(b"name" | b"pending" | b"last-delivered-id"));
     let group = |group: &Value| {
-        let fields = group.as_array().unwrap_or_default().chunks_exact(2);
+        let fields = group.as_array().unwrap_or_default().as_chunks::<2>().0.iter();
         fields.filter(|pair| counts(&pair[0])).map(|pair| pair[1].clone()).collect()
     };
     Ok(reply.as_array().unwrap_or_default().iter().map(group).collect())

@@ -202,7 +202,7 @@ pub fn translate(told: &Told) -> Settings {
             "make later edits in that copy",
         ));
         config.security.aclfile = ACL_FILE.into();
-        std::mem::take(&mut users).into_iter().flat_map(|line| line.into_iter().chain([b'\n'])).collect()
+        std::mem::take(&mut users).into_iter().flat_map(|line| line.into_iter().chain(*b"\n")).collect()
     });
     users.retain(|line| !is_open_default(line) || config.security.requirepass.is_some());
     let users = Generated { option: b"user".to_vec(), lines: users };

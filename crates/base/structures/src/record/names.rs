@@ -256,7 +256,7 @@ impl Clone for Names {
 impl Drop for Names {
     fn drop(&mut self) {
         let unless_last = |state: u64| (state >= 2 * REFERENCE).then(|| state - REFERENCE);
-        if self.0.header().state.fetch_update(Ordering::Release, Ordering::Relaxed, unless_last).is_ok() {
+        if self.0.header().state.try_update(Ordering::Release, Ordering::Relaxed, unless_last).is_ok() {
             return;
         }
         // The list may be all that keeps its table alive.

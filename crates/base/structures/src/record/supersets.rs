@@ -68,7 +68,7 @@ impl Supersets {
     /// `surcharge` is the cost of a list with just these names, if the hash would otherwise have none.
     pub(super) fn find(&self, names: &[u8], surcharge: usize) -> Option<Superset> {
         let anchors = anchors(names);
-        let mut drafts = SmallVec::<[Arc<Mutex<Draft>>; ANCHORS]>::new();
+        let mut drafts = SmallVec::<Arc<Mutex<Draft>>, ANCHORS>::new();
         let known = anchors.iter().filter_map(|anchor| self.draft_at(*anchor)).find_map(|draft| {
             if drafts.iter().any(|seen| Arc::ptr_eq(seen, &draft)) {
                 return None;
@@ -137,7 +137,7 @@ impl Draft {
 
     /// The draft is empty, or [`Draft::missing`] has accepted the names.
     fn merge(&mut self, names: &[u8]) {
-        let mut places = SmallVec::<[usize; MOST_NAMES]>::new();
+        let mut places = SmallVec::<usize, MOST_NAMES>::new();
         for name in Texts(names) {
             places.push(self.position(name).unwrap_or_else(|| {
                 self.merged.push(name.len() as u8);
@@ -187,9 +187,9 @@ impl Superset {
 }
 
 /// The lowest hashes of pairs of adjacent names. Pairs differ between two orders of the same fields.
-fn anchors(names: &[u8]) -> SmallVec<[u64; MOST_NAMES]> {
+fn anchors(names: &[u8]) -> SmallVec<u64, MOST_NAMES> {
     let pair = |previous: &mut u64, next: u64| Some(std::mem::replace(previous, next).rotate_left(23) ^ next);
-    let mut pairs: SmallVec<[u64; MOST_NAMES]> = Texts(names).map(hash).scan(0, pair).collect();
+    let mut pairs: SmallVec<u64, MOST_NAMES> = Texts(names).map(hash).scan(0, pair).collect();
     pairs.sort_unstable();
     pairs.truncate(ANCHORS);
     pairs

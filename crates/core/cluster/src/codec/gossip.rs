@@ -32,7 +32,8 @@ pub(crate) type List = Result<Vec<Gossip>, usize>;
 /// Reads `count` entries; `None` when they are not all there.
 pub(crate) fn read(cursor: &mut Cursor<'_>, count: usize) -> Option<List> {
     let bytes = cursor.take(count.checked_mul(LENGTH)?)?;
-    let entries: Vec<Option<Gossip>> = bytes.chunks_exact(LENGTH).map(|entry| read_one(&mut Cursor(entry))).collect();
+    let entries: Vec<Option<Gossip>> =
+        bytes.as_chunks::<LENGTH>().0.iter().map(|entry| read_one(&mut Cursor(entry))).collect();
     let bad = entries.iter().filter(|entry| entry.is_none()).count();
     Some(if bad == 0 { Ok(entries.into_iter().flatten().collect()) } else { Err(bad) })
 }

@@ -201,7 +201,7 @@ impl Cluster {
 
 fn running_state(jobs: &[Value], name: JobName) -> Option<String> {
     fn field<'v>(job: &'v Value, name: &str) -> Option<&'v str> {
-        job.as_array()?.chunks_exact(2).find(|pair| pair[0].as_str() == Some(name))?[1].as_str()
+        job.as_array()?.as_chunks::<2>().0.iter().find(|pair| pair[0].as_str() == Some(name))?[1].as_str()
     }
     let job = jobs.iter().find(|job| field(job, "name") == Some(name.as_str()))?;
     let state = field(job, "state").unwrap_or_default();

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 pub const REDACTED: &[u8] = b"(redacted)";
 
 /// The indexes of the arguments to be hidden, ascending.
-pub fn hidden(row: &Row, args: &Args<'_>) -> SmallVec<[usize; 4]> {
+pub fn hidden(row: &Row, args: &Args<'_>) -> SmallVec<usize, 4> {
     let is = |at: usize, word: &str| args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()));
     match row.fullname {
         "auth" | "syncconfig" => (1..args.len()).collect(),

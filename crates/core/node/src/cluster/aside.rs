@@ -28,7 +28,7 @@ use std::time::Duration;
 use ::cluster::{NodeId, Slot, View};
 use command::row::Row;
 use keyspace::{Db, DbIndex, Expiry, NewEntry, NewValue, UnixMillis};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use persistence::records::{Accesses, Records};
 use rdb::Version;
 use rdb::decode::{Decoder, Options};
@@ -241,7 +241,7 @@ impl Aside {
                         let record = Records::Rdb(form).record(&mut bytes, view.key(), &meta, view.payload());
                         written = written.and(record);
                     }
-                    drop(table);
+                    MutexGuard::unlock_fair(table);
                     if !put(&bytes) {
                         return false;
                     }

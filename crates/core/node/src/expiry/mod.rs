@@ -22,7 +22,7 @@ use keyspace::shadow::DueScan;
 use keyspace::{DbIndex, Key, OnExpired, Shard, ShardId, Space};
 use resp::args::OwnedArgs;
 use resp::reply::{Proto, Reply};
-use smallvec::smallvec;
+use smallvec::SmallVec;
 
 use crate::run::Executor;
 use crate::run::effects::hooks::NodeHooks;
@@ -174,7 +174,7 @@ impl Sweep {
         if due.is_empty() {
             return self.at.cursor != 0;
         }
-        let mut space = Space::new(server.engine.map, smallvec![(id, shard)], db, now);
+        let mut space = Space::new(server.engine.map, SmallVec::inline([(id, shard)]), db, now);
         space.tells_all = server.engine.tells_all();
         let mut operation = Operation::begin(space, &*server.journal, &mut self.scratch, &mut self.random);
         // On a site each deletion must stay together with its tombstone.
@@ -290,7 +290,7 @@ impl<'s> Expirer<'s> {
             return false;
         }
         let now = self.server.engine.now();
-        let mut space = Space::new(self.server.engine.map, smallvec![(id, &mut *shard)], db, now);
+        let mut space = Space::new(self.server.engine.map, SmallVec::inline([(id, &mut *shard)]), db, now);
         space.on_expired = OnExpired::Obey;
         space.tells_all = self.server.engine.tells_all();
         let Some(at) = space.peek(key).and_then(|view| view.expire()) else { return false };

@@ -65,7 +65,7 @@ pub enum Event<'a> {
 /// Commands that are applied atomically: one command, or a transaction.
 pub struct Resolved<'a> {
     source: Source,
-    steps: SmallVec<[(Step, Args<'a>); 1]>,
+    steps: SmallVec<(Step, Args<'a>), 1>,
 }
 
 impl<'a> Resolved<'a> {
@@ -120,7 +120,7 @@ impl<'a> Resolved<'a> {
 
     /// Fetches the keys into the CPU cache, under the locks.
     pub fn prefetch(&self, executor: &Executor<'_>, client: &Client) {
-        let (server, mut hashes) = (executor.server, SmallVec::<[u64; 64]>::new());
+        let (server, mut hashes) = (executor.server, SmallVec::<u64, 64>::new());
         let map = server.engine.map;
         for (step, args) in &self.steps {
             let Step::Run(id) = step else { continue };
@@ -185,7 +185,7 @@ impl<'a> Resolved<'a> {
     /// Takes the locks, with the client's attempt. Unless that returns `Yes` it is called again: at once, or after a wake if `Parked`.
     pub fn lock(&self, executor: &mut Executor<'_>, client: &mut Client) -> Taken {
         let server = executor.server;
-        let mut commands = SmallVec::<[(&Row, Args<'_>); 1]>::with_capacity(self.steps.len());
+        let mut commands = SmallVec::<(&Row, Args<'_>), 1>::with_capacity(self.steps.len());
         let mut shards = Shards::new();
         for &(ref step, args) in &self.steps {
             let planned = match *step {

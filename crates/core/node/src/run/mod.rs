@@ -124,4 +124,4 @@ pub struct Ready<'c> {
     pub bound: Bound,
 }
 
-pub(crate) type Shards = SmallVec<[ShardId; 16]>;
+pub(crate) type Shards = SmallVec<ShardId, 16>;

@@ -141,7 +141,7 @@ impl Executor<'_> {
             return Ok(());
         }
         let (registry, map) = (&self.server.registry, self.server.engine.map);
-        let commands: SmallVec<[(&Row, Args<'_>); 8]> =
+        let commands: SmallVec<(&Row, Args<'_>), 8> =
             multi.commands().map(|(id, args)| (registry.row(id), args)).collect();
         let mut shards = watch::shards(map, client);
         for (row, args) in &commands {
@@ -152,7 +152,7 @@ impl Executor<'_> {
             }
         }
         if let Some(rerun) = client.request.rerun() {
-            shards.extend_from_slice(&rerun.shards);
+            shards.extend_from_slice_copy(&rerun.shards);
         }
         Outcome::unless_taken(self.take(client, &mut ascending(shards.iter().copied()), &commands), client)?;
         let routed = route::open_slot(&mut self.lease, control, client, &commands, &mut self.pending.rests_on_nodes);

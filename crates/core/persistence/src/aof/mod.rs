@@ -36,7 +36,7 @@ use ::aof::{File, Names};
 use config::Config;
 use config::directives::aof::AppendFsync;
 use journal::{Journal, ReplOffset};
-use parking_lot::Mutex;
+use parking_lot::{FairMutex, Mutex};
 
 use platform::disk::{self, Disk, DiskError};
 use platform::{DiskThread, Platform};
@@ -80,8 +80,8 @@ const QUICK_BYTES: u64 = 128 * 1024;
 pub struct Aof {
     platform: Platform,
     journal: Arc<Journal>,
-    /// Held during disk I/O, and waited for only by [`Aof::lock`].
-    state: Mutex<Option<State>>,
+    /// Held during disk I/O, and waited for only by [`Aof::lock`]. Fair, so that continuous flushes do not starve the fsync of `everysec`.
+    state: FairMutex<Option<State>>,
     orders: Mutex<VecDeque<Order>>,
     health: Mutex<Health>,
     /// Never held during disk I/O.
@@ -90,8 +90,8 @@ pub struct Aof {
     state_files: Arc<DiskThread>,
     /// Calls of [`Aof::finish`] that have not been carried out.
     finishing: AtomicU64,
-    /// Held during an fsync of the log, which runs without `state`, so that two never overlap. Taken before `state`.
-    syncing: Mutex<()>,
+    /// Held during an fsync of the log, which runs without `state`, so that two never overlap. Taken before `state`, and fair like it.
+    syncing: FairMutex<()>,
     /// Work for the flush thread.
     pub requests: FlushRequests,
     /// Whether there is one: every turn of every thread asks.
@@ -178,13 +178,13 @@ impl Aof {
         Aof {
             platform,
             journal,
-            state: Mutex::new(None),
+            state: FairMutex::new(None),
             orders: Mutex::default(),
             health: Mutex::default(),
             index: Arc::default(),
             state_files,
             finishing: AtomicU64::new(0),
-            syncing: Mutex::new(()),
+            syncing: FairMutex::new(()),
             requests: FlushRequests::default(),
             on: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 
 use config::Config;
 use journal::ReplOffset;
-use parking_lot::MutexGuard;
+use parking_lot::FairMutexGuard;
 use platform::disk::{self, Making};
 use platform::{event_loop, replication_id};
 
@@ -132,7 +132,7 @@ impl Aof {
 
     /// Locks the files, after carrying out the orders.
     #[track_caller]
-    pub(super) fn lock(&self) -> MutexGuard<'_, Option<State>> {
+    pub(super) fn lock(&self) -> FairMutexGuard<'_, Option<State>> {
         event_loop::assert_may_block("the lock of the AOF");
         let mut state = self.state.lock();
         loop {

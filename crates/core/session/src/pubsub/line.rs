@@ -185,7 +185,7 @@ impl Line {
             return true;
         }
         let (Some(proto), Some(socket)) = (*rests, *socket) else { return false };
-        let (mut pieces, mut total) = (SmallVec::<[IoSlice<'_>; 4]>::with_capacity(ready), 0);
+        let (mut pieces, mut total) = (SmallVec::<IoSlice<'_>, 4>::with_capacity(ready), 0);
         for bytes in posts.iter().take(ready).map(|post| post.what.bytes(proto)) {
             total += bytes.len();
             pieces.push(IoSlice::new(bytes));

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use resp::encode;
 use resp::reply::Proto;
 use smallvec::SmallVec;
@@ -123,11 +123,19 @@ impl Message {
     }
 }
 
-type Listeners = Map<Box<[u8]>, SmallVec<[Subscriber; 1]>>;
+/// After a long delivery a waiting thread goes first, because a pipeline of such messages would starve it.
+fn unlock_after(steps: usize, tables: MutexGuard<'_, Tables>) {
+    const LONG_DELIVERY: usize = 256;
+    if steps >= LONG_DELIVERY {
+        MutexGuard::unlock_fair(tables);
+    }
+}
+
+type Listeners = Map<Box<[u8]>, SmallVec<Subscriber, 1>>;
 
 /// The memory of a subscription: the name and a slot in the server's table, and the same in its client's.
 pub fn subscription_bytes(name: &[u8]) -> usize {
-    2 * size_class(name.len()) + slot_bytes::<(Box<[u8]>, SmallVec<[Subscriber; 1]>)>() + slot_bytes::<Box<[u8]>>()
+    2 * size_class(name.len()) + slot_bytes::<(Box<[u8]>, SmallVec<Subscriber, 1>)>() + slot_bytes::<Box<[u8]>>()
 }
 
 #[derive(Default)]
@@ -213,6 +221,8 @@ impl PubSub {
                 reached += list.len();
             }
         }
+        let steps = reached + tables.patterns.len();
+        unlock_after(steps, tables);
         reached
     }
 
@@ -230,7 +240,9 @@ impl PubSub {
         let Some(list) = tables.shard.get(channel) else { return 0 };
         let encoded = Message::of(Kind::Shard, channel, &[message]);
         list.iter().for_each(|s| deliver(s, &encoded));
-        list.len()
+        let reached = list.len();
+        unlock_after(reached, tables);
+        reached
     }
 
     /// Takes out the shard channels that `is_lost` names, with everybody who listened to them.

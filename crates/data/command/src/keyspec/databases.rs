@@ -16,12 +16,12 @@ pub enum Databases {
 impl Databases {
     /// The databases that the arguments name besides the selected one; nothing when they are not all
     /// numbers below `count`, for then the command refuses them.
-    pub fn among(self, args: &Args<'_>, count: u32) -> SmallVec<[u32; 2]> {
+    pub fn among(self, args: &Args<'_>, count: u32) -> SmallVec<u32, 2> {
         let number = |i: usize| {
             let n = integer::parse(args.get(i)?)?;
             u32::try_from(n).ok().filter(|&n| n < count)
         };
-        let all = |indexes: &[usize]| indexes.iter().map(|&i| number(i)).collect::<Option<SmallVec<[u32; 2]>>>();
+        let all = |indexes: &[usize]| indexes.iter().map(|&i| number(i)).collect::<Option<SmallVec<u32, 2>>>();
         let found = match self {
             Databases::None => None,
             Databases::Select => all(&[1]),
@@ -34,7 +34,7 @@ impl Databases {
 }
 
 /// `COPY` takes its last `DB`, but a rule must allow every one that is named.
-fn copy_databases(args: &Args<'_>, number: impl Fn(usize) -> Option<u32>) -> Option<SmallVec<[u32; 2]>> {
+fn copy_databases(args: &Args<'_>, number: impl Fn(usize) -> Option<u32>) -> Option<SmallVec<u32, 2>> {
     let mut found = SmallVec::new();
     let mut i = 3;
     while let Some(option) = args.get(i) {

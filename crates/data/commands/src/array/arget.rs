@@ -21,7 +21,7 @@ pub(super) fn arget(ctx: &mut Context<'_, '_>) -> Done {
 pub(super) fn armget(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(1);
     let array = ctx.space.read::<Array>(&key)?;
-    let indexes: SmallVec<[u64; 8]> = ctx.args.from(2).iter().map(index).collect::<Result<_, _>>()?;
+    let indexes: SmallVec<u64, 8> = ctx.args.from(2).iter().map(index).collect::<Result<_, _>>()?;
     answer_elements(ctx.reply, indexes.len(), indexes.iter().map(|index| array?.get(*index)));
     Ok(())
 }

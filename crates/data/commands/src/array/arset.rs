@@ -19,7 +19,7 @@ pub(super) fn armset(ctx: &mut Context<'_, '_>) -> Done {
     if !pairs.len().is_multiple_of(2) {
         return Err(wrong_arity(ctx).into());
     }
-    let indexes: SmallVec<[u64; 8]> = pairs.iter().step_by(2).map(index).collect::<Result<_, _>>()?;
+    let indexes: SmallVec<u64, 8> = pairs.iter().step_by(2).map(index).collect::<Result<_, _>>()?;
     store(ctx, "armset", indexes.into_iter().zip(pairs.iter().skip(1).step_by(2)))
 }
 

@@ -163,7 +163,7 @@ enum Outcome {
     WroteOther,
 }
 
-type Operations = SmallVec<[Operation; 4]>;
+type Operations = SmallVec<Operation, 4>;
 
 fn parse(ctx: &Context<'_, '_>, args: &Args<'_>) -> Result<Operations, Error> {
     let mut operations = Operations::new();

@@ -46,7 +46,7 @@ pub(super) fn bitop(ctx: &mut Context<'_, '_>) -> Done {
         ctx.space.read_string(&ctx.space.key(name))?;
     }
     let result = {
-        let texts: SmallVec<[Cow<'_, [u8]>; 8]> = ctx
+        let texts: SmallVec<Cow<'_, [u8]>, 8> = ctx
             .args
             .from(3)
             .iter()
@@ -55,7 +55,7 @@ pub(super) fn bitop(ctx: &mut Context<'_, '_>) -> Done {
                 None => Cow::default(),
             })
             .collect();
-        let sources: SmallVec<[&[u8]; 8]> = texts.iter().map(|text| &**text).collect();
+        let sources: SmallVec<&[u8], 8> = texts.iter().map(|text| &**text).collect();
         bits::combine(op, &sources)
     };
     let (db, key) = (ctx.space.db, ctx.key(2));

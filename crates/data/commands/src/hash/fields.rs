@@ -13,7 +13,7 @@ use value::{Hash, Met};
 use crate::options::{integer, is};
 
 /// Names of fields.
-pub(super) type Names<'a> = SmallVec<[&'a [u8]; 8]>;
+pub(super) type Names<'a> = SmallVec<&'a [u8], 8>;
 
 /// Where FIELDS stands behind optional words, which begin at `first`.
 pub(super) fn find(args: &Args<'_>, first: usize) -> Result<usize, Error> {
@@ -115,7 +115,7 @@ pub(super) fn ended(ctx: &mut Context<'_, '_>, key: &Key<'_>, names: &Names<'_>)
 
 /// Journals a command on these fields.
 pub(super) fn journal(ctx: &mut Context<'_, '_>, head: &[&[u8]], fields: &[&[u8]]) {
-    let words: SmallVec<[&[u8]; 16]> = head.iter().chain(fields).copied().collect();
+    let words: SmallVec<&[u8], 16> = head.iter().chain(fields).copied().collect();
     let db = ctx.space.db;
     ctx.effects.rewrite(db, &words);
 }

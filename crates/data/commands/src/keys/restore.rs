@@ -105,7 +105,7 @@ pub(super) fn restore(ctx: &mut Context<'_, '_>) -> Done {
     }
     if let Some(at) = expire.filter(|_| !options.absolute) {
         let text = number::int(at.0);
-        let mut words: SmallVec<[&[u8]; 8]> = ctx.args.iter().collect();
+        let mut words: SmallVec<&[u8], 8> = ctx.args.iter().collect();
         words[0] = ctx.logged_name();
         words[2] = &text;
         words.push(b"ABSTTL");

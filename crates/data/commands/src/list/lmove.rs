@@ -60,7 +60,7 @@ fn transfer(ctx: &mut Context<'_, '_>, from: End, to: End) -> Result<bool, Error
         view.collection::<List>()?;
     }
     let Some(list) = ctx.space.edit::<List>(&source)? else { return Ok(false) };
-    let element = list.pop(from, limits, |item| SmallVec::<[u8; 128]>::from_slice(&item.text()));
+    let element = list.pop(from, limits, |item| SmallVec::<u8, 128>::from(&*item.text()));
     let Some(element) = element else { return Ok(false) };
     let emptied = list.is_empty();
     ctx.space.edit_or_create::<List>(&target)?.push(to, [&element[..]], limits);

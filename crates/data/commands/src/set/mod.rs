@@ -49,11 +49,11 @@ pub(crate) const TABLE: &[Binding] = &[
 ];
 
 /// The sets of one algebra, absent ones included; most commands name a few.
-type Sets<'s> = SmallVec<[Option<&'s Set>; 8]>;
+type Sets<'s> = SmallVec<Option<&'s Set>, 8>;
 
 /// The sets under these keys, in their order.
 fn gather<'s, 'k>(space: &'s mut Space<'_>, names: impl Iterator<Item = &'k [u8]> + Clone) -> Result<Sets<'s>, Error> {
-    let mut there: SmallVec<[bool; 8]> = SmallVec::new();
+    let mut there: SmallVec<bool, 8> = SmallVec::new();
     for name in names.clone() {
         there.push(space.read::<Set>(&space.key(name))?.is_some());
     }

@@ -87,7 +87,7 @@ impl Way {
 /// Shows the members of the difference to `f` as long as it answers true.
 pub(super) fn look_up<'s>(sets: &Sets<'s>, f: impl FnMut(Item<'s>) -> bool) {
     let Some((Some(first), others)) = sets.split_first() else { return };
-    let others: SmallVec<[&Set; 8]> = others.iter().flatten().copied().collect();
+    let others: SmallVec<&Set, 8> = others.iter().flatten().copied().collect();
     let test = |hash, member: &[u8]| !others.iter().any(|set| set.contains_hashed(hash, member));
     sift(first, &others, test, f);
 }

@@ -41,7 +41,7 @@ pub(super) fn sinterstore(ctx: &mut Context<'_, '_>) -> Done {
 
 /// Shows the members of the intersection to `f` as long as it answers true.
 pub(super) fn intersect<'s>(sets: &Sets<'s>, f: impl FnMut(Item<'s>) -> bool) {
-    let there: Option<SmallVec<[&Set; 8]>> = sets.iter().copied().collect();
+    let there: Option<SmallVec<&Set, 8>> = sets.iter().copied().collect();
     let Some(mut sets) = there else { return };
     sets.sort_by_key(|set| set.len());
     sets.dedup_by(|a, b| std::ptr::eq(*a, *b));

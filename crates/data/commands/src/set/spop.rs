@@ -16,7 +16,7 @@ use super::{answer, answer_all};
 const BATCH: usize = 1024;
 
 /// A member's text; most fit without an allocation.
-type Text = SmallVec<[u8; 32]>;
+type Text = SmallVec<u8, 32>;
 
 pub(super) fn spop(ctx: &mut Context<'_, '_>) -> Done {
     match ctx.args.len() {
@@ -32,7 +32,7 @@ fn pop_one(ctx: &mut Context<'_, '_>) -> Done {
         ctx.reply.null();
         return Ok(());
     };
-    let drawn = set.pop(&mut || ctx.random.draw(), |member| Text::from_slice(&member.text()));
+    let drawn = set.pop(&mut || ctx.random.draw(), |member| Text::from(&*member.text()));
     let Some(member) = drawn else { return Ok(()) };
     ctx.changed(&key, class::SET, "spop", 1);
     let db = ctx.space.db;
@@ -65,7 +65,7 @@ fn pop_many(ctx: &mut Context<'_, '_>) -> Done {
     ctx.reply.set(count);
     set.sample(count, &mut || ctx.random.draw(), |member| {
         answer(ctx.reply, member);
-        drawn.push(Text::from_slice(&member.text()));
+        drawn.push(Text::from(&*member.text()));
     });
     for member in &drawn {
         set.remove(member);

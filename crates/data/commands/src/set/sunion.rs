@@ -31,7 +31,7 @@ pub(super) fn sunion(ctx: &mut Context<'_, '_>) -> Done {
     }
     // Nothing is put together: each set gives the members that none before it has. Big ones come first, since their members are
     // many to be looked for.
-    let mut there: SmallVec<[&Set; 8]> = sets.into_iter().flatten().collect();
+    let mut there: SmallVec<&Set, 8> = sets.into_iter().flatten().collect();
     there.sort_by_key(|set| Reverse(set.len()));
     let header = reply.deferred();
     let mut count = 0;

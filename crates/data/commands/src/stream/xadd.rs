@@ -75,7 +75,7 @@ impl Wish {
 
 /// The name of a message that is called by its contents. Where a field ends counts, the order of fields does not.
 fn name_of(words: Args<'_>) -> [u8; 16] {
-    let mut pairs: SmallVec<[[&[u8]; 2]; 8]> =
+    let mut pairs: SmallVec<[&[u8]; 2], 8> =
         (0..words.len()).step_by(2).map(|at| [words.at(at), words.at(at + 1)]).collect();
     pairs.sort_unstable();
     let mut hash = Xxh3::new();
@@ -116,7 +116,7 @@ pub(super) fn xadd(ctx: &mut Context<'_, '_>) -> Done {
         }
         None => None,
     };
-    let pairs: SmallVec<[Pair<'_>; 8]> = (first..args.len())
+    let pairs: SmallVec<Pair<'_>, 8> = (first..args.len())
         .step_by(2)
         .map(|at| (Item::Bytes(args.at(at)).canonical(), Item::Bytes(args.at(at + 1)).canonical()))
         .collect();
@@ -160,7 +160,7 @@ pub(super) fn xadd(ctx: &mut Context<'_, '_>) -> Done {
         note(stream, (producer, name), id, now);
     }
     let is_logged = ctx.effects.is_logged();
-    let mut replaced: SmallVec<[(usize, Vec<u8>); 3]> = SmallVec::new();
+    let mut replaced: SmallVec<(usize, Vec<u8>), 3> = SmallVec::new();
     // What is journalled apart from the entry tells the result of trimming as well.
     let policy = options.policy.or(message.map(|_| Policy::Keep));
     let mut trimmed = None;

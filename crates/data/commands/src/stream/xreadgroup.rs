@@ -40,7 +40,7 @@ enum Wanted {
 pub(super) fn xreadgroup(ctx: &mut Context<'_, '_>) -> Done {
     let reading = Reading::parse(ctx, true)?;
     let Some((group, consumer)) = reading.group else { return Err(error::stream::NO_GROUP_OPTION.into()) };
-    let mut wanted = SmallVec::<[Wanted; 4]>::new();
+    let mut wanted = SmallVec::<Wanted, 4>::new();
     for index in 0..reading.streams {
         let arg = ctx.args.at(reading.id_at(index));
         let key = ctx.key(reading.key_at(index));

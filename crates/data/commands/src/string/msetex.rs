@@ -64,7 +64,7 @@ pub(super) fn msetex(ctx: &mut Context<'_, '_>) -> Done {
 fn propagate(ctx: &mut Context<'_, '_>, end: usize, expiry: Expiry) {
     let db = ctx.space.db;
     if expiry == Expiry::None {
-        let words: SmallVec<[&[u8]; 16]> =
+        let words: SmallVec<&[u8], 16> =
             std::iter::once(&b"MSET"[..]).chain((2..end).map(|at| ctx.args.at(at))).collect();
         ctx.effects.rewrite(db, &words);
         return;

@@ -114,7 +114,7 @@ fn propagate(ctx: &mut Context<'_, '_>, value: &[u8], options: &Options<'_>, exp
         let name = if ctx.row.name() == "set" && ctx.args.len() == 5 { ctx.logged_name() } else { b"SET" };
         ctx.effects.rewrite(db, &[name, key, value, b"PXAT", &number::int(at)]);
     } else if options.get || compares {
-        let mut words: SmallVec<[&[u8]; 8]> = SmallVec::from_slice(&[ctx.logged_name(), key, value]);
+        let mut words: SmallVec<&[u8], 8> = SmallVec::inline([ctx.logged_name(), key, value]);
         match options.condition {
             Condition::Always | Condition::Compared(_) => {}
             Condition::Absent => words.push(b"NX"),

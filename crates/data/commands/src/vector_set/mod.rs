@@ -68,7 +68,7 @@ impl Given {
         let (components, end) = if is(form, "FP32") {
             let (parts, rest) = first.as_chunks();
             let parts: Vec<f32> = parts.iter().map(|part| f32::from_le_bytes(*part)).collect();
-            (Some(parts).filter(|_| rest.is_empty()), at + 2)
+            (rest.is_empty().then_some(parts), at + 2)
         } else if is(form, "VALUES") {
             let count = number::parse_i64(first).and_then(|count| usize::try_from(count).ok());
             let end = count.and_then(|count| count.checked_add(at + 2)).filter(|end| *end <= args.len());

@@ -103,7 +103,7 @@ impl<'s> Members<'s> {
 }
 
 /// Members that are looked for together, with their hashes and scores.
-type Few<'s> = SmallVec<[(u64, ItemText<'s>, f64); TOGETHER]>;
+type Few<'s> = SmallVec<(u64, ItemText<'s>, f64), TOGETHER>;
 
 /// Shows members with their hashes to `f` as long as it answers true. They are looked for in the `others` a few at a time, so
 /// that memory is waited for once and not for each.
@@ -120,7 +120,7 @@ fn sift<'s>(members: Members<'s>, others: &[Input<'s>], mut f: impl FnMut(u64, &
     }
     let mut few: Few<'s> = SmallVec::new();
     let mut show = |few: &mut Few<'s>| {
-        let hashes: SmallVec<[u64; TOGETHER]> = few.iter().map(|(hash, ..)| *hash).collect();
+        let hashes: SmallVec<u64, TOGETHER> = few.iter().map(|(hash, ..)| *hash).collect();
         others.iter().for_each(|input| input.members.fetch(&hashes));
         few.drain(..).all(|(hash, member, score)| f(hash, &member, score))
     };
@@ -146,7 +146,7 @@ pub(super) struct Input<'s> {
 }
 
 /// The inputs of one command; most name a few.
-pub(super) type Inputs<'s> = SmallVec<[Input<'s>; 8]>;
+pub(super) type Inputs<'s> = SmallVec<Input<'s>, 8>;
 
 #[derive(Clone, Copy)]
 enum Kind {
@@ -160,7 +160,7 @@ pub(super) fn gather<'s, 'k>(
     space: &'s mut Space<'_>,
     names: impl Iterator<Item = &'k [u8]> + Clone,
 ) -> Result<Inputs<'s>, Error> {
-    let mut kinds: SmallVec<[Kind; 8]> = SmallVec::new();
+    let mut kinds: SmallVec<Kind, 8> = SmallVec::new();
     for name in names.clone() {
         kinds.push(match space.find(&space.key(name)) {
             None => Kind::Absent,

@@ -72,7 +72,7 @@ impl Options {
 
     /// The score that a member is to get; `None` where an option forbids it.
     fn score(&self, given: f64, present: Option<f64>) -> Result<Option<f64>, Error> {
-        let Some(present) = present else { return Ok(Some(given).filter(|_| !self.only_present)) };
+        let Some(present) = present else { return Ok((!self.only_present).then_some(given)) };
         if self.only_new {
             return Ok(None);
         }
@@ -81,7 +81,7 @@ impl Options {
             return Err(error::zset::SCORE_NAN);
         }
         let forbidden = self.only_less && score >= present || self.only_greater && score <= present;
-        Ok(Some(score).filter(|_| !forbidden))
+        Ok((!forbidden).then_some(score))
     }
 }
 
@@ -113,7 +113,7 @@ pub(super) fn zincrby(ctx: &mut Context<'_, '_>) -> Done {
 fn add(ctx: &mut Context<'_, '_>, increment: bool) -> Done {
     let options = Options::parse(&ctx.args, increment)?;
     let pairs = ctx.args.from(options.pairs);
-    let mut scores: SmallVec<[f64; 16]> = SmallVec::new();
+    let mut scores: SmallVec<f64, 16> = SmallVec::new();
     let mut longest = 0;
     for at in (0..pairs.len()).step_by(2) {
         scores.push(number::parse_f64(pairs.at(at)).ok_or(error::common::NOT_FLOAT)?);

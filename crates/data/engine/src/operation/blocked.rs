@@ -40,7 +40,7 @@ impl Operation<'_> {
     fn serve_key(&mut self, db: DbIndex, key: &Key<'_>, hooks: &mut dyn Hooks, end: &mut Option<u64>) {
         let Some(waiting) = self.waiting(key) else { return };
         // The client that has blocked first is the last.
-        let mut heads = SmallVec::<[Arc<WaitEntry>; 4]>::new();
+        let mut heads = SmallVec::<Arc<WaitEntry>, 4>::new();
         waiting.heads(db, key).for_each(|head| heads.push(head.clone()));
         heads.sort_unstable_by_key(|head| std::cmp::Reverse(head.number()));
         while let Some(waiter) = heads.pop() {

@@ -121,7 +121,7 @@ impl Shard {
     fn compress_some(&mut self, compression: &Compression) -> bool {
         let (map, credit) = (self.map, compression.sweep.credit.load(Relaxed));
         let (mut cost, mut saved) = (VISIT_COST, 0);
-        for db in self.occupied().map(|(db, _)| db).collect::<SmallVec<[DbIndex; 4]>>() {
+        for db in self.occupied().map(|(db, _)| db).collect::<SmallVec<DbIndex, 4>>() {
             let (content, mut names) = (&mut self.dbs[db.index()], Vec::new());
             for _ in 0..STEP {
                 content.sweep_position = content.scan_all(content.sweep_position, |view| match wanted_len(&view.0) {

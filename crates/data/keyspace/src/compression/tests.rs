@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use smallvec::smallvec;
+use smallvec::SmallVec;
 use structures::random::Random;
 use value::StringRef;
 
@@ -31,7 +31,7 @@ impl Fixture {
     }
 
     fn space(&mut self) -> Space<'_> {
-        Space::new(self.shard.map, smallvec![(ShardId(0), &mut self.shard)], DbIndex(1), UnixMillis(0))
+        Space::new(self.shard.map, SmallVec::inline([(ShardId(0), &mut self.shard)]), DbIndex(1), UnixMillis(0))
     }
 
     fn set(&mut self, name: &str, bytes: &[u8]) {

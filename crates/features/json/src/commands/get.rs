@@ -16,7 +16,7 @@ use crate::store::{Ref, View};
 
 /// `JSON.GET key [INDENT indent] [NEWLINE newline] [SPACE space] [path ...]`
 pub fn get(ctx: &mut Context) -> Done {
-    let (mut layout, mut paths) = (Layout::default(), SmallVec::<[&[u8]; 2]>::new());
+    let (mut layout, mut paths) = (Layout::default(), SmallVec::<&[u8], 2>::new());
     let mut words = ctx.args.from(2).iter();
     while let Some(word) = words.next() {
         let option = match word {

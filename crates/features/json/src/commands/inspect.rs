@@ -82,7 +82,7 @@ impl Inspection {
     }
 }
 
-fn values<'a>(ctx: &Context, root: Ref<'a>, path: &'a Path<'a>) -> Result<SmallVec<[Ref<'a>; 1]>, Error> {
+fn values<'a>(ctx: &Context, root: Ref<'a>, path: &'a Path<'a>) -> Result<SmallVec<Ref<'a>, 1>, Error> {
     path.values(root, &mut limits::budget(ctx, root, path.text.len()))
 }
 

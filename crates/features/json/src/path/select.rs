@@ -25,7 +25,7 @@ const REGEX_STEPS: usize = 2000;
 const CACHED_REGEXES: usize = 16;
 
 /// The positions of a value and its ancestors among their siblings, from the root down.
-pub type Location = SmallVec<[usize; 4]>;
+pub type Location = SmallVec<usize, 4>;
 
 pub struct Match<'a> {
     pub value: Ref<'a>,
@@ -60,7 +60,7 @@ impl Budget {
 
 impl<'a> Path<'a> {
     /// What a read returns: all matches of a JSONPath, or the first of a legacy path.
-    pub fn values(&'a self, root: Ref<'a>, budget: &mut Budget) -> Result<SmallVec<[Ref<'a>; 1]>, Error> {
+    pub fn values(&'a self, root: Ref<'a>, budget: &mut Budget) -> Result<SmallVec<Ref<'a>, 1>, Error> {
         let mut values = SmallVec::new();
         Walk::run(&self.segments, root, budget, &mut |walk, value| {
             walk.count_match()?;
@@ -86,7 +86,7 @@ fn locate<'a>(segments: &'a [Segment<'a>], root: Ref<'a>, budget: &mut Budget) -
     Walk::run(segments, root, budget, &mut |walk, value| {
         walk.count_match()?;
         walk.spend(walk.location.len())?;
-        matches.push(Match { value, location: Location::from_slice(&walk.location) });
+        matches.push(Match { value, location: Location::from(&walk.location[..]) });
         Ok(())
     })?;
     Ok(matches)

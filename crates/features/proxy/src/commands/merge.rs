@@ -30,8 +30,7 @@ pub fn merge(how: Merge, replies: &[&[u8]], order: &[u32], writes: bool, out: &m
 }
 
 fn combine(how: Merge, replies: &[&[u8]], order: &[u32], out: &mut Reply) -> Option<()> {
-    let arrays =
-        || replies.iter().map(|reply| frame::elements(reply)).collect::<Option<SmallVec<[Elements<'_>; 16]>>>();
+    let arrays = || replies.iter().map(|reply| frame::elements(reply)).collect::<Option<SmallVec<Elements<'_>, 16>>>();
     let mut integers = replies.iter().map(|reply| frame::int(reply));
     match how {
         Merge::First | Merge::Any => out.raw(replies.first()?),

@@ -100,7 +100,7 @@ pub fn scan(client: &mut Client, args: Args<'_>) -> Flow {
     let cursor = std::str::from_utf8(&args[1]).ok().and_then(|text| text.parse::<u64>().ok());
     let Some(cursor) = cursor else { return reject(client, &keys::INVALID_CURSOR) };
     let options = words(args, 2);
-    let option = |name: &[u8]| options.chunks_exact(2).rfind(|pair| pair[0].eq_ignore_ascii_case(name));
+    let option = |name: &[u8]| options.as_chunks::<2>().0.iter().rfind(|pair| pair[0].eq_ignore_ascii_case(name));
     if option(b"slot").is_some() {
         return reject(client, &common::SYNTAX);
     }

@@ -232,7 +232,7 @@ fn describe(client: &mut Client, hello: &[u8]) -> Option<Task> {
     let id = client.id as i64;
     client.answer(|reply| {
         reply.map(fields.len() / 2);
-        for field in fields.chunks_exact(2) {
+        for field in fields.as_chunks::<2>().0 {
             reply.raw(field[0]);
             match frame::bulk(field[0]) {
                 Some(b"id") => reply.integer(id),

@@ -17,7 +17,7 @@ use crate::router::Router;
 pub struct Split<'a> {
     args: Args<'a>,
     /// The slot and the argument index of each key, sorted.
-    keys: SmallVec<[(u16, u32); 32]>,
+    keys: SmallVec<(u16, u32), 32>,
     /// The index of the first key, and the number of arguments that belong to each.
     first: usize,
     step: usize,
@@ -46,7 +46,7 @@ impl<'a> Split<'a> {
         if is_counted && args.from(end).iter().any(is_condition) {
             return Err(forward::cross_slot(router, cross.0, cross.1, false));
         }
-        let mut keys: SmallVec<_> =
+        let mut keys: SmallVec<_, _> =
             found.iter().map(|key| (router.slot(&args[key.index as usize]), key.index)).collect();
         keys.sort_unstable();
         Ok(Split { args, keys, first, step, is_counted })

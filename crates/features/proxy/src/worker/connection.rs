@@ -220,7 +220,7 @@ impl Connection {
                         break;
                     }
                     if !join.is_silent {
-                        let replies: SmallVec<[&[u8]; 16]> = client.queue.range(..parts).map(Part::reply).collect();
+                        let replies: SmallVec<&[u8], 16> = client.queue.range(..parts).map(Part::reply).collect();
                         merge(join.merge, &replies, &join.order, part.writes, &mut client.out);
                     }
                 }

@@ -165,8 +165,9 @@ fn write_header(header: Header, value: &Datum, reply: &mut Reply) {
 fn write_fields(columns: &[Column], row: &[Datum], reply: &mut Reply) {
     let cells = columns.iter().zip(row);
     let named = cells.clone().filter(|(it, value)| it.is_shown && (!value.is_null() || it.origin == Origin::Computed));
-    let document =
-        cells.filter(|(it, _)| it.origin == Origin::WholeDocument).flat_map(|(_, all)| all.items().chunks_exact(2));
+    let document = cells
+        .filter(|(it, _)| it.origin == Origin::WholeDocument)
+        .flat_map(|(_, all)| all.items().as_chunks::<2>().0.iter());
     let others = document.filter(|pair| !named.clone().any(|(it, _)| pair[0].to_text().as_deref() == Some(&it.name)));
     if reply.is_resp3() {
         reply.status("extra_attributes");

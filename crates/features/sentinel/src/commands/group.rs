@@ -114,7 +114,7 @@ pub(super) fn monitor(sentinel: &mut Sentinel, call: &mut Call<'_>) -> Result<()
     let quorum = u32::try_from(quorum).ok().filter(|n| *n > 0).ok_or(error::sentinel::QUORUM)?;
     let (name, host) = (call.args.at(2), call.args.at(3));
     if literal(host).is_none() {
-        let ip = Some(host).filter(|_| sentinel.names.resolve).and_then(|host| call.env.resolve(host));
+        let ip = if sentinel.names.resolve { call.env.resolve(host) } else { None };
         sentinel.names.learn(host, ip.ok_or(error::sentinel::ADDRESS)?);
     }
     let id = sentinel.add_group(name, host, port, quorum).map_err(|why| match why {

@@ -20,7 +20,7 @@ use crate::crdt::{Cell, Dot};
 
 /// For each writer, the latest write that is cancelled with all before it. Sorted by writer.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Cleared(SmallVec<[Dot; 1]>);
+pub struct Cleared(SmallVec<Dot, 1>);
 
 impl Cleared {
     /// Whether it cancels nothing.
@@ -90,7 +90,7 @@ impl Codec for Cleared {
     }
 
     fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
-        let dots = (0..usize::decode(input)?).map(|_| Dot::decode(input)).collect::<Result<SmallVec<_>, _>>()?;
+        let dots = (0..usize::decode(input)?).map(|_| Dot::decode(input)).collect::<Result<SmallVec<_, _>, _>>()?;
         require(dots.is_sorted_by(|one: &Dot, next| one.writer < next.writer))?;
         Ok(Cleared(dots))
     }

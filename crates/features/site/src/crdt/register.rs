@@ -37,7 +37,7 @@ impl<C: Content> Write<C> {
 
 /// Sorted by writer.
 #[derive(PartialEq, Eq, Debug)]
-pub(crate) struct Register<C>(SmallVec<[Write<C>; 1]>);
+pub(crate) struct Register<C>(SmallVec<Write<C>, 1>);
 
 /// A `SmallVec` clones through an iterator, which costs several times as much for the usual sizes.
 impl<C: Clone> Clone for Register<C> {
@@ -45,7 +45,7 @@ impl<C: Clone> Clone for Register<C> {
     fn clone(&self) -> Self {
         Register(match &self.0[..] {
             [] => SmallVec::new(),
-            [only] => SmallVec::from_buf([only.clone()]),
+            [only] => SmallVec::inline([only.clone()]),
             _ => self.0.clone(),
         })
     }
@@ -61,7 +61,7 @@ impl<C: Content> Register<C> {
     /// One that has only this write.
     #[inline]
     pub fn of_write(dot: Dot, content: C) -> Self {
-        Register(SmallVec::from_buf([Write { dot, is_cancelled: false, is_final: false, content }]))
+        Register(SmallVec::inline([Write { dot, is_cancelled: false, is_final: false, content }]))
     }
 
     pub fn all(&self) -> &[Write<C>] {
@@ -172,7 +172,7 @@ impl<C: Content> Register<C> {
         input: &mut &[u8],
         content: impl Fn(bool, &mut &[u8]) -> Result<C, Malformed>,
     ) -> Result<Self, Malformed> {
-        let mut writes = SmallVec::<[Write<C>; 1]>::new();
+        let mut writes = SmallVec::<Write<C>, 1>::new();
         for _ in 0..usize::decode(input)? {
             let (dot, state) = <(Dot, u8)>::decode(input)?;
             let (is_cancelled, is_final) = (state > 0, state == 1);

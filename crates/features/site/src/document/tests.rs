@@ -17,7 +17,7 @@ use keyspace::{DbIndex, OnExpired, Shard, ShardId, ShardMap, Space, UnixMillis};
 use resp::args::OwnedArgs;
 use resp::reply::{Proto, Reply};
 use resp::value::{Decoder, Value};
-use smallvec::smallvec;
+use smallvec::SmallVec;
 use value::Limits;
 
 use super::{cells, orphans};
@@ -58,7 +58,7 @@ impl Data {
     }
 
     fn space(&mut self, now: i64) -> Space<'_> {
-        Space::new(ShardMap::new(1), smallvec![(ShardId(0), &mut self.0)], DbIndex(0), UnixMillis(now))
+        Space::new(ShardMap::new(1), SmallVec::inline([(ShardId(0), &mut self.0)]), DbIndex(0), UnixMillis(now))
     }
 
     fn root(&mut self) -> Option<Node> {

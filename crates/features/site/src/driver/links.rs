@@ -12,7 +12,7 @@ use node::feature::Features;
 use node::handle::{EXECUTOR_TICKETS, Handle};
 use platform::LogLevel;
 use platform::links::{LinkEvent, Network};
-use smallvec::smallvec;
+use smallvec::SmallVec;
 use value::Limits;
 
 /// The links, and their access to the data.
@@ -80,7 +80,7 @@ pub fn key_count(engine: &Engine) -> u64 {
 impl Keyspace for Shards<'_> {
     fn read(&mut self, id: ShardId, work: &mut dyn FnMut(&mut Space<'_>)) {
         let (engine, mut shard) = (self.server.engine, self.background.lock(id));
-        let mut space = Space::new(engine.map, smallvec![(id, &mut *shard)], DbIndex(0), engine.now());
+        let mut space = Space::new(engine.map, SmallVec::inline([(id, &mut *shard)]), DbIndex(0), engine.now());
         (space.on_expired, space.clock) = (OnExpired::Obey, engine.access_clock(space.now));
         work(&mut space);
         if !space.garbage.is_empty() {

@@ -194,7 +194,7 @@ impl Feed {
     fn read_shard(&mut self, id: ShardId, until: Stamp, outlet: &mut Outlet<'_>, space: &mut Space<'_>) -> bool {
         let mut list = outlet.site.lists[id.index()].lock();
         list.replace_after(self.cursors[id.index()].0);
-        let (mut changes, mut next) = (SmallVec::<[_; 8]>::new(), None);
+        let (mut changes, mut next) = (SmallVec::<_, 8>::new(), None);
         for change in list.after(self.cursors[id.index()].0) {
             if changes.len() == PER_HOLD || change.stamp > until {
                 next = Some(change);
@@ -214,7 +214,7 @@ impl Feed {
             if self.body.weight >= MAX_WEIGHT {
                 return true;
             }
-            let mut names = SmallVec::<[&[u8]; 4]>::new();
+            let mut names = SmallVec::<&[u8], 4>::new();
             for change in run.iter().filter(|change| self.wants(change, outlet)) {
                 names.push(change.name());
                 source = source.max(Some(source_of(change)));

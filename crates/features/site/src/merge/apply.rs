@@ -91,7 +91,7 @@ pub(crate) fn journal<'w>(
     rest: impl IntoIterator<Item = &'w [u8]>,
 ) {
     if ctx.effects.is_logged() {
-        let words: smallvec::SmallVec<[&[u8]; 6]> = [command.as_bytes(), key.bytes].into_iter().chain(rest).collect();
+        let words: smallvec::SmallVec<&[u8], 6> = [command.as_bytes(), key.bytes].into_iter().chain(rest).collect();
         ctx.effects.rewrite(ctx.space.db, &words);
     }
 }

@@ -22,10 +22,10 @@ const ROUNDING: f64 = 1e-9;
 
 /// A field or member.
 type Name<'a> = Cow<'a, [u8]>;
-pub(super) type Names<'a> = SmallVec<[Name<'a>; 2]>;
+pub(super) type Names<'a> = SmallVec<Name<'a>, 2>;
 
 /// For each of the [`Names`] of an edit, whether the key had it before the command. Empty if no element can inherit.
-pub(super) type Existed = SmallVec<[bool; 16]>;
+pub(super) type Existed = SmallVec<bool, 16>;
 
 /// What a command does to a key, apart from creating it, deleting it and changing its deadline, which are seen.
 pub(super) enum Edit<'a> {
@@ -147,8 +147,8 @@ impl Edit<'_> {
                 plain::record(site, ctx, &place, after.deadline.map(|at| at.0), notes)
             }
             (Some(element), Some(before)) if inherit::is_kind(kind) && before.deadline == after.deadline => {
-                let mut name = SmallVec::<[u8; 64]>::from_elem(kind as u8, 1);
-                name.extend_from_slice(element);
+                let mut name = SmallVec::<u8, 64>::inline([kind as u8]);
+                name.extend_from_slice_copy(element);
                 let place = Place { key, kind, name: &name, exists: matches!(existed, [true]) };
                 (place.exists || after.len > before.len) && plain::record(site, ctx, &place, None, notes)
             }

@@ -12,7 +12,7 @@ use keyspace::{DbIndex, OnExpired, Shard, ShardId, ShardMap, Space, UnixMillis};
 use resp::args::OwnedArgs;
 use resp::reply::{Proto, Reply};
 use resp::value::{Decoder, Value};
-use smallvec::smallvec;
+use smallvec::SmallVec;
 use value::Limits;
 
 use crate::changes::Change;
@@ -88,7 +88,7 @@ impl Node {
 
     pub fn space(&mut self) -> Space<'_> {
         let now = UnixMillis(self.site.clock.unix_millis());
-        Space::new(self.site.map, smallvec![(ShardId(0), &mut self.shard)], DbIndex(0), now)
+        Space::new(self.site.map, SmallVec::inline([(ShardId(0), &mut self.shard)]), DbIndex(0), now)
     }
 
     pub fn say(&mut self, line: &str) -> Value {
@@ -106,7 +106,7 @@ impl Node {
         let owned = OwnedArgs::from_slices(words);
         let Lookup::Found(id) = REGISTRY.lookup(&owned.as_args()) else { panic!("unknown command") };
         let (row, args, now) = (REGISTRY.row(id), owned.as_args(), UnixMillis(self.site.clock.unix_millis()));
-        let space = &mut Space::new(self.site.map, smallvec![(ShardId(0), &mut self.shard)], DbIndex(0), now);
+        let space = &mut Space::new(self.site.map, SmallVec::inline([(ShardId(0), &mut self.shard)]), DbIndex(0), now);
         space.on_expired = OnExpired::Hide;
         let (reply, effects) = (&mut Reply::new(Proto::Resp2), &mut Effects::default());
         let mut ctx = Context { row, args, space, reply, effects, env: &self.env, random: &mut self.random };
@@ -225,7 +225,7 @@ impl Keyspace for OneShard<'_> {
     }
 
     fn read_all(&mut self, work: &mut dyn FnMut(&mut Space<'_>)) {
-        work(&mut Space::new(self.1, smallvec![(ShardId(0), &mut *self.0)], DbIndex(0), UnixMillis(0)));
+        work(&mut Space::new(self.1, SmallVec::inline([(ShardId(0), &mut *self.0)]), DbIndex(0), UnixMillis(0)));
     }
 
     fn keys(&self) -> u64 {

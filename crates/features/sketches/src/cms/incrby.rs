@@ -15,7 +15,7 @@ pub fn incrby(ctx: &mut Context<'_, '_>) -> Done {
         return Err(call::wrong_arity(ctx));
     }
     let sketch = ctx.space.edit::<CountMin>(&key)?.ok_or(error::NO_KEY)?;
-    let increments: SmallVec<[u64; 8]> = args.from(3).iter().step_by(2).map(increment).collect::<Result<_, _>>()?;
+    let increments: SmallVec<u64, 8> = args.from(3).iter().step_by(2).map(increment).collect::<Result<_, _>>()?;
     ctx.reply.array(increments.len());
     for (item, by) in args.from(2).iter().step_by(2).zip(increments) {
         match sketch.increment(item, by) {

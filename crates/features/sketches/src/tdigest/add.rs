@@ -34,7 +34,7 @@ pub fn create(ctx: &mut Context<'_, '_>) -> Done {
 pub fn add(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(1);
     let digest = ctx.space.edit::<TDigest>(&key)?.ok_or(error::NO_KEY)?;
-    let observations: SmallVec<[f64; 8]> = ctx.args.from(2).iter().map(observation).collect::<Result<_, _>>()?;
+    let observations: SmallVec<f64, 8> = ctx.args.from(2).iter().map(observation).collect::<Result<_, _>>()?;
     if !digest.has_room_for(observations.len() as u64) {
         return Err(error::OVERFLOW.into());
     }

@@ -52,7 +52,7 @@ pub fn incrby(ctx: &mut Context<'_, '_>) -> Done {
     }
     let sketch = ctx.space.edit::<TopK>(&key)?.ok_or(error::NO_KEY)?;
     let increments = args.from(3).iter().step_by(2).map(|by| integer_in(by, ..=HIGHEST_INCREMENT));
-    let increments: SmallVec<[u32; 8]> = increments.collect::<Option<_>>().ok_or(error::INCREMENT)?;
+    let increments: SmallVec<u32, 8> = increments.collect::<Option<_>>().ok_or(error::INCREMENT)?;
     ctx.reply.array(increments.len());
     for (item, by) in args.from(2).iter().step_by(2).zip(increments) {
         add_and_reply(sketch, item, by, ctx.reply);

@@ -110,7 +110,7 @@ pub(crate) fn enter(executor: &mut Executor<'_>, is_commanded: bool) {
     let mut stock_lines = stock::at_entry(server, own);
     stock_lines.retain(|name| !items.contains(name));
     own.apply_group_defaults(&[]);
-    own.group.list = Some(list.clone()).filter(|_| is_commanded).or(own.group.list.take());
+    own.group.list = is_commanded.then(|| list.clone()).or(own.group.list.take());
     drop(files);
     let stored = Stored { is_aof_pending: !control.config.aof.appendonly, ..Stored::new(list.clone()) };
     let upstream = upstream(&control);

@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn one_rewrite_follows_the_last_lost_slot() {
-        let [own, other] = [b'a', b'b'].map(|digit| ShardId::parse(&[digit; 40]).unwrap());
+        let [own, other] = b"ab".map(|digit| ShardId::parse(&[digit; 40]).unwrap());
         let mut state = State::default();
         [(other, 500), (own, 100), (own, 200)].into_iter().for_each(|(shard, slots)| state.observe(shard, slots, 0));
         assert!(!state.take_due(false, QUIET_MS));

@@ -58,7 +58,7 @@ mod tests {
 
     #[test]
     fn a_fork_is_exact_only_if_the_primary_has_sent_it() {
-        let [a, b] = [b'a', b'b'].map(|digit| ReplId::parse(&[digit; 40]).expect("an id"));
+        let [a, b] = b"ab".map(|digit| ReplId::parse(&[digit; 40]).expect("an id"));
         let sent = format!("{b},{a}:100");
         for (sent, recorded, reason) in [(&*sent, &sent, "backlog"), ("", &format!("{b},{a}~50"), "other-release")] {
             let mut node = Node::start("");

@@ -495,7 +495,7 @@ mod tests {
     /// No tick runs here, as when the power fails first.
     #[test]
     fn the_state_file_gets_each_replication_id_of_the_stream_at_once() {
-        let [first, second] = [b'a', b'b'].map(|digit| ReplId::parse(&[digit; 40]).expect("an id"));
+        let [first, second] = b"ab".map(|digit| ReplId::parse(&[digit; 40]).expect("an id"));
         let mut node = Node::start("durability replicated");
         crate::drive::assemble::recover(node.server, 1).expect("there are no files");
         let (server, client) = (node.server, node.connect());

@@ -127,7 +127,7 @@ impl Applier<'_> {
             return Ok((0, None));
         }
         let (mut refusal, mut size, mut next) = (None, 0, 0);
-        let mut ends = SmallVec::<[_; 32]>::new();
+        let mut ends = SmallVec::<_, 32>::new();
         resolved.begin(&mut self.executor);
         for operation in batch.operations().take(operations) {
             let (commands, mut slot) = (next..next + operation.commands().len(), None);

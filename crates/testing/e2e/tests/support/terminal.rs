@@ -75,7 +75,8 @@ impl Terminal {
             command.env_remove(format!("VALKEYCLI_{name}")).env_remove(format!("REDISCLI_{name}"));
         }
         let master = File::from(master);
-        let screen = Arc::new(Mutex::new(vt100::Parser::new(ROWS, COLUMNS, 1000)));
+        let screen =
+            Arc::new(Mutex::new(vt100::Parser::new(ROWS.try_into().unwrap(), COLUMNS.try_into().unwrap(), 1000)));
         let child = command.spawn().unwrap();
         let (reader, shared) = (master.try_clone().unwrap(), screen.clone());
         thread::spawn(move || show(reader, &shared));

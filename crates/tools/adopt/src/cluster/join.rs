@@ -112,7 +112,7 @@ fn introduce(work: &mut Work, pair: &Pair) -> Result<()> {
     let Address::Tcp { host, .. } = &old.address else { return Ok(()) };
     let host = if old.node().host.is_empty() { host } else { &old.node().host };
     let (host, port) = (members::digits(host)?.to_string(), old.node().port.to_string());
-    let bus = Some(old.node().bus_port.to_string()).filter(|_| old.node().bus_port != 0);
+    let bus = (old.node().bus_port != 0).then(|| old.node().bus_port.to_string());
     let words = ["CLUSTER", "MEET", &host, &port].into_iter().chain(bus.as_deref());
     Ok(link.ask(&words.collect::<Vec<&str>>()).map(drop)?)
 }

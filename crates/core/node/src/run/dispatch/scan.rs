@@ -134,7 +134,7 @@ impl Executor<'_> {
                 self.lease.end_operation();
                 Outcome::unless_taken(self.lease.enter(&mut client.request.attempt), client)?;
             }
-            Outcome::unless_taken(self.take(client, &mut Shards::from_slice(&[shard]), &[]), client)?;
+            Outcome::unless_taken(self.take(client, &mut Shards::inline([shard]), &[]), client)?;
             let present = self.control();
             if present.cluster.as_ref().map(Arc::as_ptr) != control.cluster.as_ref().map(Arc::as_ptr) {
                 break;

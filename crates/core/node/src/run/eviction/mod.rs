@@ -113,7 +113,7 @@ struct Candidate {
     score: Score,
     shard: ShardId,
     db: DbIndex,
-    name: SmallVec<[u8; 36]>,
+    name: SmallVec<u8, 36>,
 }
 
 /// The best candidates of a thread's looks, the best one last.
@@ -389,7 +389,7 @@ impl Executor<'_> {
                 if keys.count(among) == 0 {
                     continue;
                 }
-                let (mut luck, mut views) = (random.draw(), SmallVec::<[View<'_>; 8]>::new());
+                let (mut luck, mut views) = (random.draw(), SmallVec::<View<'_>, 8>::new());
                 // Part of the access word is in the entry. Read in a pass of their own, the entries arrive from memory together.
                 keys.sample(among, samples, &mut || random.draw(), |view| {
                     std::hint::black_box(view.access());
@@ -400,7 +400,7 @@ impl Executor<'_> {
                     luck = luck.rotate_left(13).wrapping_mul(0x9e37_79b9_7f4a_7c15);
                     let score = score(policy, &clock, view, luck);
                     if candidates.wants(score) {
-                        candidates.offer(Candidate { score, shard: id, db, name: SmallVec::from_slice(view.key()) });
+                        candidates.offer(Candidate { score, shard: id, db, name: SmallVec::from(view.key()) });
                     }
                 }
             }
@@ -469,11 +469,15 @@ mod tests {
     #[test]
     fn policies_prefer_what_they_say() {
         use keyspace::{Expiry, Shard, ShardMap, Space, UnixMillis};
-        use smallvec::smallvec;
+        use smallvec::SmallVec;
         let mut shard = Shard::new(1, ShardMap::new(1));
         let at = |shard: &mut Shard, now: i64, f: &mut dyn FnMut(&mut Space<'_>)| {
-            let mut space =
-                Space::new(ShardMap::new(1), smallvec![(ShardId(0), &mut *shard)], DbIndex(0), UnixMillis(now));
+            let mut space = Space::new(
+                ShardMap::new(1),
+                SmallVec::inline([(ShardId(0), &mut *shard)]),
+                DbIndex(0),
+                UnixMillis(now),
+            );
             f(&mut space);
         };
         at(&mut shard, 1_000, &mut |s| s.set_string(&s.key(b"old"), b"v", Expiry::At(UnixMillis(900_000))));

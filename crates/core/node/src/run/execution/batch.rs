@@ -31,7 +31,7 @@ struct Part<'c> {
     db: DbIndex,
     ready: Ready<'c>,
     /// The hashes of its keys.
-    hashes: SmallVec<[u64; 2]>,
+    hashes: SmallVec<u64, 2>,
 }
 
 /// The commands that have not run or have failed, by their indexes.
@@ -174,7 +174,7 @@ impl Call<'_, '_> {
 
 /// Fetches the keys of commands and their shadows into the cache.
 fn fetch(space: &Space<'_>, parts: &[Part<'_>]) {
-    let mut places = SmallVec::<[(&Db, u64); 2 * FETCHED]>::new();
+    let mut places = SmallVec::<(&Db, u64), { 2 * FETCHED }>::new();
     for Part { db, hashes, .. } in parts {
         for &hash in hashes {
             let Some(shard) = space.shard_ref(space.map().of(hash)) else { continue };

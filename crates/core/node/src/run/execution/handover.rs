@@ -34,7 +34,7 @@ pub(super) struct Finished<'c> {
     commands: u64,
     nanos: u64,
     /// Where the reads before the first write begin that reveal a later journal offset than those before them, and that offset.
-    holds: SmallVec<[(usize, u64); 4]>,
+    holds: SmallVec<(usize, u64), 4>,
     /// The replies from here on wait for the commit.
     rest: usize,
     /// A command that reaches one of these needs more than counting.

@@ -13,7 +13,7 @@ use crate::run::Executor;
 use crate::run::eviction::{Room, needs_room};
 
 /// Hashes of keys.
-pub(crate) type Hashes = SmallVec<[u64; 8]>;
+pub(crate) type Hashes = SmallVec<u64, 8>;
 
 /// The hashes of the keys that a command names.
 pub(crate) fn hashes_of<'a>(map: ShardMap, row: &Row, args: Args<'a>) -> impl Iterator<Item = u64> + use<'a> {

@@ -69,7 +69,7 @@ impl Executor<'_> {
             (Class::Keys, Some(key)) => map.of_key(key),
             _ => return self.plan_several(row, class, args),
         };
-        Shards::from_buf_and_len([only; _], 1)
+        Shards::inline([only])
     }
 
     /// The same from its hashed `keys`, unless there are none.
@@ -77,7 +77,7 @@ impl Executor<'_> {
     pub(crate) fn plan_hashed(&self, row: &Row, class: Class, args: Args<'_>, keys: &[Key<'_>]) -> Shards {
         let map = self.server.engine.map;
         match (class, keys) {
-            (Class::Keys, [key]) => Shards::from_buf_and_len([map.of(key.hash); _], 1),
+            (Class::Keys, [key]) => Shards::inline([map.of(key.hash)]),
             (Class::Keys, [_, ..]) => ascending(keys.iter().map(|key| map.of(key.hash))),
             _ => self.plan(row, class, args),
         }

@@ -6,7 +6,7 @@ use command::registry::{Lookup, RowId};
 use command::row::Row;
 use keyspace::{Key, ShardMap};
 use resp::args::Args;
-use smallvec::{Array, SmallVec};
+use smallvec::SmallVec;
 
 use crate::handlers::Role;
 use crate::server::Server;
@@ -20,8 +20,8 @@ pub(crate) const PLANNED: usize = 16;
 /// Requests in the order in which they run.
 #[derive(Default)]
 pub struct Plan<'i> {
-    requests: SmallVec<[Planned<'i>; PLANNED]>,
-    keys: SmallVec<[Key<'i>; 128]>,
+    requests: SmallVec<Planned<'i>, PLANNED>,
+    keys: SmallVec<Key<'i>, 128>,
     /// The position of a `MULTI` after which there are only data commands; 0 if there is none.
     open_transaction: usize,
 }
@@ -86,10 +86,12 @@ impl<'i> Plan<'i> {
 
 /// Appends the keys of a request, hashed. Returns whether it has any.
 #[inline(never)]
-pub(crate) fn add_keys<'i, A>(keys: &mut SmallVec<A>, map: ShardMap, row: &Row, args: &Args<'i>) -> bool
-where
-    A: Array<Item = Key<'i>>,
-{
+pub(crate) fn add_keys<'i, const N: usize>(
+    keys: &mut SmallVec<Key<'i>, N>,
+    map: ShardMap,
+    row: &Row,
+    args: &Args<'i>,
+) -> bool {
     let before = keys.len();
     if let Some(indexes) = row.key_indexes(args) {
         keys.reserve(indexes.len());

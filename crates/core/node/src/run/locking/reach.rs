@@ -19,7 +19,7 @@ use smallvec::SmallVec;
 use crate::run::{Executor, Shards};
 
 /// Keys, each with its database.
-pub(crate) type Names<'a> = SmallVec<[(DbIndex, Key<'a>); 4]>;
+pub(crate) type Names<'a> = SmallVec<(DbIndex, Key<'a>), 4>;
 
 /// A write visits at most this many different sets of keys to find its shards.
 const MOST_KEY_SETS: usize = 64;
@@ -90,7 +90,7 @@ impl Executor<'_> {
         mut most: usize,
         mut visit: impl FnMut(DbIndex, &'a WaitEntry),
     ) -> bool {
-        let mut visited = SmallVec::<[(u64, u16, &[u8]); 4]>::new();
+        let mut visited = SmallVec::<(u64, u16, &[u8]), 4>::new();
         while let Some((db, key)) = fed.pop() {
             let shard = self.lease.shard(self.server.engine.map.of(key.hash));
             let Some(found) = shard.and_then(|shard| shard.waiting.key_sets(db, &key)) else { continue };
@@ -125,8 +125,8 @@ impl Executor<'_> {
 
     /// The databases in which commands may touch their keys: the selected one, and all that `MOVE`, `COPY` or `SELECT` name.
     #[inline]
-    pub(crate) fn databases(&self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> SmallVec<[DbIndex; 2]> {
-        let mut all = SmallVec::from_buf_and_len([db; 2], 1);
+    pub(crate) fn databases(&self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> SmallVec<DbIndex, 2> {
+        let mut all = SmallVec::inline([db]);
         if commands.iter().any(|(row, _)| row.databases != Databases::None) {
             self.add_named_databases(&mut all, commands);
         }
@@ -134,7 +134,7 @@ impl Executor<'_> {
     }
 
     #[cold]
-    fn add_named_databases(&self, all: &mut SmallVec<[DbIndex; 2]>, commands: &[(&Row, Args<'_>)]) {
+    fn add_named_databases(&self, all: &mut SmallVec<DbIndex, 2>, commands: &[(&Row, Args<'_>)]) {
         let count = u32::from(self.seen.latest().env.databases);
         for (row, args) in commands {
             all.extend(row.databases.among(args, count).iter().map(|db| DbIndex(*db as u16)));

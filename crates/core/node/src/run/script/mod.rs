@@ -310,7 +310,7 @@ impl<'c, 's> Calls<'c, 's> {
             }
         };
         let ready = self.executor.ready(id, args);
-        let (row, mut keys) = (ready.row, SmallVec::<[Key<'_>; 4]>::new());
+        let (row, mut keys) = (ready.row, SmallVec::<Key<'_>, 4>::new());
         if row.accepts(args.len()) {
             match row.only_key(args) {
                 Some(key) => keys.push(server.engine.map.key(key)),

@@ -103,8 +103,11 @@ impl Matcher<'_> {
                 numbers.iter().filter_map(Datum::to_number).any(|number| low <= number && number <= high)
             })?,
             &Node::Geo(field, circle) => self.range(field, circle.latitudes(), among, |numbers| {
-                let mut points =
-                    numbers.chunks_exact(2).filter_map(|it| Point::new(it[1].to_number()?, it[0].to_number()?));
+                let mut points = numbers
+                    .as_chunks::<2>()
+                    .0
+                    .iter()
+                    .filter_map(|it| Point::new(it[1].to_number()?, it[0].to_number()?));
                 points.any(|point| point.distance_m(circle.centre) <= circle.radius_m)
             })?,
             Node::VectorRange(at) => self.near(*at, among)?,

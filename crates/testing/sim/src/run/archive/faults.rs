@@ -118,7 +118,7 @@ impl Run<'_, '_, '_> {
             self.world.processes[pid.index()].disk.wipe(&[CONFIG, ID_FILE, TICKET_FILE]);
         }
         self.pass_up_to(2)?;
-        self.start(pid, Some(self.primary).filter(|_| !primaries.contains(&pid)));
+        self.start(pid, (!primaries.contains(&pid)).then_some(self.primary));
         if is_only_writer {
             let has_snapshot = self.world.processes[pid.index()].disk.look("dump.rdb".as_ref()).is_some();
             self.member(pid).expected = match (self.value(pid).is_empty(), has_snapshot) {
