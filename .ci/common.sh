@@ -45,12 +45,20 @@ install_rust() {
   cargo --version
 }
 
+has_node() { command -v npm >/dev/null && node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)' 2>/dev/null; }
+
+# Debian's Node.js is too old.
+install_node() {
+  has_node || export PATH=$tools/node/bin:$PATH
+  has_node || { micromamba create -q -y -p "$tools/node" -c conda-forge nodejs=26 && hash -r && has_node; } ||
+    fail "Node.js 26 and npm are needed: install them, or micromamba to get them from conda-forge"
+}
+
 # Usage: install_npm DIRECTORY PACKAGE@VERSION...
 install_npm() {
   local directory=$1
   shift
-  install_command node nodejs
-  install_command npm npm
+  install_node
   [ "$(cat "$directory/installed" 2>/dev/null)" != "$*" ] || return 0
   npm install --silent --no-audit --no-fund --prefix "$directory" "$@"
   echo "$*" >"$directory/installed"

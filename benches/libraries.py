@@ -6,7 +6,7 @@
 Each server has its own instance of a small application in clients/. The libraries limit the rate and seldom pipeline,
 so the servers are lightly loaded, as most are in production. A ratio above 1 favours Rubellite.
 
-It needs Node.js 20 and npm, and installs the pinned libraries into target/tools/libraries.
+It needs Node.js 26 and npm, and installs the pinned libraries into target/tools/libraries.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def install() -> None:
     requirements, package = CLIENTS / "requirements.txt", CLIENTS / "package.json"
     stamp, pins = INSTALLED / "installed", requirements.read_text() + package.read_text()
     if not (shutil.which("node") and shutil.which("npm")):
-        sys.exit("the libraries need Node.js and npm")
+        sys.exit("the libraries need Node.js 26 and npm")
     if stamp.exists() and stamp.read_text() == pins:
         return
     print(f"installing the libraries into {INSTALLED}", file=sys.stderr)

@@ -82,7 +82,7 @@ def check_prerequisites(options: GroupOptions) -> None:
         **dict.fromkeys([ours.command[0], ours.cli()], "run `cargo build --release`, and pass bin/redis-server"),
         **dict.fromkeys([*of_peers, options.load_generator()], f"run `.ci/peers {options.peers}`"),
         options.etcd: etcd.HOW_TO_INSTALL,
-        **dict.fromkeys(["node", "npm"], "install Node.js 20 and npm"),
+        **dict.fromkeys(["node", "npm"], "install Node.js 26 and npm"),
         "pgrep": "install procps",
     }
     problems = [f"{program} is missing: {remedy}" for program, remedy in remedies.items() if not shutil.which(program)]

@@ -55,7 +55,7 @@ jobs:
       # Playwright needs a newer Node than Debian 12 has.
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       - run: |
           curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y --default-toolchain none
           echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"
