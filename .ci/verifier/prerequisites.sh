@@ -72,7 +72,7 @@ install_for() {
       ;;
     clients)
       install_packages python3-venv
-      install_venv frameworks langchain-redis==0.2.6 langgraph==1.3.6 langgraph-checkpoint-redis==0.5.2 redis==8.2.1 \
+      install_venv frameworks langchain-redis==0.2.6 langgraph==1.3.7 langgraph-checkpoint-redis==0.5.2 redis==8.2.1 \
         redis-om==1.2.0 redisvl==0.30.0
       ;;
     console) install_command chromium chromium ;;
@@ -93,7 +93,7 @@ install_for() {
     comparisons) install_command lua5.1 lua5.1 ;;
   esac
   install_packages ca-certificates curl iproute2 openssl procps python3 python3-redis util-linux
-  install_npm "$tools/clients" axe-core@4.14.1 bull@4.16.5 bullmq@6.9.0 ioredis@5.11.1 playwright-core@1.64.1
+  install_npm "$tools/clients" axe-core@4.14.2 bull@4.16.5 bullmq@6.9.14 ioredis@6.2.0 playwright-core@1.66.1
   export NODE_PATH=$tools/clients/node_modules
   install_peers
 }
