@@ -5,7 +5,9 @@ use std::process::Command;
 #[test]
 fn the_chart_has_the_current_schema() {
     // Cargo's variable for this path has a hyphen in its name, so a shell script that wraps the compiler drops it.
-    let operator = std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join("rubellite-operator");
+    let test = std::env::current_exe().unwrap();
+    let operator =
+        test.ancestors().map(|folder| folder.join("rubellite-operator")).find(|path| path.is_file()).unwrap();
     let printed = Command::new(operator).arg("crd").output().unwrap().stdout;
     let path = "utils/kubernetes/chart/crd.json";
     assert!(

@@ -61,7 +61,7 @@ pub use cluster::Cluster;
 pub use connection::{Access, Connection, encode};
 pub use hosts::{Fault, Host, Hosts};
 pub use members::Members;
-pub use program::{Program, absent, released};
+pub use program::{Program, absent, profile, released};
 pub use proxy::Proxy;
 pub use reply::Reply;
 pub use require::{ioredis, python};

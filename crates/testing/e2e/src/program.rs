@@ -226,9 +226,9 @@ fn build_commit(commit: &str, packages: &str) -> PathBuf {
 }
 
 /// The folder of the profile with which cargo built this test.
-fn profile() -> PathBuf {
+pub fn profile() -> PathBuf {
     let test = std::env::current_exe().expect("a test has a path");
-    let profile = test.ancestors().find(|folder| folder.join("deps").is_dir()).expect("a test lies under its profile");
+    let profile = test.ancestors().find(|folder| folder.join("build").is_dir()).expect("a test lies under its profile");
     profile.to_path_buf()
 }
 

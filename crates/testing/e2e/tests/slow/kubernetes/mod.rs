@@ -10,8 +10,7 @@ fn the_guide_and_the_scenarios_hold() {
     require::root();
     require::tool("weed");
     require::tool("skopeo");
-    let test = std::env::current_exe().unwrap();
-    let operator = test.ancestors().nth(2).unwrap().join("rubellite-operator");
+    let operator = e2e::profile().join("rubellite-operator");
     if !operator.exists() {
         require::missing("rubellite-operator, from `cargo build -p operator`");
     }
