@@ -62,21 +62,9 @@ static OPTIONS: Option<&'static c_char> = Some({
     unsafe { &*TEXT.as_ptr() }
 });
 
-/// Applies the settings that `OPTIONS` cannot. Call it before there are threads.
+/// Configures the C library's allocator. Call it before there are threads.
 pub fn begin() {
-    // jemalloc 5.3 creates its first arena before it applies the option `oversize_threshold`.
-    let (name, mut never) = (c"arena.0.oversize_threshold", usize::MAX);
-    // SAFETY: the name is known and its value is of this type.
-    unsafe {
-        je::mallctl(
-            name.as_ptr(),
-            std::ptr::null_mut(),
-            std::ptr::null_mut(),
-            (&raw mut never).cast(),
-            size_of::<usize>(),
-        )
-    };
-    // The C library's allocator is hardly used, but reserves 64 MB of addresses for each thread, which count against `ulimit -v`.
+    // It is hardly used, but reserves 64 MB of addresses for each thread, which count against `ulimit -v`.
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     // SAFETY: it sets a number in that allocator; there is no other thread that could use it.
     unsafe {
