@@ -47,6 +47,8 @@ pub use self::defrag::DefragHeap;
 /// A free extent of any size may be split. Neighbouring free blocks merge, and by default jemalloc takes new pages
 /// rather than split an extent of more than 64 times the request. The process would then grow by all the reply blocks
 /// that it frees within the decay time.
+///
+/// Large blocks keep their size classes, because the structures compute their capacity and their memory from those.
 #[used]
 // SAFETY: jemalloc looks for an option string under this name, with this type.
 #[unsafe(export_name = "_rjem_malloc_conf")]
@@ -54,9 +56,10 @@ static OPTIONS: Option<&'static c_char> = Some({
     // On macOS jemalloc has no background thread, and asking for one aborts its initialization.
     const TEXT: &CStr = if cfg!(target_os = "linux") {
         c"narenas:1,dirty_decay_ms:5000,muzzy_decay_ms:0,oversize_threshold:0,lg_extent_max_active_fit:64,\
-          background_thread:true,max_background_threads:1"
+          disable_large_size_classes:false,background_thread:true,max_background_threads:1"
     } else {
-        c"narenas:1,dirty_decay_ms:5000,muzzy_decay_ms:0,oversize_threshold:0,lg_extent_max_active_fit:64"
+        c"narenas:1,dirty_decay_ms:5000,muzzy_decay_ms:0,oversize_threshold:0,lg_extent_max_active_fit:64,\
+          disable_large_size_classes:false"
     };
     // SAFETY: a C string has at least its zero byte.
     unsafe { &*TEXT.as_ptr() }

@@ -72,7 +72,6 @@ fn a_large_block_reuses_the_pages_of_the_last_one() {
         (0..rounds).for_each(|_| drop(std::hint::black_box(vec![1_u8; BIG / 4])));
         page_faults() - before
     };
-    alloc::begin();
     alloc::purge();
     let (first, later) = (faults_in(1), faults_in(ROUNDS));
     assert!(later < first * ROUNDS / 2, "{first} page faults for the first block, {later} for the next {ROUNDS}");
