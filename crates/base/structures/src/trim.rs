@@ -46,7 +46,7 @@ trim! {
 impl<T, const N: usize> Trim for SmallVec<T, N> {
     fn trim(&mut self) {
         if self.capacity() > SMALL && self.len() < self.capacity() / 4 {
-            self.grow(2 * self.len());
+            self.shrink_to(2 * self.len());
         }
     }
 }
@@ -67,5 +67,12 @@ mod tests {
         }
         assert!(reallocations <= 10, "{reallocations}");
         assert!(list.capacity() > 0, "a small collection keeps its memory");
+    }
+
+    #[test]
+    fn an_emptied_small_vec_frees_its_block() {
+        let mut list = SmallVec::<u32, 1>::with_capacity(100_000);
+        list.trim();
+        assert!(!list.spilled());
     }
 }
