@@ -123,10 +123,10 @@ impl Message {
     }
 }
 
-/// After a long delivery a waiting thread goes first, because a pipeline of such messages would starve it.
+/// After a long delivery or scan a waiting thread goes first, because a pipeline of such commands would starve it.
 fn unlock_after(steps: usize, tables: MutexGuard<'_, Tables>) {
-    const LONG_DELIVERY: usize = 256;
-    if steps >= LONG_DELIVERY {
+    const MANY_STEPS: usize = 256;
+    if steps >= MANY_STEPS {
         MutexGuard::unlock_fair(tables);
     }
 }
@@ -264,16 +264,20 @@ impl PubSub {
 
     /// The channels (or shard channels) with at least one listener, those that match `pattern` only.
     pub fn active(&self, kind: Kind, pattern: Option<&[u8]>) -> Vec<Box<[u8]>> {
-        let mut tables = self.tables.lock();
-        let names = tables.of(kind).keys();
-        names.filter(|name| pattern.is_none_or(|p| glob::matches(p, name))).cloned().collect()
+        self.names_where(kind, |name, _| pattern.is_none_or(|p| glob::matches(p, name)))
     }
 
     /// What one client listens to. O(subscriptions of all).
     pub fn of_client(&self, kind: Kind, client: u64) -> Vec<Box<[u8]>> {
+        self.names_where(kind, |_, list| list.iter().any(|who| who.client == client))
+    }
+
+    fn names_where(&self, kind: Kind, is_wanted: impl Fn(&[u8], &[Subscriber]) -> bool) -> Vec<Box<[u8]>> {
         let mut tables = self.tables.lock();
-        let listened = tables.of(kind).iter().filter(|(_, list)| list.iter().any(|who| who.client == client));
-        listened.map(|(name, _)| name.clone()).collect()
+        let table = tables.of(kind);
+        let names = table.iter().filter(|(name, list)| is_wanted(name, list)).map(|(name, _)| name.clone()).collect();
+        unlock_after(table.len(), tables);
+        names
     }
 
     /// How many clients listen to a channel.
