@@ -116,12 +116,12 @@ jobs:
       - if: failure()
         run: tail -n 100 target/verify/*/*/log
 
-  # The unit tests of `structures`, and its models of the hash table and the sorted set. Has not run, since Miri could not be installed,
-  # so it is started by hand and its limit is a guess. `.ci/verify sanitizers` runs the same tests under AddressSanitizer.
+  # The unit tests of `structures`, and its models of the hash table and the sorted set. Miri ignores those that would take it long.
+  # `.ci/verify sanitizers` runs them all under AddressSanitizer.
   miri:
-    if: github.event_name == 'workflow_dispatch'
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
-    timeout-minutes: 360
+    timeout-minutes: 45
     env:
       RUSTUP_TOOLCHAIN: nightly
     steps:
@@ -132,9 +132,9 @@ jobs:
       # `zdict` calls C, which Miri cannot run. A test with `_leaks_` in its name leaks on purpose.
       - run: "cargo miri test -p structures --tests -- --skip zdict:: --skip _leaks_"
         env:
-          # The leaves of a sorted set keep addresses of six bytes.
-          MIRIFLAGS: -Zmiri-disable-isolation -Zmiri-permissive-provenance
-          PROPTEST_CASES: default
+          # The leaves of a sorted set keep addresses of six bytes. Miri would add random errors to `powi`.
+          MIRIFLAGS: -Zmiri-disable-isolation -Zmiri-permissive-provenance -Zmiri-deterministic-floats
+          PROPTEST_CASES: 1
 
   # All targets share 80 minutes of CPU time, however many there are.
   fuzz:

@@ -258,6 +258,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn appends_are_amortised() {
         let mut buffer = Buffer::new();
         let mut moves = 0;

@@ -81,6 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn every_slot_has_a_tag() {
         assert!((0..SLOTS).all(|slot| crc16(tag_of(slot)) % SLOTS == slot));
         // Those that the peers' CLUSTERSCAN answers.

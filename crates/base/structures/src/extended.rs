@@ -501,6 +501,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn sums_are_those_of_the_peer() {
         // Answers of INCRBYFLOAT on Valkey 9.1.
         for (a, b, wanted) in [
@@ -526,6 +527,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn texts_that_are_no_numbers() {
         for text in [
             "",

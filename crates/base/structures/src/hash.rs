@@ -87,6 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn every_bit_takes_part() {
         let keys = 4096u32;
         let mut ones = [0u32; 64];

@@ -521,6 +521,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn estimates_are_near() {
         assert_eq!(self_test(100_000, 7), None);
         assert_eq!((count(&empty()), known_count(&empty())), (Ok(0), Some(0)));
@@ -541,6 +542,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..Default::default() })]
 
         #[test]
+        #[cfg_attr(miri, ignore = "slow")]
         fn both_encodings_have_the_same_registers(raised in proptest::collection::vec((0usize..REGISTERS, 1u8..51), 0..400), near in 1usize..200) {
             let (mut sparse, mut dense) = (empty(), empty());
             make_dense(&mut dense).unwrap();
@@ -563,6 +565,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn eight_at_a_time_are_as_one_by_one() {
         let noise: Vec<u8> = (0..DENSE_LEN as u32).map(|at| hash(&at.to_le_bytes()) as u8).collect();
         let one_by_one = (0..REGISTERS).map(|index| dense_get(&noise[HEADER..], index));

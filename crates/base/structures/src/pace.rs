@@ -45,6 +45,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn what_is_large_is_dropped_with_pauses() {
         const COUNT: u32 = 10_000;
         let names = || (0..COUNT).map(|n| n.to_be_bytes());

@@ -56,6 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn capacity_follows_the_length_down_in_few_steps() {
         let mut list: Vec<u32> = (0..100_000).collect();
         let mut reallocations = 0;

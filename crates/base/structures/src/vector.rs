@@ -184,6 +184,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn long_vectors_of_bytes_do_not_overflow() {
         let long = vec![-128; 300_000];
         assert_eq!(dot_bytes(&long, &long), 300_000 * 128 * 128);

@@ -339,6 +339,7 @@ fn random_elements_and_scans_come_from_the_set() {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "slow")]
 fn members_in_no_order_are_ranked_at_the_end() {
     use structures::ranked::{SortedSet, Unranked};
     const MEMBERS: u32 = if cfg!(miri) { 300 } else { 10_000 };
@@ -358,6 +359,7 @@ fn members_in_no_order_are_ranked_at_the_end() {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "slow")]
 fn defragmentation_keeps_the_table_and_the_tree_in_step() {
     use structures::defrag::{Cursor, Defrag, MoveAll};
 

@@ -347,6 +347,7 @@ fn readers_write_access_words() {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "slow")]
 fn memory_comes_back() {
     let count = if cfg!(miri) { 500 } else { 20_000 };
     let mut table = filled(0..count);
@@ -359,6 +360,7 @@ fn memory_comes_back() {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "slow")]
 fn a_scan_of_a_table_at_rest_sees_each_entry_once() {
     for count in [0, 1, 7, 30, 200, if cfg!(miri) { 500 } else { 5000 }] {
         let table = filled(0..count);
@@ -470,6 +472,7 @@ impl Watch<Plain> for Asked {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "slow")]
 fn entries_may_leave_in_the_order_of_their_hashes() {
     let count = if cfg!(miri) { 500 } else { 20_000 };
     let mut table = filled(0..count);

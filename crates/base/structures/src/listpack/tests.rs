@@ -83,6 +83,7 @@ fn backlens_with_a_byte_too_many_are_read() {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "slow")]
 fn the_count_saturates_and_comes_back() {
     let mut pack = Listpack::new();
     for i in 0..65_540 {

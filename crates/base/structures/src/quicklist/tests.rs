@@ -109,6 +109,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: if cfg!(miri) { 2 } else { 200 }, failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn a_rollback_restores_every_node(
         options in options(),
         before in proptest::collection::vec(step(), 0..60),

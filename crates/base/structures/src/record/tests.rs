@@ -67,6 +67,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn a_record_is_its_listpack(
         count in 1..=MOST_NAMES,
         edits in prop::collection::vec((0..70usize, prop::option::weighted(0.7, text())), 0..60),

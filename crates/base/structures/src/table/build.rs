@@ -79,6 +79,7 @@ mod tests {
     use crate::hash::hash;
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn a_table_made_at_once_is_one_like_others() {
         for n in [0, 1, 7, 294, 295, 368, 369, 1000, 20_000] {
             let names: Vec<String> = (0..n).map(|i| format!("member:{i}")).collect();
@@ -99,6 +100,7 @@ mod tests {
 
     /// Entries whose hashes all begin with the same bits.
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn entries_that_stand_close_together_get_deeper_segments() {
         let mut names = (0..).map(|i| format!("m{i}")).filter(|name| hash(name.as_bytes()) >> 56 == 5);
         let names: Vec<String> = names.by_ref().take(1000).collect();

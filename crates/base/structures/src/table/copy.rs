@@ -61,6 +61,7 @@ mod tests {
     use crate::hash::hash;
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn a_copy_has_the_same_entries_and_changes_alone() {
         for n in [0, 1, 5, 400, 30_000] {
             let mut table = Table::new();

@@ -67,6 +67,7 @@ mod tests {
     use crate::hash::hash;
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn a_large_directory_doubles_into_memory_that_is_there() {
         let mut table = Table::new();
         let names: Vec<String> = (0..6_000).map(|n| format!("member:{n}")).collect();

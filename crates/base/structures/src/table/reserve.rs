@@ -93,6 +93,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn a_reserved_table_keeps_its_entries_and_ends_as_dense_as_a_grown_one() {
         for (before, announced, total) in [(0, 3000, 0), (0, 3000, 3000), (700, 11_000, 11_000), (500, 8000, 600)] {
             let (mut table, mut grown) = (Table::new(), Table::new());

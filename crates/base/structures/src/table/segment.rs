@@ -381,6 +381,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(miri, ignore = "slow")]
     fn homes_are_in_hash_order_and_fractions_come_back() {
         for n in SIZES {
             let segment = Segment::new(n.into(), 3, 0);
