@@ -65,9 +65,11 @@ static OPTIONS: Option<&'static c_char> = Some({
     unsafe { &*TEXT.as_ptr() }
 });
 
-/// Configures the C library's allocator. Call it before there are threads.
+/// Starts jemalloc with its background thread, and configures the C library's allocator. Call it before there are other threads.
 pub fn begin() {
-    // It is hardly used, but reserves 64 MB of addresses for each thread, which count against `ulimit -v`.
+    // SAFETY: the size is not zero. Like most of jemalloc's functions, this one first initializes it.
+    unsafe { je::nallocx(1, 0) };
+    // The C library's allocator is hardly used, but reserves 64 MB of addresses for each thread, which count against `ulimit -v`.
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     // SAFETY: it sets a number in that allocator; there is no other thread that could use it.
     unsafe {

@@ -30,7 +30,7 @@ static THREADS_AT_START: OnceLock<usize> = OnceLock::new();
 #[unsafe(link_section = ".init_array")]
 static COUNT_THREADS: extern "C" fn() = {
     extern "C" fn count() {
-        // The allocator starts its thread when it is first used.
+        // The order of linking decides whether jemalloc's own constructor has run yet.
         alloc::begin();
         thread_count().map(|count| THREADS_AT_START.set(count));
     }
