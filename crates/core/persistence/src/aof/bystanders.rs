@@ -10,10 +10,11 @@ use structures::hint::unlikely;
 const NONE: u64 = 0;
 const SEVERAL: u64 = u64::MAX;
 
-/// For how many fsyncs more bystanders are expected after a single visit, such as that of a monitoring tool.
-const AFTER_ONE_VISIT: u32 = 64;
-/// The same after a visit that follows another within so many fsyncs: about a second of continuous writes.
-const AFTER_REPEATED_VISITS: u32 = 2048;
+/// Bystanders are frequent if they come at most this many fsyncs apart. A rarer one, such as a health check, may wait for one
+/// fsync, because handing every fsync to the flush thread would slow all writers.
+const FREQUENT_WITHIN: u32 = 64;
+/// For how many more fsyncs frequent bystanders are expected: about a second of continuous writes.
+const EXPECTED_FOR: u32 = 2048;
 
 /// The bystanders since the last fsync: `NONE`, a client ID or `SEVERAL`. A lost update only misplaces an fsync.
 #[derive(Default)]
@@ -61,12 +62,28 @@ impl Forecast {
     }
 
     pub(super) fn note_fsync(&mut self, had_bystanders: bool) {
-        if had_bystanders {
-            self.expected_for = if self.remembered_for > 0 { AFTER_REPEATED_VISITS } else { AFTER_ONE_VISIT };
-            self.remembered_for = AFTER_REPEATED_VISITS;
-        } else {
-            self.expected_for = self.expected_for.saturating_sub(1);
-            self.remembered_for = self.remembered_for.saturating_sub(1);
-        }
+        let is_frequent = had_bystanders && self.remembered_for > 0;
+        self.expected_for = if is_frequent { EXPECTED_FOR } else { self.expected_for.saturating_sub(1) };
+        self.remembered_for = if had_bystanders { FREQUENT_WITHIN } else { self.remembered_for.saturating_sub(1) };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// How many of 10,000 fsyncs expect bystanders if one comes before every `period`th.
+    fn expecting(period: usize) -> usize {
+        let mut forecast = Forecast::default();
+        let expects = |fsync: &usize| {
+            forecast.note_fsync(fsync.is_multiple_of(period));
+            forecast.expects_bystanders()
+        };
+        (0..10_000).filter(expects).count()
+    }
+
+    #[test]
+    fn only_frequent_bystanders_are_expected() {
+        assert_eq!([1, 64, 65, 200, 5000].map(expecting), [9999, 9936, 0, 0, 0]);
     }
 }

@@ -3,7 +3,7 @@
 //! The request of an I/O thread is *deferred*: the flush thread is not woken, and the next I/O thread that is between
 //! two iterations either flushes the AOF itself ([`FlushRequests::claim`]) or hands the request over. It makes an fsync
 //! only while those are known to be fast and there are no [`Bystanders`]. So the first one, all on a slow disk, and those
-//! beside readers run on the flush thread.
+//! beside frequent readers run on the flush thread.
 //!
 //! A thread that fsyncs again at once splits its clients into two groups that take turns: those it has just released are not back
 //! yet. Each client then waits for two fsyncs. So the flush thread first gives them a moment to return
@@ -241,17 +241,17 @@ mod tests {
     }
 
     #[test]
-    fn a_bystander_keeps_fsyncs_off_the_io_threads_for_a_while_unless_they_are_brief() {
+    fn frequent_bystanders_keep_fsyncs_off_the_io_threads_for_a_while_unless_they_are_brief() {
         let requests = FlushRequests::default();
         let may_fsync_after = |nanos| {
             requests.note_fsync(0, nanos);
             requests.claim(true, || 0, || ())
         };
         requests.bystanders.add(7, || true);
-        assert!(may_fsync_after(BRIEF_FSYNC_NANOS));
-        assert_eq!((1..1000).find(|_| may_fsync_after(500_000)), Some(64));
+        assert!(may_fsync_after(500_000), "one visit");
         requests.bystanders.add(7, || true);
-        assert_eq!((0..10_000).find(|_| may_fsync_after(500_000)), Some(2048), "it reads regularly");
+        assert!(may_fsync_after(BRIEF_FSYNC_NANOS));
+        assert_eq!((1..10_000).find(|_| may_fsync_after(500_000)), Some(2048));
     }
 
     #[test]
