@@ -11,7 +11,7 @@
 //! | | |
 //! |---|---|
 //! | values | numbers, texts, lists of both; of attributes `true` and `false` are 1 and 0, and `null` equals itself alone |
-//! | operators | `or`, `and`; `== != > >= < <= in`; `+ -`; `* / %`; `**`; `not` binds most closely; `||`, `&&` and `!` are the same words |
+//! | operators | `or`, `and`; `== != > >= < <= in`; `+ -`; `* / %`; `**`; `not` binds most closely; `\|\|`, `&&` and `!` are the same words |
 //! | `==` and `!=` | compare texts with texts as they are, and everything else as numbers; so do the others always |
 //! | a text as a number | what it says, or 0 |
 //!
