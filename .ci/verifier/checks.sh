@@ -106,8 +106,9 @@ check_sanitizers() {
   export RUSTC_BOOTSTRAP=1 RUSTFLAGS=-Zsanitizer=address PROPTEST_CASES=16
   run_tests --target "$host" -p structures --tests -- --skip _leaks_ || status=$?
   # Not the tests of `process`: they crash on purpose, and the sanitizer would take the signals from our own crash report.
-  run_tests --target "$host" -p runtime --lib --test reactor --test title --test alloc -- --include-ignored --skip _leaks_ ||
-    status=$?
+  run_tests --target "$host" -p runtime --lib --test reactor --test title -- --include-ignored --skip _leaks_ || status=$?
+  # jemalloc creates its thread through `dlsym`, unseen by the sanitizer, which would take the thread's join for a second one.
+  ASAN_OPTIONS=detect_invalid_join=0 run_tests --target "$host" -p runtime --test alloc -- --include-ignored || status=$?
   return "$status"
 }
 
