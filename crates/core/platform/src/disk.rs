@@ -128,6 +128,15 @@ impl Space {
     }
 }
 
+/// Distinguishes a file from another that has replaced it, and from itself after a write.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Stamp {
+    /// Its inode number.
+    pub inode: u64,
+    /// Its modification time, in Unix nanoseconds.
+    pub modified: u64,
+}
+
 /// Nobody else uses a file while this is there.
 pub type Lock = Box<dyn Any + Send>;
 
@@ -173,6 +182,8 @@ pub trait Disk: Send + Sync {
     fn list(&self, directory: &Path) -> Result<Vec<PathBuf>>;
     /// The length of a file; `None` when there is no such file.
     fn len(&self, path: &Path) -> Option<u64>;
+    /// The stamp of a file; `None` when there is no such file.
+    fn stamp(&self, path: &Path) -> Option<Stamp>;
     /// How much later a file was written than another; zero where it was not, or nobody can say.
     fn written_after(&self, _path: &Path, _other: &Path) -> Duration {
         Duration::ZERO

@@ -25,7 +25,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 use platform::disk::{
     AppendFile, Disk, DiskError, FixedFile, Lock, Making, NOT_THERE, NewFile, Operation, ReadFile, Result, ScratchFile,
-    Syncer,
+    Stamp, Syncer,
 };
 
 use crate::random::Random;
@@ -452,6 +452,10 @@ impl Disk for SimDisk {
 
     fn len(&self, path: &Path) -> Option<u64> {
         self.0.lock().node(path).map(|node| node.bytes.len() as u64)
+    }
+
+    fn stamp(&self, path: &Path) -> Option<Stamp> {
+        self.0.lock().names.get(path).map(|node| Stamp { inode: u64::from(*node), modified: 0 })
     }
 
     fn rename(&self, from: &Path, to: &Path) -> Result<()> {

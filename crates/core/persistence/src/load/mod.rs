@@ -9,6 +9,7 @@
 //! | Preparing the next piece of an AOF while one is applied | `pieces.rs` |
 //! | The commands of a log, in batches of whole operations | `batches.rs` |
 //! | What a start loads, and how the AOF continues | `recover.rs` |
+//! | A start from the snapshot file | `dump.rs` |
 //! | In a group: which errors are damage, and which only a torn tail | `damage.rs`, `tail.rs` |
 //!
 //! The server provides a [`Context`], and for files an [`Importer`] that holds the global lock and executes commands.
@@ -16,6 +17,7 @@
 mod batches;
 mod compress;
 mod damage;
+mod dump;
 mod error;
 mod files;
 mod keys;
@@ -38,10 +40,23 @@ pub use self::damage::DamagedFile;
 pub use self::error::{LoadError, SnapshotError};
 pub use self::files::Reader;
 pub use self::progress::{Figures, Progress};
-pub use self::recover::Recovery;
 pub use self::snapshot::{Loader, Options, Summary};
 use crate::origin::Writer;
 use crate::{Persistence, SlotImports, StoredCatalog};
+
+/// What is known about the data that a start has loaded.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Recovery {
+    /// Nothing casts doubt on them.
+    Clean,
+    /// A replica without persistence has loaded a snapshot of Redis, Valkey or an earlier release. They keep the file of
+    /// a full sync, however old it gets.
+    Leftover,
+    /// A replica's AOF has writes beyond its recorded replication offset.
+    Unverified,
+    /// A primary's AOF no longer matches its recorded replication offset, as after a repair.
+    Altered,
+}
 
 /// What loading needs from a server, apart from a keyspace.
 pub trait Context {

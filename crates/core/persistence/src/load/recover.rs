@@ -16,24 +16,11 @@ use platform::{Platform, replication_id};
 use rdb::Version;
 use rdb::encode::{Checksum, Form};
 
-use super::{LoadError, Options, Reader, Summary};
+use super::dump::{recover_dump, recover_snapshot};
+use super::{LoadError, Reader, Recovery};
 use crate::aof::resume::{self, Found};
 use crate::aof::verify::Verifier;
 use crate::aof::{AofError, BEGAN_EMPTY, read_manifest, write_manifest};
-
-/// What is known about the data that a start has loaded.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Recovery {
-    /// Nothing casts doubt on them.
-    Clean,
-    /// A replica without persistence has loaded a snapshot of Redis, Valkey or an earlier release. They keep the file of
-    /// a full sync, however old it gets.
-    Leftover,
-    /// A replica's AOF has writes beyond its recorded replication offset.
-    Unverified,
-    /// A primary's AOF no longer matches its recorded replication offset, as after a repair.
-    Altered,
-}
 
 impl Reader<'_> {
     /// Loads what the working directory holds, and opens the AOF if there is to be one. After an error the server must exit.
@@ -43,13 +30,7 @@ impl Reader<'_> {
         if config.aof.appendonly {
             return recover_log(self, &config, began);
         }
-        let Some(summary) = recover_snapshot(self, disk::path(&config.snapshot.dbfilename), true)? else {
-            return Ok(Recovery::Clean);
-        };
-        self.platform.notice(log_text::snapshot::loaded_in((self.platform.micros() - began) as f64 / 1e6));
-        let is_cache = config.snapshot.save.is_empty() && !config.replication.repl_sync_guard;
-        let is_leftover = is_cache && self.server.is_replica() && summary.history.is_none();
-        Ok(if is_leftover { Recovery::Leftover } else { Recovery::Clean })
+        recover_dump(self, &config, began)
     }
 
     /// The same for an AOF whose data are in memory already.
@@ -77,25 +58,6 @@ impl Reader<'_> {
     pub fn found_cut(&self) -> Option<(ReplId, ReplOffset)> {
         self.cut
     }
-}
-
-/// `resume_journal`: replicas may continue from the position in the file.
-fn recover_snapshot(reader: &mut Reader<'_>, dump: &Path, resume_journal: bool) -> Result<Option<Summary>, LoadError> {
-    let (server, platform) = (reader.server, reader.platform);
-    reader.persistence.loading.begin(platform.clock.unix_millis() / 1000, platform.disk.len(dump).unwrap_or(0));
-    // A replica is sent a DEL for what expires. The base of an AOF is loaded again later, and needs that DEL as well.
-    // A DEL would raise an offset that is yet to be compared, and a snapshot would keep it across another restart.
-    let keep_expired = !server.starts_writable() || !resume_journal;
-    let options = Options { keep_expired, expire_fields: !keep_expired, resume_journal, ..Options::default() };
-    reader.snapshot(dump, options).map_err(|error| {
-        if let LoadError::Aborted = error {
-            return error;
-        }
-        if error.to_string().starts_with(log_text::snapshot::DAMAGED) {
-            platform.warning(log_text::snapshot::TERMINATING);
-        }
-        LoadError::Startup(disk::path(&server.config().general.dir).join(dump), Box::new(error))
-    })
 }
 
 fn recover_log(reader: &mut Reader<'_>, config: &Config, began: u64) -> Result<Recovery, LoadError> {

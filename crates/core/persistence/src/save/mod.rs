@@ -15,6 +15,7 @@ mod begin;
 mod error;
 mod finish;
 mod job;
+mod metadata;
 mod now;
 mod rewrites;
 mod schedule;

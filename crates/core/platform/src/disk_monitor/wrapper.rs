@@ -114,6 +114,10 @@ impl Disk for MonitoredDisk {
         self.watch.call("stat", &Arc::from(path), || self.disk.len(path))
     }
 
+    fn stamp(&self, path: &Path) -> Option<crate::disk::Stamp> {
+        self.watch.call("stat", &Arc::from(path), || self.disk.stamp(path))
+    }
+
     fn written_after(&self, path: &Path, other: &Path) -> Duration {
         self.watch.call("stat", &Arc::from(path), || self.disk.written_after(path, other))
     }

@@ -2,13 +2,13 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, ErrorKind, Read, Write};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use platform::disk::{
     AppendFile, Disk, DiskError, FixedFile, Lock, Making, NewFile, Operation, ReadFile, Result, ScratchFile, Space,
-    Syncer,
+    Stamp, Syncer,
 };
 use runtime::files::{CommitError, DirectFile, LazyClose, RESERVE, Replacement, Reserve, Step};
 use runtime::{errno, files, source};
@@ -110,6 +110,12 @@ impl Disk for SystemDisk {
 
     fn len(&self, path: &Path) -> Option<u64> {
         fs::metadata(path).ok().filter(fs::Metadata::is_file).map(|meta| meta.len())
+    }
+
+    fn stamp(&self, path: &Path) -> Option<Stamp> {
+        let meta = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
+        let modified = meta.modified().ok()?.duration_since(UNIX_EPOCH).unwrap_or_default();
+        Some(Stamp { inode: meta.ino(), modified: modified.as_nanos() as u64 })
     }
 
     fn written_after(&self, path: &Path, other: &Path) -> Duration {

@@ -33,6 +33,10 @@ impl Disk for DryDisk {
         SystemDisk.len(path)
     }
 
+    fn stamp(&self, path: &Path) -> Option<platform::disk::Stamp> {
+        SystemDisk.stamp(path)
+    }
+
     fn written_after(&self, path: &Path, other: &Path) -> Duration {
         SystemDisk.written_after(path, other)
     }

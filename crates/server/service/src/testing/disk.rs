@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use platform::disk::{
     AppendFile, Disk, DiskError, FixedFile, Lock, Making, NOT_THERE, NewFile, Operation, ReadFile, Result, ScratchFile,
-    Space, Syncer,
+    Space, Stamp, Syncer,
 };
 
 type Bytes = Arc<Mutex<Vec<u8>>>;
@@ -140,6 +140,10 @@ impl Disk for MemoryDisk {
 
     fn len(&self, path: &Path) -> Option<u64> {
         self.find(path).map(|bytes| bytes.lock().len() as u64)
+    }
+
+    fn stamp(&self, path: &Path) -> Option<Stamp> {
+        self.find(path).map(|bytes| Stamp { inode: Arc::as_ptr(&bytes).addr() as u64, modified: 0 })
     }
 
     fn rename(&self, from: &Path, to: &Path) -> Result<()> {
