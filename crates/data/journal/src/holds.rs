@@ -73,8 +73,8 @@ impl Fetch {
 }
 
 impl Holds {
-    pub fn is_empty(&self) -> bool {
-        self.by_id.is_empty()
+    pub fn len(&self) -> usize {
+        self.by_id.len()
     }
 
     #[inline]

@@ -15,6 +15,7 @@
 //!    (Valkey trims by the same rule, so `repl_backlog_histlen` moves alike).
 //! 4. While the journal sleeps nothing is kept and offsets stand still, though data changes. So a wake gives it a new
 //!    name: nobody can continue from a position inside such a gap. (Valkey: a new replication id when the backlog is made.)
+//! 5. For the recovery log alone it is awake *without a backlog*: it keeps only what is held, and to replication it is asleep.
 //!
 //! A reader is only a position. It costs the log nothing; memory that has passed it is gone, and it is told so. Who must
 //! not be passed (the AOF writer, a snapshot under way, replicas within their limit) holds.
@@ -39,6 +40,7 @@ use std::sync::{Arc, MutexGuard, OnceLock};
 pub struct Journal {
     state: SpinMutex<State>,
     awake: AtomicBool,
+    has_backlog: AtomicBool,
     epoch: AtomicU64,
     renames: Renames,
     /// Gives the Unix time in milliseconds, if time marks are kept.
@@ -69,6 +71,10 @@ struct State {
     /// The next record that names a database is preceded by a SELECT, whatever the stream's database is.
     select: bool,
     backlog_size: u64,
+    /// Where the backlog has begun, if there is one.
+    backlog_start: Option<ReplOffset>,
+    /// The hold of [`Journal::hold_locally`].
+    local_hold: Option<u64>,
     marks: Marks,
 }
 
@@ -105,6 +111,8 @@ impl Journal {
             awake: false,
             select: true,
             backlog_size,
+            backlog_start: None,
+            local_hold: None,
             holds: Holds::default(),
             marks: Marks::default(),
             messages_end: at,
@@ -112,6 +120,7 @@ impl Journal {
         Journal {
             state: SpinMutex::new(state),
             awake: AtomicBool::new(false),
+            has_backlog: AtomicBool::new(false),
             epoch: AtomicU64::new(0),
             renames: Renames::default(),
             clock: OnceLock::new(),
@@ -132,6 +141,11 @@ impl Journal {
     /// Whether anything is kept; if not, an operation need not even be encoded. Changes only inside a global operation.
     pub fn is_awake(&self) -> bool {
         self.awake.load(Ordering::Acquire)
+    }
+
+    /// Whether its ID and offsets name the data for replication. Changes only inside a global operation.
+    pub fn has_backlog(&self) -> bool {
+        self.has_backlog.load(Ordering::Acquire)
     }
 
     /// The end of the log.
@@ -239,7 +253,7 @@ impl Journal {
     /// Unlocks, and frees the blocks that are no longer needed. Every change that releases a hold or resizes the backlog ends here.
     #[inline]
     fn trim(&self, mut state: MutexGuard<'_, State>) {
-        let (limit, keep) = (state.holds.floor(), state.backlog_size);
+        let (limit, keep) = (state.holds.floor(), state.backlog_start.map_or(0, |_| state.backlog_size));
         if state.tail.check_trim(limit, keep) {
             let trimmed = state.tail.trim(limit, keep);
             self.leaving.0.fetch_add(trimmed.memory(), Ordering::Relaxed);
@@ -270,6 +284,20 @@ impl Journal {
     /// Keeps everything from `offset` on in memory or on disk, to be read with [`Hold::read`]; `None` if it is in neither.
     pub fn hold_spillable(self: &Arc<Self>, offset: ReplOffset) -> Option<Hold> {
         self.add_hold(offset, true)
+    }
+
+    /// Keeps everything from the end on. A sleeping journal wakes for that, but gets no backlog. Inside a global operation.
+    pub fn hold_locally(self: &Arc<Self>) -> Hold {
+        let mut state = self.state.lock();
+        let at = state.tail.end();
+        if !state.awake {
+            drop(state.begin(at, None));
+            self.awake.store(true, Ordering::Release);
+        }
+        let memory = state.tail.start();
+        let id = state.holds.add(at, false, memory);
+        state.local_hold = Some(id);
+        Hold { journal: self.clone(), id }
     }
 
     fn add_hold(self: &Arc<Self>, offset: ReplOffset, is_spillable: bool) -> Option<Hold> {
@@ -344,22 +372,32 @@ impl Journal {
         self.state.lock().holds.on_disk()
     }
 
-    /// Begins to keep what is appended, under a new name. Inside a global operation.
+    /// Begins a backlog under a new name, unless there is one. Inside a global operation.
     pub fn wake(&self, id: ReplId) {
         let mut state = self.state.lock();
-        if !state.awake {
-            state.history = History::new(id);
+        if state.backlog_start.is_none() {
             let at = state.tail.end();
-            drop(state.begin(at, None));
+            if !state.awake {
+                drop(state.begin(at, None));
+            }
+            (state.history, state.backlog_start, state.select) = (History::new(id), Some(at), true);
             self.awake.store(true, Ordering::Release);
+            self.has_backlog.store(true, Ordering::Release);
         }
     }
 
-    /// Stops keeping anything; `false`, and without effect, while something is held. Inside a global operation.
+    /// Frees the backlog, and stops keeping anything unless there is a local hold. Returns `false`, and has no effect, while
+    /// there is another hold. Inside a global operation.
     pub fn sleep(&self) -> bool {
         let mut state = self.state.lock();
-        if !state.holds.is_empty() {
+        if state.holds.len() > usize::from(state.local_hold.is_some()) {
             return false;
+        }
+        state.backlog_start = None;
+        self.has_backlog.store(false, Ordering::Release);
+        if state.local_hold.is_some() {
+            self.trim(state);
+            return true;
         }
         let at = state.tail.end();
         let fresh = Tail::new(at, None, block_size(state.backlog_size));
@@ -378,7 +416,9 @@ impl Journal {
             let mut state = self.state.lock();
             state.history = history;
             state.holds.clear();
+            (state.backlog_start, state.local_hold) = (Some(at), None);
             self.awake.store(true, Ordering::Release);
+            self.has_backlog.store(true, Ordering::Release);
             state.begin(at, db)
         };
         drop(old);
@@ -410,16 +450,14 @@ impl Journal {
     /// Whether a reader that has history `id` up to `from` can be sent the rest, from memory or from disk.
     pub fn can_continue(&self, id: &ReplId, from: ReplOffset) -> bool {
         let state = self.state.lock();
-        let first = state.holds.first(state.tail.start());
-        state.awake && state.history.covers(id, from) && (first..=state.tail.end()).contains(&from)
+        state.history.covers(id, from) && state.first().is_some_and(|first| (first..=state.tail.end()).contains(&from))
     }
 
-    /// The backlog, unless the journal sleeps.
+    /// The backlog, if there is one.
     pub fn backlog(&self) -> Option<Backlog> {
         let state = self.state.lock();
-        let (start, end) = (state.holds.first(state.tail.start()), state.tail.end());
         let memory = state.tail.memory() + self.leaving.0.load(Ordering::Acquire);
-        state.awake.then_some(Backlog { start, end, size: state.backlog_size, memory })
+        Some(Backlog { start: state.first()?, end: state.tail.end(), size: state.backlog_size, memory })
     }
 
     /// Changes how many bytes are kept at least.
@@ -452,6 +490,11 @@ fn block_size(backlog_size: u64) -> usize {
 }
 
 impl State {
+    /// The first offset of the backlog, in memory or on disk.
+    fn first(&self) -> Option<ReplOffset> {
+        self.backlog_start.map(|start| self.holds.first(self.tail.start()).max(start))
+    }
+
     /// Starts over at `at`; returns what was kept, to be freed.
     fn begin(&mut self, at: ReplOffset, db: Option<DbIndex>) -> Tail {
         self.awake = true;
@@ -522,6 +565,7 @@ impl Drop for Hold {
         let mut state = self.journal.state.lock();
         let memory = state.tail.start();
         state.holds.remove(self.id, memory);
+        state.local_hold.take_if(|id| *id == self.id);
         self.journal.trim(state);
     }
 }
@@ -601,6 +645,22 @@ mod tests {
         assert!(journal.sleep());
         assert!(journal.read(ReplOffset(104), 9).is_err());
         assert_eq!(journal.end(), ReplOffset(104));
+    }
+
+    #[test]
+    fn a_local_hold_keeps_the_journal_awake_without_a_backlog() {
+        let journal = Arc::new(Journal::new(History::new(id(0)), ReplOffset(100), 1 << 20));
+        let hold = journal.hold_locally();
+        fill(&journal);
+        assert_eq!((journal.backlog(), journal.can_continue(&id(0), journal.end())), (None, false));
+        assert_eq!(journal.read(ReplOffset(100), usize::MAX).unwrap().end, ReplOffset(1_000_100));
+        journal.wake(id(1));
+        assert_eq!(journal.backlog().unwrap().start, ReplOffset(1_000_100));
+        assert!(journal.sleep() && journal.is_awake() && !journal.has_backlog());
+        hold.advance(journal.end());
+        assert!(journal.read(ReplOffset(900_000), 1).is_err(), "what is written is freed");
+        drop(hold);
+        assert!(journal.sleep() && !journal.is_awake());
     }
 
     /// A long value that notes, when it is freed, how much memory the journal says that it has.
