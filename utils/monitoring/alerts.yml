@@ -203,6 +203,16 @@ groups:
           summary: "{{ $labels.instance }} cannot write its data to disk"
           description: Writes may be rejected with MISCONF. The log names the file and the reason; most often the disk is full.
 
+      - alert: RubelliteRecoveryLogSuspended
+        expr: >-
+          redis_recovery_log_behind{job="rubellite"} == 1
+          or redis_recovery_log_ended{job="rubellite"} == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} would lose acknowledged writes in a crash"
+          description: Its recovery log is behind or has ended. INFO persistence says why, and BGSAVE resumes a log that has ended.
+
       - alert: RubelliteDiskLow
         expr: >-
           redis_disk_free_bytes{job="rubellite"} < 0.1 * redis_disk_total_bytes{job="rubellite"}

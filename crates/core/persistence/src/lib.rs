@@ -9,6 +9,7 @@
 //! | One snapshot shared by several replicas | `transfer.rs` |
 //! | The part of the replication backlog that is on disk | `backlog.rs` |
 //! | Writing the AOF | `aof/` |
+//! | The journal since the snapshot file, for a server without an AOF | `recovery/` |
 //! | Loading snapshots and the AOF | `load/`, `staging.rs` |
 //! | Encoding keys, and queueing what writers have encoded | `records.rs`, `spool.rs` |
 //! | The RDB version to write, and keys that it cannot store | `version.rs`, `origin.rs`, `missing.rs` |
@@ -23,6 +24,7 @@ pub mod load;
 pub mod missing;
 pub mod origin;
 pub mod records;
+pub mod recovery;
 pub mod save;
 mod spool;
 pub mod staging;
@@ -32,7 +34,7 @@ pub mod version;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use journal::Journal;
+use journal::{Journal, ReplOffset};
 use parking_lot::Mutex;
 use platform::{DiskThread, Platform};
 
@@ -46,6 +48,8 @@ use self::transfer::Transfers;
 pub struct Persistence {
     /// The append-only file.
     pub aof: Aof,
+    /// The recovery log.
+    pub recovery: recovery::RecoveryLog,
     /// The journal on disk, for readers that are far behind.
     pub spill: Arc<backlog::Spill>,
     /// Starts exports.
@@ -71,7 +75,8 @@ impl Persistence {
     /// For a server that started at this Unix time, in ms.
     pub fn new(platform: Platform, journal: Arc<Journal>, state_files: Arc<DiskThread>, started_ms: i64) -> Self {
         Persistence {
-            aof: Aof::new(journal.clone(), platform.clone(), state_files),
+            aof: Aof::new(journal.clone(), platform.clone(), state_files.clone()),
+            recovery: recovery::RecoveryLog::new(journal.clone(), platform.clone(), state_files),
             spill: backlog::Spill::new(journal.clone(), platform.clone()),
             exports: Exports::new(platform.clone(), journal.clone()),
             comparisons: Comparisons::new(platform.clone(), journal.clone()),
@@ -85,6 +90,17 @@ impl Persistence {
             saved_changes: AtomicU64::new(0),
             unrecovered: AtomicBool::new(false),
         }
+    }
+
+    /// How much of the journal up to `to` a replica may be sent, so that none is ahead of the files after `kill -9`. The rest is
+    /// requested from the flush thread.
+    pub fn sendable(&self, to: ReplOffset) -> ReplOffset {
+        let (to, written) = (self.aof.sendable(to), self.journal.written.get());
+        if written >= to || !self.recovery.is_awaited() {
+            return to;
+        }
+        self.aof.requests.add(0);
+        written
     }
 
     /// How many of the server's `changes` since startup are in no snapshot file.

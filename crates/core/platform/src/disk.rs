@@ -135,6 +135,15 @@ pub struct Stamp {
     pub inode: u64,
     /// Its modification time, in Unix nanoseconds.
     pub modified: u64,
+    /// Its creation time likewise; 0 if the file system does not keep one.
+    pub created: u64,
+}
+
+impl Stamp {
+    /// What stays the same while a file is written or renamed, and differs in a copy of it.
+    pub fn identity(self) -> (u64, u64) {
+        (self.inode, self.created)
+    }
 }
 
 /// Nobody else uses a file while this is there.
@@ -167,6 +176,10 @@ pub trait Disk: Send + Sync {
     /// working directory.
     fn space(&self, _directory: &Path) -> Option<Space> {
         None
+    }
+    /// Whether the files of a directory take memory, as on tmpfs.
+    fn is_in_memory(&self, _directory: &Path) -> bool {
+        false
     }
     /// Fails if no file could be created in a directory, with `NotFound` if it has been deleted. It writes nothing otherwise.
     fn check_directory(&self, _directory: &Path) -> Result<()> {

@@ -265,10 +265,10 @@ impl Feed {
         sent
     }
 
-    /// How much of the journal up to `to` may be sent now: no replica gets ahead of the AOF. If not all, a wakeup follows.
+    /// How much of the journal up to `to` may be sent now: no replica gets ahead of the AOF or the recovery log. If not all, a wakeup follows.
     fn written(&mut self, source: &Source<'_>, to: ReplOffset) -> ReplOffset {
-        let written = source.persistence.aof.sendable(to);
-        if written == to || !source.persistence.aof.is_on() {
+        let written = source.persistence.sendable(to);
+        if written == to || !source.persistence.aof.is_on() && !source.persistence.recovery.is_written() {
             return written;
         }
         let next = ReplOffset(written.0 + 1);

@@ -156,7 +156,7 @@ impl<'s, L: Local> Follower<'s, L> {
             state.link_reached(LinkStage::Handshake);
             (state.is_handing_over(), state.resume_point(history, end))
         });
-        let resume = (self.journal.is_awake() && !is_stuck && !needs_full_sync).then_some(position);
+        let resume = (self.journal.has_backlog() && !is_stuck && !needs_full_sync).then_some(position);
         // Only the main connection shows its roster. A second one could reach a primary that has restarted empty.
         let may_use_channel = line.has_channel() && !take_over && !self.local.is_awaited();
         let (announced_host, announced_port) = config.announced_address();

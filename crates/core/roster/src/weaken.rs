@@ -95,6 +95,14 @@ pub enum Rule {
     Digest,
     /// A primary begins to hash its data one operation after the record of a comparison.
     CompareLate,
+    /// The recovery log names a snapshot only after its rename.
+    LogNaming,
+    /// The recovery log is replayed on any snapshot.
+    LogFingerprint,
+    /// Keys that have expired are left out of a snapshot before its recovery log is replayed.
+    LogExpiry,
+    /// The recovery log goes on after a change that it lacks.
+    LogEnd,
     /// Sentinel's rule 1: a primary takes writes right after a stall.
     Hold,
     /// Sentinel's rule 2: a replica with a longer log replaces any primary.
@@ -134,7 +142,7 @@ pub enum Rule {
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number. Further ways to weaken one add a multiple of 100.
-    pub const NUMBERED: [(u8, Rule); 62] = [
+    pub const NUMBERED: [(u8, Rule); 66] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -165,6 +173,10 @@ impl Rule {
         (41, Rule::Base),
         (42, Rule::Digest),
         (43, Rule::CompareLate),
+        (44, Rule::LogNaming),
+        (45, Rule::LogFingerprint),
+        (46, Rule::LogExpiry),
+        (47, Rule::LogEnd),
         (51, Rule::Hold),
         (52, Rule::Settle),
         (53, Rule::AwaitReplica),

@@ -17,6 +17,9 @@ pub(crate) fn publish(executor: &mut Executor<'_>, update: Update) {
     crate::durability::takeover::configure(executor, &config);
     executor.publish_control(|control| *control = control.with_config(config.clone()));
     crate::durability::takeover::apply(executor);
+    if server.persistence.recovery.configure(&control.config, &config) {
+        executor.await_files(server.files.submit(|server| _ = server.persistence.recovery.flush()));
+    }
     for directive in update.changed {
         take(executor, directive.effect, &config);
     }

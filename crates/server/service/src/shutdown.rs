@@ -99,7 +99,7 @@ pub(crate) fn saved(server: &Server, good: bool, exit: Exit) -> bool {
         server.durability.begin_final_snapshot(None);
     }
     if good || exit.force {
-        leave(server);
+        leave(server, good);
         return true;
     }
     server.host.log(LogLevel::Warning, log_text::shutdown::CANNOT_SAVE);
@@ -279,14 +279,15 @@ fn last_look(server: &Server, control: &Control, wish: Wish) {
         server.host.log(LogLevel::Warning, log_text::shutdown::ELSEWHERE);
     }
     if control.loading || server.is_emptied() || wish.nosave || !(wish.save || points || elsewhere) {
-        return leave(server);
+        return leave(server, wish.nosave);
     }
     server.host.log(LogLevel::Notice, log_text::shutdown::SAVING);
     set_stage(server, Stage::Save);
 }
 
-/// A clean exit. It is announced to Sentinels and cluster nodes, which would otherwise take it for a crash.
-fn leave(server: &Server) {
+/// A clean exit. It is announced to Sentinels and cluster nodes, which would otherwise take it for a crash. `discards_log`:
+/// the writes in the recovery log are saved, or are not to be.
+fn leave(server: &Server, discards_log: bool) {
     // The last executor has no connections, and so no end of a turn to wait for.
     if let Some(by) = server.stats.counters.last().filter(|_| !server.is_sentinel()) {
         node::run::effects::hooks::publish(server, by, authority::hello::HELLO_CHANNEL, authority::hello::GOODBYE, 0);
@@ -296,6 +297,7 @@ fn leave(server: &Server) {
     }
     let _blocking = platform::event_loop::exempt(platform::event_loop::Exemption::Exit);
     server.write_files();
+    server.persistence.recovery.close(discards_log);
     node::replication::watched::shut_down(server, &server.control.load());
     server.durability.shut_down(|end| {
         let (aof, control) = (&server.persistence.aof, server.control.load());

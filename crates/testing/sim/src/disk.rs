@@ -455,7 +455,7 @@ impl Disk for SimDisk {
     }
 
     fn stamp(&self, path: &Path) -> Option<Stamp> {
-        self.0.lock().names.get(path).map(|node| Stamp { inode: u64::from(*node), modified: 0 })
+        self.0.lock().names.get(path).map(|node| Stamp { inode: u64::from(*node), modified: 0, created: 0 })
     }
 
     fn rename(&self, from: &Path, to: &Path) -> Result<()> {

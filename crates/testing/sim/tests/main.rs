@@ -8,5 +8,6 @@ mod export;
 mod layouts;
 mod nodes_file;
 mod recorded;
+mod recovery_log;
 mod scale;
 mod seeds;

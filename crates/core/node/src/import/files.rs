@@ -13,6 +13,7 @@ use engine::lease::{Attempt, Taken};
 use keyspace::{AccessClock, DbIndex, Space, UnixMillis};
 use persistence::load::{Context, Importer, LoadError, Logged, OnRefusal, delay_micros};
 use persistence::origin::Writer;
+use persistence::save::SaveError;
 use persistence::{Persistence, SlotImports, StoredCatalog};
 use platform::disk;
 use resp::error::Error;
@@ -142,6 +143,16 @@ impl Importer for Files<'_, '_> {
             refused(command, refusal)
         })?;
         Ok(self.replay.commands - before)
+    }
+
+    fn flush(&mut self) {
+        super::flush(self.executor);
+        self.executor.server.functions.flush();
+    }
+
+    fn save(&mut self) -> Result<(), SaveError> {
+        let server = self.executor.server;
+        server.persistence.save_now(&mut self.executor.dataset())
     }
 
     fn inherit(&mut self, writer: Writer) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use keyspace::DbIndex;
 use persistence::load::{Loader, Options, SnapshotError, Summary};
 use persistence::origin::Writer;
+use persistence::recovery::Cause;
 use persistence::staging::Staging;
 use rdb::{Acceptance, Header};
 
@@ -110,6 +111,7 @@ impl Staged {
 pub fn flush(executor: &mut Executor<'_>) {
     let (server, control) = (executor.server, executor.control());
     server.persistence.aof.diverge();
+    server.persistence.recovery.end(Cause::Replaced);
     server.persistence.comparisons.data_replaced();
     executor.restore_catalog(&persistence::StoredCatalog::default());
     super::restore_shadows(executor, None);

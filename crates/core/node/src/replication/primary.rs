@@ -174,7 +174,9 @@ fn append_notice(executor: &mut Executor<'_>, bytes: &[u8]) -> bool {
 fn append_raw(server: &Server, bytes: &[u8]) {
     let mut operation = journal::Operation::new();
     operation.raw(None, Kind::StreamOnly, bytes);
-    server.journal.append(&operation);
+    if server.journal.has_backlog() {
+        server.journal.append(&operation);
+    }
 }
 
 const GET_ACK: &[u8] = b"*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
@@ -187,7 +189,7 @@ pub(crate) fn append_get_ack(server: &Server) {
 /// Appends a record and asks the replicas to acknowledge it. Returns its end. The caller has the global lock, and this
 /// server is a primary.
 pub fn append_record(server: &Server, kind: journal::RecordKind, payload: &[u8]) -> u64 {
-    if !server.journal.is_awake() {
+    if !server.journal.has_backlog() {
         return 0;
     }
     append_raw(server, &kind.encode(payload));

@@ -100,6 +100,10 @@ fn take_log_over(server: &Server, config: &config::Config) {
     // They were flushed for a full sync that has not ended: what follows must not be read behind the old data.
     let hollow = server.replication.with(|state| state.set_hollow(false));
     let has_local_writes = server.replication.take_local_writes();
+    if has_local_writes {
+        server.persistence.recovery.end(persistence::recovery::Cause::Unjournaled);
+    }
+    server.persistence.recovery.promoted();
     if !server.persistence.aof.is_on() {
         return;
     }

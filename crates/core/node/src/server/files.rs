@@ -109,6 +109,8 @@ impl Server {
             // A fence may have ended.
             if self.persistence.aof.is_on() {
                 self.persistence.aof.request_flush(self.journal.end().0, 0, &self.control.load().config);
+            } else if self.persistence.recovery.is_written() {
+                self.persistence.aof.requests.add(0);
             }
             self.clients.mailboxes.iter().for_each(|mailbox| mailbox.post(Message::Progress));
             self.host.wake_control();
@@ -141,7 +143,7 @@ impl Server {
         }
     }
 
-    /// Fsyncs the AOF, and checks its files and the free space, if that was requested.
+    /// Fsyncs the AOF or the recovery log, and checks its files and the free space, if that was requested.
     pub fn sync_aof(&self) {
         self.aof_sync.thread.run_pass(|| {
             let (aof, config, clock) = (&self.persistence.aof, self.control.load().config.clone(), self.engine.clock());
@@ -158,6 +160,7 @@ impl Server {
                 let exists = self.disk.len(Path::new(Files::LOST_WRITES)).is_some();
                 self.files.has_lost_writes.store(exists, Ordering::Relaxed);
             }
+            self.persistence.recovery.sync();
             if !aof.is_on() && !is_forced {
                 return;
             }

@@ -22,6 +22,8 @@ use journal::{Chunk, RecordKind};
 const GAP: &str = "GAP:";
 /// The length of `PUBLISH "" ""` under a name of one letter.
 const SHORTEST: u64 = 23;
+/// No message is longer than this. Files that say otherwise are damaged.
+pub(crate) const LONGEST_GAP: u64 = 1 << 30;
 /// Shorter parts between two messages are copied together, to save system calls.
 const COPIED: usize = 16 * 1024;
 
@@ -34,14 +36,14 @@ static RENAMED: LazyLock<[Vec<u8>; 2]> = LazyLock::new(|| {
 });
 
 /// What the AOF stores of a part of the stream.
-pub(super) struct Stored<'c> {
-    pub(super) pieces: Cow<'c, [Bytes]>,
+pub(crate) struct Stored<'c> {
+    pub(crate) pieces: Cow<'c, [Bytes]>,
     /// A message was left out without an annotation, so offsets cannot be counted across this part.
-    pub(super) loses_offsets: bool,
+    pub(crate) loses_offsets: bool,
 }
 
 /// Removes the messages from a chunk of whole commands. Those at or after the offset `gaps_from` leave an annotation.
-pub(super) fn omit(chunk: &Chunk, may_have_messages: bool, gaps_from: u64) -> Stored<'_> {
+pub(crate) fn omit(chunk: &Chunk, may_have_messages: bool, gaps_from: u64) -> Stored<'_> {
     let messages = if may_have_messages { find(Cursor::new(chunk)) } else { Vec::new() };
     if messages.is_empty() {
         return Stored { pieces: Cow::Borrowed(&chunk.pieces), loses_offsets: false };
@@ -71,13 +73,13 @@ pub(super) fn omit(chunk: &Chunk, may_have_messages: bool, gaps_from: u64) -> St
 }
 
 /// The length of the message that an annotation stands for.
-pub(super) fn gap(annotation: Annotation<'_>) -> Option<u64> {
+pub(crate) fn gap(annotation: Annotation<'_>) -> Option<u64> {
     let Annotation::Other(text) = annotation else { return None };
     str::from_utf8(text).ok()?.strip_prefix(GAP)?.parse().ok().filter(|len| *len >= SHORTEST)
 }
 
 /// Appends one command of exactly `len` bytes that changes nothing on a replica.
-pub(super) fn write_filler(out: &mut Vec<u8>, len: usize) {
+pub(crate) fn write_filler(out: &mut Vec<u8>, len: usize) {
     // No PING has the length at which that of its argument gains a digit.
     for name in [&b"PING"[..], b"EXISTS"] {
         let room = len.saturating_sub("*2\r\n$4\r\n\r\n$\r\n\r\n".len() + name.len());

@@ -49,7 +49,7 @@ mod error;
 mod faults;
 mod index;
 mod inserts;
-mod messages;
+pub(crate) mod messages;
 mod orders;
 mod position;
 pub mod received;
@@ -74,7 +74,7 @@ pub use requests::FlushRequests;
 use writer::Writer;
 
 /// The most that an I/O thread writes itself.
-const QUICK_BYTES: u64 = 128 * 1024;
+pub(crate) const QUICK_BYTES: u64 = 128 * 1024;
 
 /// The files, and how far they are.
 pub struct Aof {
@@ -298,20 +298,13 @@ impl Aof {
 
     /// How much of the journal up to `to` a replica may be sent, so that none is ahead of the files after `kill -9`. The rest is
     /// requested from the flush thread. A disk that fails holds up no replica; [`Aof::flush`] reports it.
-    pub fn sendable(&self, to: ReplOffset) -> ReplOffset {
-        let (to, written) = (self.unfenced(to), self.journal.written.get());
+    pub(crate) fn sendable(&self, to: ReplOffset) -> ReplOffset {
+        let (to, written) = (unfenced(&self.journal, &self.state_files, to), self.journal.written.get());
         if !self.is_on() || written >= to || self.has_failed() {
             return to;
         }
         self.requests.add(0);
         written
-    }
-
-    /// How much of the journal up to `to` does not wait for a state file.
-    fn unfenced(&self, to: ReplOffset) -> ReplOffset {
-        let Some(fence) = self.state_files.fence().filter(|fence| *fence < to.0) else { return to };
-        // A fence from before a full sync can lie anywhere.
-        self.journal.boundary_at_or_before(ReplOffset(fence)).map_or(ReplOffset(0), |boundary| boundary.at)
     }
 
     /// Delays each write by this many microseconds (`DEBUG AOF-FLUSH-SLEEP`).
@@ -662,6 +655,13 @@ impl Aof {
         self.base_size.store(total, Ordering::Relaxed);
         self.current_size.store(total, Ordering::Relaxed);
     }
+}
+
+/// How much of the journal up to `to` does not wait for a state file.
+pub(crate) fn unfenced(journal: &Journal, state_files: &DiskThread, to: ReplOffset) -> ReplOffset {
+    let Some(fence) = state_files.fence().filter(|fence| *fence < to.0) else { return to };
+    // A fence from before a full sync can lie anywhere.
+    journal.boundary_at_or_before(ReplOffset(fence)).map_or(ReplOffset(0), |boundary| boundary.at)
 }
 
 /// A base that is not in force yet.

@@ -139,7 +139,7 @@ impl Aof {
             let mut orders = self.orders.lock();
             let Some(order) = orders.pop_front() else {
                 if let Some(state) = &mut *state {
-                    state.limit = self.unfenced(self.journal.end());
+                    state.limit = super::unfenced(&self.journal, &self.state_files, self.journal.end());
                 }
                 return state;
             };

@@ -70,7 +70,8 @@ struct Postponed {
 }
 
 impl FlushRequests {
-    pub(super) fn add(&self, clients: usize) {
+    /// Adds a request for so many waiting clients.
+    pub fn add(&self, clients: usize) {
         let mut state = self.state.lock();
         let waiting = state.clients.unwrap_or(0) + clients;
         state.clients = Some(waiting);
@@ -81,7 +82,7 @@ impl FlushRequests {
     }
 
     /// Adds a request without waking the flush thread.
-    pub(super) fn defer(&self, clients: usize, needs_fsync: bool) {
+    pub fn defer(&self, clients: usize, needs_fsync: bool) {
         let mut state = self.state.lock();
         *state.clients.get_or_insert(0) += clients;
         self.needs_fsync.store(needs_fsync, Ordering::Relaxed);

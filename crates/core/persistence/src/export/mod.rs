@@ -175,7 +175,7 @@ impl Exports {
             Scope::Slots(filter) if data.map.is_by_slot() => (None, filter.refused_types),
             Scope::Slots(_) => return Err(ExportError::NoSlots),
         };
-        if tail && !self.journal.is_awake() {
+        if tail && !self.journal.has_backlog() {
             self.journal.wake(replication_id(&*self.platform.host));
         }
         let (start, spool) =

@@ -38,6 +38,8 @@ pub enum LoadError {
     OpenSnapshot(PathBuf, Option<DiskError>),
     /// The snapshot file was refused.
     Snapshot(SnapshotError),
+    /// The writes of the recovery log cannot be saved for the first base of an AOF, for this reason.
+    Save(String),
     /// The snapshot file at this path has prevented the start.
     Startup(PathBuf, Box<LoadError>),
     /// A file that the manifest names cannot be read, or does not exist.
@@ -103,6 +105,9 @@ impl fmt::Display for LoadError {
                 snapshot::cannot_open(&path.to_string_lossy(), error.as_ref().map_or(NOT_THERE, |error| &error.text))
             }
             LoadError::Snapshot(error) => error.to_string(),
+            LoadError::Save(reason) => {
+                format!("The recovered data cannot be saved as the first base of the AOF: {reason}")
+            }
             LoadError::Startup(path, error) => snapshot::fatal(&path.to_string_lossy(), &error.to_string()),
             LoadError::OpenAof { name, error: Some(error) } => aof::cannot_open(name, &error.text),
             LoadError::OpenAof { name, error: None } => aof::missing(name, NOT_THERE),

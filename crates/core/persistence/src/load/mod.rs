@@ -9,7 +9,7 @@
 //! | Preparing the next piece of an AOF while one is applied | `pieces.rs` |
 //! | The commands of a log, in batches of whole operations | `batches.rs` |
 //! | What a start loads, and how the AOF continues | `recover.rs` |
-//! | A start from the snapshot file | `dump.rs` |
+//! | A start from the snapshot file and its recovery log | `dump.rs`, `replay.rs` |
 //! | In a group: which errors are damage, and which only a torn tail | `damage.rs`, `tail.rs` |
 //!
 //! The server provides a [`Context`], and for files an [`Importer`] that holds the global lock and executes commands.
@@ -25,6 +25,7 @@ pub mod peek;
 mod pieces;
 mod progress;
 mod recover;
+mod replay;
 mod sizing;
 mod snapshot;
 mod tail;
@@ -90,6 +91,10 @@ pub trait Importer {
     fn begin_file(&mut self);
     /// Applies commands, and reports each that has had no effect. Returns how many have run; loading skips some.
     fn apply(&mut self, commands: &[Logged<'_>], refused: OnRefusal<'_, LoadError>) -> Result<u64, LoadError>;
+    /// Removes all that has been loaded.
+    fn flush(&mut self);
+    /// Writes all that has been loaded to the snapshot file.
+    fn save(&mut self) -> Result<(), crate::save::SaveError>;
     /// The data now come from this writer.
     fn inherit(&mut self, writer: Writer);
     /// A snapshot has been loaded that has the keys of these imports.

@@ -32,6 +32,8 @@ pub struct Options {
     pub keep_expired: bool,
     /// Expired hash fields are left out, and their deletion is propagated.
     pub expire_fields: bool,
+    /// What has expired is judged by this time, in place of the clock.
+    pub expire_at: Option<keyspace::UnixMillis>,
     /// It comes from the primary: any readable version is accepted, and functions are collected instead of loaded.
     pub from_primary: bool,
     /// The keyspace is flushed as soon as the file's version is accepted.
@@ -168,7 +170,8 @@ impl Loader {
         self.sizing.reserve(host, space);
         let (options, keys) = (self.options, self.keys());
         let compression = if options.is_trial { None } else { self.forecast.make_room(host, space, keys) };
-        let rules = Rules { options, map: space.map(), databases, now: space.now, clock: space.clock, compression };
+        let now = options.expire_at.unwrap_or(space.now);
+        let rules = Rules { options, map: space.map(), databases, now, clock: space.clock, compression };
         let Parallelism { threads, grain } = host.parallelism();
         // A single thread inserts the entries of a slice while they are in its cache.
         let most_slices = if threads == 1 { 1 } else { usize::MAX };

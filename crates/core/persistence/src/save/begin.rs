@@ -18,8 +18,13 @@ use crate::{Dataset, Persistence};
 impl Persistence {
     /// Starts writing the snapshot file.
     pub fn begin_save(&self, data: &mut Dataset<'_>) -> Result<(), BeginError> {
+        self.begin_dump(data, false)
+    }
+
+    /// `is_early`: only the recovery log has asked for it.
+    pub(super) fn begin_dump(&self, data: &mut Dataset<'_>, is_early: bool) -> Result<(), BeginError> {
         let target = Target::Dump(disk::path(&data.config.snapshot.dbfilename).into());
-        self.begin(data, target, Vec::new())
+        self.begin(data, target, Vec::new(), is_early)
     }
 
     /// Starts an AOF rewrite.
@@ -32,7 +37,7 @@ impl Persistence {
             self.aof.base_diverges();
         }
         let is_rdb = data.config.aof.aof_use_rdb_preamble;
-        self.begin(data, Target::AofBase { path, is_rdb }, Vec::new())
+        self.begin(data, Target::AofBase { path, is_rdb }, Vec::new(), false)
     }
 
     /// Counts a rewrite that could not start.
@@ -51,7 +56,7 @@ impl Persistence {
         let transfer = Transfer::new(&self.journal, replication_id(&*self.platform.host), format, streamed);
         self.platform.log_step(log_text::primary::snapshot_for(if streamed { "replicas sockets" } else { "disk" }));
         if streamed {
-            self.begin(data, Target::SyncStream(transfer.clone()), extra)?;
+            self.begin(data, Target::SyncStream(transfer.clone()), extra, false)?;
             self.platform.log_step(log_text::primary::transfer_started(self.platform.host.process().pid));
             self.transfers.set_streaming(&transfer);
         } else {
@@ -62,7 +67,7 @@ impl Persistence {
             let keep = format.is_that_of_files(config)
                 && !config.snapshot.save.is_empty()
                 && !config.snapshot.rdb_del_sync_files;
-            self.begin(data, Target::SyncFile { path, keep, transfer: transfer.clone() }, extra)?;
+            self.begin(data, Target::SyncFile { path, keep, transfer: transfer.clone() }, extra, false)?;
         }
         Ok(transfer)
     }
@@ -92,7 +97,7 @@ impl Persistence {
         transfer
     }
 
-    fn begin(&self, data: &mut Dataset<'_>, target: Target, extra: Metadata) -> Result<(), BeginError> {
+    fn begin(&self, data: &mut Dataset<'_>, target: Target, extra: Metadata, is_early: bool) -> Result<(), BeginError> {
         let mut state = self.saves.lock();
         if self.running_in(&state).is_some() {
             return Err(BeginError::Busy);
@@ -119,11 +124,17 @@ impl Persistence {
         }
         let may_lack_keys = target.may_lack_keys(state.then_exit, self.aof.is_incomplete());
         let cancelled = Cancelled::default();
+        let is_dump = matches!(target, Target::Dump(_) | Target::SyncFile { keep: true, .. });
+        let cut = is_dump.then(|| self.recovery.cut(&data.config, is_early));
         state.current = Some(Current {
+            cut: cut.clone(),
             target: target.clone(),
             since: data.seconds(),
             changes: data.changes,
-            end: self.journal.is_awake().then(|| (data.history.last_written(self.journal.end()), self.journal.end())),
+            end: self
+                .journal
+                .has_backlog()
+                .then(|| (data.history.last_written(self.journal.end()), self.journal.end())),
             keys: export.keys(),
             spool: export.spool(),
             cancelled: cancelled.clone(),
@@ -134,7 +145,7 @@ impl Persistence {
             let text = if is_rewrite { log_text::aof::REWRITE_STARTED } else { log_text::snapshot::BACKGROUND_STARTED };
             if target.transfer().is_some() { self.platform.log_step(text) } else { self.platform.notice(text) }
         }
-        let job = SaveJob { export, target, cancelled, times_put_back: data.times_put_back, may_lack_keys };
+        let job = SaveJob { export, target, cut, cancelled, times_put_back: data.times_put_back, may_lack_keys };
         self.jobs.submit(Job::Save(Box::new(job)));
         Ok(())
     }

@@ -40,6 +40,14 @@ pub enum SaveError {
     Aof(AofError),
 }
 
+impl SaveError {
+    /// Whether the disk has had no room for the file.
+    pub(super) fn is_lack_of_space(&self) -> bool {
+        use std::io::ErrorKind::{QuotaExceeded, StorageFull};
+        matches!(self, SaveError::Create(error) | SaveError::Write(error) if matches!(error.kind, StorageFull | QuotaExceeded))
+    }
+}
+
 impl fmt::Display for SaveError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         use log_text::snapshot as text;

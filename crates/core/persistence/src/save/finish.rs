@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
-use platform::disk::{self, Disk};
+use platform::disk;
 
 use super::{Current, Exit, Kind, Owner, SaveError, State, Target, Waiter};
 use crate::Persistence;
+use crate::recovery::{Cut, Fingerprint};
 use crate::transfer::Transfer;
 
 /// The result of writing the snapshot file.
@@ -22,11 +23,21 @@ impl Persistence {
     pub(super) fn finish(&self, owner: &dyn Owner, mut result: Result<(), SaveError>) {
         let (now, config) = (self.seconds(), owner.config());
         // Not under the lock, which event loops take.
-        let target = self.saves.lock().current.as_ref().map(|current| current.target.clone());
-        if let Some(Target::SyncFile { path, keep, transfer }) = &target {
-            let keep_as = keep.then(|| disk::path(&config.snapshot.dbfilename));
-            result = result.and_then(|()| offer_file(&*self.platform.disk, path, keep_as, transfer));
+        let Some((target, cut)) = self.saves.lock().current.as_ref().map(|it| (it.target.clone(), it.cut.clone()))
+        else {
+            return;
+        };
+        if let Target::SyncFile { path, transfer, .. } = &target {
+            let keep_as = cut.as_ref().map(|cut| (cut, disk::path(&config.snapshot.dbfilename)));
+            result = result.and_then(|()| self.offer_file(path, keep_as, transfer));
         }
+        let is_early = cut.as_ref().is_some_and(|cut| cut.is_early);
+        if let Some(cut) = cut.filter(|_| result.is_err()) {
+            self.recovery.snapshot_failed(&cut);
+        }
+        // Without a recovery log, the file might have had room.
+        let has_more_room =
+            !is_early && result.as_ref().is_err_and(SaveError::is_lack_of_space) && self.recovery.make_room();
         let mut state = self.saves.lock();
         let Some(current) = state.current.take() else { return };
         let is_quiet = std::mem::take(&mut state.quiet);
@@ -36,6 +47,15 @@ impl Persistence {
         }
         let mut saved = None;
         match &current.target {
+            Target::Dump(_) if has_more_room => state.scheduled = true,
+            // It is no failure of a save that the configuration or a client has asked for, so it refuses no writes.
+            Target::Dump(_)
+                if is_early
+                    && !current.cancelled.get()
+                    && let Err(error) = &result =>
+            {
+                self.platform.warning(format!("The snapshot for the recovery log has failed: {error}"));
+            }
             Target::Dump(_) => saved = Some(self.finish_dump(&mut state, &current, &result, is_quiet)),
             Target::AofBase { .. } => state.rewrites.ended(&current, now, result.is_err()),
             Target::SyncFile { keep, .. } => {
@@ -91,17 +111,21 @@ impl Persistence {
         let waiters = if is_postponed { Vec::new() } else { std::mem::take(&mut state.waiters) };
         Saved { succeeded: result.is_ok(), waiters, exit }
     }
-}
 
-/// Gives replicas a complete file. Unless it is kept under another name, it is unlinked and disappears with its last reader.
-fn offer_file(disk: &dyn Disk, path: &Path, keep_as: Option<&Path>, transfer: &Transfer) -> Result<(), SaveError> {
-    let failed = |error| SaveError::Reopen(Some(error));
-    let file = disk.open(path).map_err(failed)?.ok_or(SaveError::Reopen(None))?;
-    match keep_as {
-        Some(name) => disk.take_place(path, name).map_err(failed)?,
-        None => disk.remove(path),
+    /// Gives replicas a complete file. Unless it is kept under another name, it is unlinked and disappears with its last reader.
+    fn offer_file(&self, path: &Path, keep_as: Option<(&Cut, &Path)>, transfer: &Transfer) -> Result<(), SaveError> {
+        let (disk, failed) = (&*self.platform.disk, |error| SaveError::Reopen(Some(error)));
+        let file = disk.open(path).map_err(failed)?.ok_or(SaveError::Reopen(None))?;
+        let keep = |(cut, name)| {
+            let fingerprint = Fingerprint::of_file(disk, path).map(|(fingerprint, _)| fingerprint);
+            self.recovery.place(cut, fingerprint, || disk.take_place(path, name))
+        };
+        match keep_as.and_then(keep) {
+            Some(kept) => kept.map_err(failed)?,
+            None => disk.remove(path),
+        }
+        let len = file.size().map_err(failed)?;
+        transfer.set_file(file.into(), len);
+        Ok(())
     }
-    let len = file.size().map_err(failed)?;
-    transfer.set_file(file.into(), len);
-    Ok(())
 }

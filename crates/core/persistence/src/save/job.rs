@@ -25,6 +25,7 @@ use crate::Persistence;
 use crate::export::{Closed, Export, ExportError, Step};
 use crate::load::delay_micros;
 use crate::missing::{self, Missing};
+use crate::recovery::Cut;
 
 /// How long the thread works before it rests, while clients are served.
 const WORK: Duration = Duration::from_micros(500);
@@ -66,6 +67,7 @@ pub enum Job {
 pub struct SaveJob {
     pub(super) export: Export,
     pub(super) target: Target,
+    pub(super) cut: Option<Cut>,
     pub(super) cancelled: Cancelled,
     pub(super) times_put_back: u64,
     pub(super) may_lack_keys: bool,
@@ -159,7 +161,7 @@ impl Persistence {
         job: &mut SaveJob,
         stand_in: Option<Box<dyn StandIn>>,
     ) -> Result<(), SaveError> {
-        let SaveJob { export, target, cancelled, .. } = job;
+        let SaveJob { export, target, cut, cancelled, .. } = job;
         let sink = SaveSink::open(self, owner, target, cancelled, stand_in);
         let sink = sink.map(|mut sink| (self.pump(owner, shards, export, &mut sink), sink));
         export.cancel(shards);
@@ -181,7 +183,15 @@ impl Persistence {
         if let (Target::Dump(path), false) = (&*target, missing.is_empty()) {
             self.keep_complete(path, &missing).map_err(SaveError::Write)?;
         }
-        sink.commit().map_err(|error| match &*target {
+        let committed = match cut.as_ref().filter(|_| target.kind() == Kind::Dump) {
+            Some(cut) => {
+                sink.sync().map_err(SaveError::Write)?;
+                let fingerprint = missing.is_empty().then(|| sink.fingerprint());
+                self.recovery.place(cut, fingerprint, || sink.commit()).ok_or(SaveError::Cancelled)?
+            }
+            None => sink.commit(),
+        };
+        committed.map_err(|error| match &*target {
             Target::Dump(path) | Target::AofBase { path, .. } | Target::SyncFile { path, .. }
                 if error.operation == Operation::Rename =>
             {

@@ -16,8 +16,8 @@ impl Persistence {
             ("used-mem", self.platform.host.used_memory().to_string()),
         ];
         fields.extend(self.journal.stream_db().map(|db| ("repl-stream-db", db.0.to_string())));
-        // While the journal sleeps, its position says nothing about the data.
-        if self.journal.is_awake() {
+        // Without a backlog, the journal's position means nothing to another server.
+        if self.journal.has_backlog() {
             fields.push(("repl-id", data.history.id.to_string()));
             fields.push(("repl-offset", self.journal.end().0.to_string()));
             fields.push(("repl-history", data.history.to_string()));

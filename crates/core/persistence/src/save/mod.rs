@@ -36,6 +36,7 @@ pub use self::rewrites::Rewrites;
 pub use self::schedule::{Due, SyncNeed, Turn};
 use crate::Persistence;
 use crate::missing::Missing;
+use crate::recovery::Cut;
 use crate::spool::Spool;
 use crate::transfer::{Deserted, Transfer};
 
@@ -152,6 +153,8 @@ struct Current {
     changes: u64,
     /// See [`History::file_end`].
     end: Option<(ReplId, ReplOffset)>,
+    /// Set if the result becomes the snapshot file.
+    cut: Option<Cut>,
     keys: u64,
     spool: Arc<Spool>,
     cancelled: Cancelled,
@@ -412,7 +415,7 @@ mod tests {
             cancelled.set();
         }
         State {
-            current: Some(Current { target, since: 0, changes: 0, end: None, keys: 0, spool, cancelled }),
+            current: Some(Current { target, since: 0, changes: 0, end: None, cut: None, keys: 0, spool, cancelled }),
             ..State::default()
         }
     }

@@ -7,6 +7,7 @@ use rdb::encode::{Checksum, Form};
 use super::SaveError;
 use crate::missing::Missing;
 use crate::records::Records;
+use crate::recovery::{Cut, Ends, Fingerprint};
 use crate::{Dataset, Persistence, export};
 
 /// Bytes that are gathered before a write.
@@ -17,10 +18,12 @@ impl Persistence {
     pub fn save_now(&self, data: &mut Dataset<'_>) -> Result<(), SaveError> {
         let file = self.platform.disk.create(disk::path(&data.config.snapshot.dbfilename), Making::default());
         let mut file = file.map_err(SaveError::Write)?;
-        self.encode_now(data, &mut |bytes| file.write(bytes))?;
-        file.commit().map_err(SaveError::Write)?;
-        self.note_saved(data.changes);
-        Ok(())
+        let mut ends = Ends::default();
+        self.encode_now(data, &mut |bytes| {
+            ends.update(bytes);
+            file.write(bytes)
+        })?;
+        self.place_now(&self.recovery.cut(&data.config, false), ends.fingerprint(), data.changes, || file.commit())
     }
 
     /// Encodes the snapshot file of a data set that has just been emptied. Returns the job that writes it.
@@ -34,10 +37,9 @@ impl Persistence {
             Ok(())
         })?;
         let path = disk::path(&data.config.snapshot.dbfilename).to_owned();
+        let cut = self.recovery.cut(&data.config, false);
         Ok(move |this: &Self| {
-            this.platform.disk.replace(&path, &file).map_err(SaveError::Write)?;
-            this.note_saved(changes);
-            Ok(())
+            this.place_now(&cut, Fingerprint::of_bytes(&file), changes, || this.platform.disk.replace(&path, &file))
         })
     }
 
@@ -87,11 +89,21 @@ impl Persistence {
         out(&checksum.finish()).map_err(SaveError::Write)
     }
 
-    fn note_saved(&self, changes: u64) {
+    /// Puts a snapshot with the first `changes` in place by `commit`, unless a later one is there.
+    fn place_now(
+        &self,
+        cut: &Cut,
+        fingerprint: Fingerprint,
+        changes: u64,
+        commit: impl FnOnce() -> disk::Result<()>,
+    ) -> Result<(), SaveError> {
+        let Some(result) = self.recovery.place(cut, Some(fingerprint), commit) else { return Ok(()) };
+        result.inspect_err(|_| self.recovery.snapshot_failed(cut)).map_err(SaveError::Write)?;
         self.count_saved(changes);
         let mut state = self.saves.lock();
         (state.history.last_save, state.history.last_ok, state.history.file_end) = (self.seconds(), true, None);
         drop(state);
         self.platform.notice(log_text::snapshot::SAVED);
+        Ok(())
     }
 }

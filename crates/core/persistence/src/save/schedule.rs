@@ -17,6 +17,8 @@ pub enum Due {
     Point { changes: u64, seconds: u64 },
     /// The last save failed, and writes are refused until one succeeds. No save point may be reached for an hour.
     Retry,
+    /// The recovery log is too large, or has failed.
+    Early,
     /// An AOF rewrite was scheduled.
     ScheduledRewrite,
     /// The AOF has grown by this percentage.
@@ -114,7 +116,8 @@ impl Persistence {
         let mut points = config.snapshot.save.iter();
         match points.find(|point| unsaved >= point.changes && now - history.last_save > point.seconds as i64) {
             Some(point) => Some(Due::Point { changes: point.changes, seconds: point.seconds }),
-            None => (has_failed && config.snapshot.failure_stops_writes()).then_some(Due::Retry),
+            None if has_failed && config.snapshot.failure_stops_writes() => Some(Due::Retry),
+            None => self.recovery.wants_snapshot().then_some(Due::Early),
         }
     }
 
@@ -143,6 +146,7 @@ impl Persistence {
         }
         match due {
             Due::Scheduled => state.scheduled = false,
+            Due::Early => self.platform.notice("The recovery log needs a new snapshot. Saving..."),
             Due::Point { .. } | Due::Retry => {
                 let now_ms = (self.platform.clock.nanos() / 1_000_000) as i64;
                 state.quiet = !state.history.last_ok && !state.complaint.is_due(now_ms);
@@ -163,7 +167,7 @@ impl Persistence {
             }
         }
         drop(state);
-        self.begin_save(data).is_ok()
+        self.begin_dump(data, due == Due::Early).is_ok()
     }
 }
 

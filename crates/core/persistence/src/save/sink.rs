@@ -14,6 +14,7 @@ use platform::process::StandIn;
 use super::{Cancelled, Kind, Owner, SaveError, Target};
 use crate::Persistence;
 use crate::export::{Closed, Room, Sink};
+use crate::recovery::{Ends, Fingerprint};
 use crate::transfer::Transfer;
 
 /// Bytes that are gathered before a write to a file.
@@ -33,6 +34,7 @@ pub(super) struct SaveSink<'a> {
     buffer: Vec<u8>,
     /// The bytes in the file so far.
     written: u64,
+    ends: Ends,
     /// The directory of the file, if an AOF needs the last free space more than this file does.
     spares_aof: Option<&'a Path>,
     failure: Option<SaveError>,
@@ -83,6 +85,7 @@ impl<'a> SaveSink<'a> {
             out,
             buffer: Vec::new(),
             written: 0,
+            ends: Ends::default(),
             spares_aof: directory.filter(|_| spares_aof),
             failure: None,
         })
@@ -112,7 +115,10 @@ impl<'a> SaveSink<'a> {
                 self.platform.warning("Abandoning the snapshot, because the AOF needs the remaining disk space");
                 Err(DiskError::no_space())
             }
-            Out::File(file) => file.write(&self.buffer),
+            Out::File(file) => {
+                self.ends.update(&self.buffer);
+                file.write(&self.buffer)
+            }
             Out::Replicas(transfer) => {
                 transfer.push(Bytes::copy_from_slice(&self.buffer));
                 self.owner.wake_replicas();
@@ -130,6 +136,16 @@ impl<'a> SaveSink<'a> {
     /// The write error or signal that has closed it, if any.
     pub(super) fn take_failure(&mut self) -> Result<(), SaveError> {
         self.failure.take().map_or(Ok(()), Err)
+    }
+
+    /// Of the bytes in the file.
+    pub(super) fn fingerprint(&self) -> Fingerprint {
+        self.ends.fingerprint()
+    }
+
+    /// Does the slow part of [`SaveSink::commit`].
+    pub(super) fn sync(&mut self) -> DiskResult<()> {
+        if let Out::File(file) = &mut self.out { file.sync() } else { Ok(()) }
     }
 
     /// Puts the file in place, durably.

@@ -114,6 +114,10 @@ impl Disk for MonitoredDisk {
         self.watch.call("stat", &Arc::from(path), || self.disk.len(path))
     }
 
+    fn is_in_memory(&self, directory: &Path) -> bool {
+        self.watch.call("statfs", &Arc::from(directory), || self.disk.is_in_memory(directory))
+    }
+
     fn stamp(&self, path: &Path) -> Option<crate::disk::Stamp> {
         self.watch.call("stat", &Arc::from(path), || self.disk.stamp(path))
     }

@@ -114,6 +114,8 @@ section! {
 
     /// Save points, as pairs of seconds and changes: write a snapshot when both are reached. `""` disables them.
     save: Vec<SavePoint> = default_save_points() => "save", save_points();
+    /// With save points and no AOF, log the writes since the last snapshot, and replay them after a crash.
+    recovery_log: bool = true => "recovery-log", YES_NO;
     /// Reject writes while the last snapshot has failed.
     stop_writes_on_bgsave_error: bool = true => "stop-writes-on-bgsave-error", YES_NO, [shared];
     /// Compress strings in RDB files with LZF.

@@ -59,7 +59,7 @@ impl Bases {
         let is_due = self.maintenance.is_base_due(&archive.archiver, time(server), policy);
         self.unsent.take_if(|snapshot| status.timeline.as_ref() != Some(&snapshot.timeline));
         // A replica that is promoted before its first sync has no journal.
-        if !control.is_replica() && !control.loading && !server.journal.is_awake() {
+        if !control.is_replica() && !control.loading && !server.journal.has_backlog() {
             server.with_dataset(None, |_| {
                 let control = server.control.load();
                 if !control.is_replica() {

@@ -18,11 +18,11 @@ pub(super) fn fork((id, offset): (ReplId, ReplOffset)) -> Fork {
 /// The data are loaded, from an AOF if `is_aof`. The caller holds the global lock, and no client has written yet.
 pub(crate) fn loaded(server: &Handle<'_>, archive: &Archive, is_aof: bool) {
     let (control, journal) = (server.control.load(), server.journal);
-    let history = journal.history();
+    let (history, recovered) = (journal.history(), server.persistence.recovery.recovered());
     let position = match is_aof {
         true if control.is_replica() => Some((history.id, journal.end())),
         true => history.second().map(|(id, _)| (id, journal.end())),
-        false => peek::snapshot_position(server.disk, &control.config),
+        false => recovered.unwrap_or_else(|| peek::snapshot_position(server.disk, &control.config)),
     };
     // Keys that have expired during the load were in the file, and their deletions are in the journal.
     let has_expired =
@@ -36,6 +36,7 @@ pub(crate) fn loaded(server: &Handle<'_>, archive: &Archive, is_aof: bool) {
     if let Some(ticket) = ticket.filter(|ticket| ticket.is_transient) {
         if ticket.position == peek::snapshot_position(server.disk, &control.config).map(fork) {
             server.disk.remove(disk::path(&control.config.snapshot.dbfilename));
+            server.persistence.recovery.snapshot_removed();
         }
         let text = Ticket { is_transient: false, ..ticket }.to_text();
         if server.disk.replace(Path::new(TICKET_FILE), text.as_bytes()).is_err() {

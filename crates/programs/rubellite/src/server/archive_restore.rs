@@ -38,10 +38,11 @@ pub fn restore_if_behind(server: &Server, config: &Config, store: &dyn Store) ->
         return Ok(());
     }
     let ticket = server.disk.read(Path::new(TICKET_FILE)).map_err(local)?;
-    let position = peek::snapshot_position(&*server.disk, config);
+    let logged = persistence::recovery::position(&server.disk, config);
+    let position = logged.unwrap_or_else(|| peek::snapshot_position(&*server.disk, config));
     let files = Files {
         ticket: ticket.and_then(|bytes| Ticket::parse(&bytes)).unwrap_or_default(),
-        has_snapshot: server.disk.len(dump).is_some(),
+        has_snapshot: logged.is_some() || server.disk.len(dump).is_some(),
         position: position.map(|(id, offset)| Fork { id: id.to_string(), offset: offset.0 }),
     };
     if files.are_from_restore() {

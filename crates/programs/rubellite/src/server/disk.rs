@@ -4,7 +4,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, ErrorKind, Read, Write};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use platform::disk::{
     AppendFile, Disk, DiskError, FixedFile, Lock, Making, NewFile, Operation, ReadFile, Result, ScratchFile, Space,
@@ -82,6 +82,12 @@ impl Disk for SystemDisk {
         Some(Space { free, total })
     }
 
+    #[cfg(target_os = "linux")]
+    fn is_in_memory(&self, directory: &Path) -> bool {
+        const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
+        rustix::fs::statfs(directory).is_ok_and(|facts| facts.f_type == TMPFS_MAGIC)
+    }
+
     fn check_directory(&self, directory: &Path) -> Result<()> {
         // A deleted working directory passes `access`. And `access` ignores capabilities, so a refusal is put to the test.
         let check = || files::check_writable(directory).or_else(|_| files::unnamed(directory).map(drop));
@@ -114,8 +120,9 @@ impl Disk for SystemDisk {
 
     fn stamp(&self, path: &Path) -> Option<Stamp> {
         let meta = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
-        let modified = meta.modified().ok()?.duration_since(UNIX_EPOCH).unwrap_or_default();
-        Some(Stamp { inode: meta.ino(), modified: modified.as_nanos() as u64 })
+        let since_epoch = |time: io::Result<SystemTime>| time.ok()?.duration_since(UNIX_EPOCH).ok();
+        let nanos = |time| since_epoch(time).unwrap_or_default().as_nanos() as u64;
+        Some(Stamp { inode: meta.ino(), modified: nanos(meta.modified()), created: nanos(meta.created()) })
     }
 
     fn written_after(&self, path: &Path, other: &Path) -> Duration {

@@ -428,7 +428,7 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     if !announced.rdb_only {
         node::replication::gate::replica_attached(server, client.id(), &name);
     }
-    if !server.journal.is_awake() {
+    if !server.journal.has_backlog() {
         let id = replication_id(&*server.host);
         server.journal.wake(id);
         server.host.log_step(
@@ -571,7 +571,7 @@ fn role(call: &mut Call<'_, '_>) -> Done {
             out.bulk(host.as_bytes());
             out.integer(i64::from(*port));
             out.bulk(server.replication.with(|state| state.link().stage).name().as_bytes());
-            out.integer(if server.journal.is_awake() { end } else { -1 });
+            out.integer(if server.journal.has_backlog() { end } else { -1 });
         }
     }
     Ok(())

@@ -44,9 +44,13 @@ impl DiskCron {
     pub(super) fn tick(&mut self, executor: &mut Executor<'_>) {
         let (server, now) = (executor.server, executor.server.engine.clock().nanos());
         report_slow_call(server, now);
+        let recovery = &server.persistence.recovery;
+        if recovery.tick(memory_limit(executor)) {
+            server.persistence.aof.requests.add(0);
+        }
         if !server.persistence.aof.is_on() {
-            // The pass measures the free space.
-            if now >= self.next_sync && server.files.space.lock().is_some() {
+            // The pass also measures the free space.
+            if now >= self.next_sync && (recovery.is_written() || server.files.space.lock().is_some()) {
                 self.next_sync = now + SYNC_NANOS;
                 server.aof_sync.thread.request();
             }
@@ -64,6 +68,10 @@ impl DiskCron {
             *self = DiskCron { pass: sync.thread.request(), next_sync: now + SYNC_NANOS, next_delay: now + SLOW_NANOS };
         }
     }
+}
+
+fn memory_limit(executor: &mut Executor<'_>) -> Option<u64> {
+    Some(executor.control().config.memory.maxmemory).filter(|limit| *limit > 0)
 }
 
 /// Refuses writes from a failed write or fsync of the AOF until one succeeds.

@@ -3,10 +3,11 @@
 use cluster::Cluster;
 use node::server::{LogLevel, Server};
 
-/// Writes the state files, the rest of the AOF, and `nodes.conf`. If the AOF fails, the exit code becomes 1.
+/// Writes the state files, the rest of the AOF or the recovery log, and `nodes.conf`. If the AOF fails, the exit code becomes 1.
 pub fn save(server: &Server) {
     let aof = &server.persistence.aof;
     server.write_files();
+    server.persistence.recovery.close(false);
     aof.catch_up();
     if aof.is_on() {
         server.host.log(LogLevel::Notice, log_text::shutdown::FSYNC);

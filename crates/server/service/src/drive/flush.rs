@@ -1,4 +1,4 @@
-//! Writes the AOF for the event loops, which must not wait for the disk: between their iterations, or on the flush thread.
+//! Writes the AOF or the recovery log for the event loops, which must not wait for the disk: between their iterations, or on the flush thread.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ pub fn run(server: &Server) {
     while requests.wait() {
         let began = clock.nanos();
         let clients = step(server);
-        if server.control.load().config.aof.appendfsync == AppendFsync::Always {
+        if needs_fsync(server, &server.control.load().config) {
             requests.gather(clients, Duration::from_nanos(clock.nanos() - began));
         }
     }
@@ -39,15 +39,19 @@ pub fn write_for_replicas(server: &Server) -> bool {
         return false;
     }
     let config = &server.control.load().config;
-    config.aof.appendfsync == AppendFsync::Always
-        && claim(server, config, || server.persistence.aof.write_ahead(config))
+    needs_fsync(server, config) && claim(server, config, || server.persistence.aof.write_ahead(config))
 }
 
 /// Runs `flush` on this I/O thread, if it will probably be quick. Returns whether it has.
 fn claim(server: &Server, config: &Config, flush: impl FnOnce()) -> bool {
-    let (aof, needs_fsync) = (&server.persistence.aof, config.aof.appendfsync == AppendFsync::Always);
+    let (aof, recovery) = (&server.persistence.aof, &server.persistence.recovery);
     let _blocking = event_loop::exempt(Exemption::BetweenIterations);
-    aof.is_quick_to_flush(config) && aof.requests.claim(needs_fsync, || server.engine.clock().nanos(), flush)
+    let is_quick = if aof.is_on() { aof.is_quick_to_flush(config) } else { recovery.is_quick_to_flush() };
+    is_quick && aof.requests.claim(needs_fsync(server, config), || server.engine.clock().nanos(), flush)
+}
+
+fn needs_fsync(server: &Server, config: &Config) -> bool {
+    config.aof.appendfsync == AppendFsync::Always && server.persistence.aof.is_on()
 }
 
 /// Ends [`run`].
@@ -59,15 +63,22 @@ pub fn stop(server: &Server) {
 pub fn step(server: &Server) -> usize {
     let aof = &server.persistence.aof;
     let Some(clients) = aof.requests.take().filter(|_| !server.is_mute()) else { return 0 };
-    let config = server.control.load().config.clone();
     aof.catch_up();
     if !aof.is_on() {
+        flush_recovery_log(server);
         return clients;
     }
+    let config = server.control.load().config.clone();
     match flush_aof(server, server.journal.end().0, &config) {
         // No watermark has moved, so nothing else wakes the threads that hold replies.
         Err(_) => server.recheck(),
         Ok(()) => server.clients.acknowledged(),
     }
     clients
+}
+
+fn flush_recovery_log(server: &Server) {
+    if server.persistence.recovery.flush() {
+        server.aof_sync.thread.request();
+    }
 }

@@ -42,6 +42,10 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         let (source, journal) = (server.data_offset.clone(), server.journal.clone());
         server.persistence.aof.record_data_offset(Box::new(move || source.get(journal.history().id)));
     }
+    let (source, journal) = (server.data_offset.clone(), server.journal.clone());
+    let is_as_loaded = !server.replication.with(|state| state.is_hollow()) && !server.is_sentinel();
+    let data_offset = Box::new(move || source.get(journal.history().id));
+    server.persistence.recovery.start(&executor.control().config, is_as_loaded, data_offset);
     server.notify(Event::Loaded { from_aof });
     match recovery {
         Recovery::Clean => {}

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use persistence::load::Figures;
+use persistence::recovery::State;
 use persistence::save::{Kind, Status};
 
 use super::Page;
@@ -42,6 +43,12 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("rdb_last_cow_size", saving.last_copied);
     page.field("rdb_last_load_keys_expired", progress.last_expired);
     page.field("rdb_last_load_keys_loaded", progress.last_keys);
+    let (state, size) = server.persistence.recovery.status();
+    page.field("recovery_log_state", state.name());
+    if let State::Ended(cause) = state {
+        page.field("recovery_log_reason", format_args!("{cause}"));
+    }
+    page.field("recovery_log_size", size);
     let rewrite = current.filter(|current| current.kind == Kind::Rewrite && !current.is_cancelled);
     page.flag("aof_enabled", page.control.config.aof.appendonly);
     page.flag("aof_rewrite_in_progress", rewrite.is_some() || rewrites.promised);

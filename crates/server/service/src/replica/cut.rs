@@ -125,6 +125,7 @@ impl Applier<'_> {
             return Ok(false);
         }
         let db = boundary(server, fork.0).and_then(|it| it.db);
+        server.persistence.recovery.end(persistence::recovery::Cause::Replaced);
         server.journal.restart(server.journal.history().up_to(fork), fork, db);
         server.replication.set_keepalive_bytes(0);
         server.durability.with(|state, _| state.member.log_cut(fork.0));

@@ -76,7 +76,7 @@ impl Applier<'_> {
         }
         let (history, end) = (server.journal.history(), server.journal.end());
         let (known, _) = server.replication.with(|state| state.resume_point(history, end));
-        let serves = load.old == OldData::Serve && server.journal.is_awake() && known == load.id;
+        let serves = load.old == OldData::Serve && server.journal.has_backlog() && known == load.id;
         self.executor.publish_control(|control| (control.loading, control.async_loading) = (!serves, serves));
         if load.old == OldData::Flush {
             self.retire_old_data();
@@ -145,6 +145,7 @@ impl Applier<'_> {
         server.replication.set_keepalive_bytes(0);
         inherit_origin(&mut self.executor, told.writer);
         let base = if server.persistence.aof.is_on() { self.restart_log(base) } else { None };
+        server.persistence.recovery.continue_file(&self.executor.control().config, load.is_stored.then_some(bytes));
         server.durability.with(|state, at| state.snapshot_installed(at));
         self.go_online();
         if let Some(node) = &server.cluster {

@@ -143,7 +143,7 @@ impl Disk for MemoryDisk {
     }
 
     fn stamp(&self, path: &Path) -> Option<Stamp> {
-        self.find(path).map(|bytes| Stamp { inode: Arc::as_ptr(&bytes).addr() as u64, modified: 0 })
+        self.find(path).map(|bytes| Stamp { inode: Arc::as_ptr(&bytes).addr() as u64, modified: 0, created: 0 })
     }
 
     fn rename(&self, from: &Path, to: &Path) -> Result<()> {

@@ -47,6 +47,7 @@ mod parallel;
 mod partial_resync;
 mod proxy;
 mod records;
+mod recovery_log;
 mod redis_8_8;
 mod replicas;
 mod replicated;

@@ -81,7 +81,9 @@ impl<'s> Executor<'s> {
 
     /// Adds a command to the log of the operation in progress (PUBLISH, FUNCTION LOAD …).
     pub fn log(&mut self, db: DbIndex, args: &[&[u8]], stream_only: bool) {
-        if self.server.journal.is_awake() && self.op.purpose.is_logged() && !self.seen.latest().is_replica() {
+        let journal = &self.server.journal;
+        let is_read = if stream_only { journal.has_backlog() } else { journal.is_awake() };
+        if is_read && self.op.purpose.is_logged() && !self.seen.latest().is_replica() {
             self.scratch.log(db, args, stream_only);
         }
     }

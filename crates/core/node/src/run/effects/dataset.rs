@@ -97,6 +97,7 @@ impl Executor<'_> {
             return;
         }
         server.persistence.cancel_flushed();
+        server.persistence.recovery.flushed();
         if control.config.snapshot.save.is_empty() {
             return;
         }

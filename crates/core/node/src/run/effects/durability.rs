@@ -1,4 +1,4 @@
-//! What replies wait for, and how the AOF gets there.
+//! What replies wait for, and how the AOF or the recovery log gets there.
 //!
 //! A command reports the journal offset that its reply reveals ([`Executor::hold`]). If a required level has not reached it, the
 //! reply is held in the client's reply queue, and the worker releases it later. A reply
@@ -26,10 +26,11 @@ impl Executor<'_> {
 
     #[inline]
     fn levels(&mut self, aof: bool) -> Levels {
+        let is_written = aof || self.server.persistence.recovery.is_awaited();
         let control = self.present();
         let always = aof && control.config.aof.appendfsync == AppendFsync::Always;
         let is_replicated = control.authority.awaits_commits();
-        Levels::NONE.with(Level::Written, aof).with(Level::Fsynced, always).with(Level::Committed, is_replicated)
+        Levels::NONE.with(Level::Written, is_written).with(Level::Fsynced, always).with(Level::Committed, is_replicated)
     }
 
     /// How far held replies may be released.
@@ -37,7 +38,7 @@ impl Executor<'_> {
         // As in Redis, a failed write holds nothing up unless `appendfsync` is `always`. Later writes get MISCONF.
         let (aof, durability) = (&self.server.persistence.aof, &self.server.durability);
         let mut levels = self.levels(aof.is_on() || aof.is_finishing());
-        if aof.has_failed() {
+        if aof.has_failed() && !self.server.persistence.recovery.is_awaited() {
             // A replica of a roster shows uncommitted data anyway, so its reads need not wait for the disk.
             let control = self.present();
             let only_reads = durability.is_on() && control.is_replica() && control.config.replication.replica_read_only;
@@ -164,7 +165,14 @@ impl Executor<'_> {
         if self.take_file_pass().is_some() || server.files.thread.fence().is_some() {
             server.write_files();
         }
-        if let Some(offset) = self.take_flush() {
+        if self.take_recovery_flush() {
+            // A stalled disk must not stop a replica's stream.
+            if server.is_over() {
+                _ = server.persistence.recovery.flush()
+            } else {
+                server.persistence.aof.requests.add(0)
+            }
+        } else if let Some(offset) = self.take_flush() {
             // The failure is logged and recorded.
             let _ = flush_aof(server, offset, &self.control().config);
             self.follow_aof_fault();
@@ -180,14 +188,26 @@ impl Executor<'_> {
             self.server.write_files();
             return self.flush_turn();
         }
+        let is_io_thread = self.me < self.server.clients.mailboxes.len();
+        if self.take_recovery_flush() {
+            return if is_io_thread { aof.requests.defer(clients, false) } else { aof.requests.add(clients) };
+        }
         // After a failure the control thread sets the pace of retries.
         if let Some(offset) = self.take_flush().filter(|_| !aof.has_failed()) {
-            if self.me < self.server.clients.mailboxes.len() {
+            if is_io_thread {
                 aof.defer_flush(offset, clients, &self.present().config);
             } else {
                 aof.request_flush(offset, clients, &self.present().config);
             }
         }
+    }
+
+    /// Whether the recovery log lacks what the last requests have revealed.
+    fn take_recovery_flush(&mut self) -> bool {
+        let server = self.server;
+        self.pending.turn_hold != 0
+            && server.persistence.recovery.is_written()
+            && std::mem::take(&mut self.pending.turn_hold) > server.journal.written.get().0
     }
 
     fn take_flush(&mut self) -> Option<u64> {

@@ -271,6 +271,7 @@ impl Executor<'_> {
 #[cold]
 fn note_local_write(server: &Server, space: &Space<'_>, row: &Row, args: Args<'_>) {
     server.replication.note_local_write();
+    server.persistence.recovery.end(persistence::recovery::Cause::Unjournaled);
     for at in row.keys_of(&args).into_iter().flatten() {
         let name = args.at(at.index as usize);
         if space.glance(&space.key(name)).is_some_and(|view| view.expire().is_some()) {

@@ -345,6 +345,9 @@ impl<'c, 's> Calls<'c, 's> {
         }
         if !self.is_logged {
             self.executor.scratch.withhold(records);
+            if row.has(Flags::WRITE) {
+                self.executor.server.persistence.recovery.end(persistence::recovery::Cause::Unjournaled);
+            }
         }
         self.keep_within(control.config.scripting.lua_undo_limit)
     }

@@ -7,6 +7,7 @@ use node::import::{self, Files, Loading};
 use node::run::Executor;
 use node::server::LogLevel;
 use persistence::load::{Options, Reader};
+use persistence::recovery::Cause;
 use persistence::save::Kind;
 use resp::error;
 
@@ -51,6 +52,7 @@ fn reload(call: &mut Call<'_, '_>) -> Done {
     }
     if !save {
         server.persistence.aof.diverge();
+        if flush { server.persistence.recovery.revert() } else { server.persistence.recovery.end(Cause::Unjournaled) }
     }
     let expire_fields = !executor.control().is_replica();
     let options =

@@ -136,6 +136,7 @@ fn populate(call: &mut Call<'_, '_>) -> Done {
         return Err(error::replication::NOT_WHILE_DURABLE);
     }
     call.executor.server.persistence.aof.diverge();
+    call.executor.server.persistence.recovery.end(persistence::recovery::Cause::Unjournaled);
     let mut space = call.executor.lease.space(call.client.db);
     for n in 0..count {
         let name = [prefix, format!(":{n}").as_bytes()].concat();

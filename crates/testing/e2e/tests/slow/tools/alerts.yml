@@ -55,6 +55,16 @@ tests:
         eval_time: 10m
         exp_samples: [{ labels: '{alertname="RubelliteDiskLow"}', value: 2 }]
 
+  - name: one recovery log has ended, and another was behind for a minute
+    interval: 1m
+    input_series:
+      - { series: 'redis_recovery_log_ended{job="rubellite", instance="a"}', values: 1+0x10 }
+      - { series: 'redis_recovery_log_behind{job="rubellite", instance="b"}', values: 0+0x8 1 1 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: [{ labels: '{alertname="RubelliteRecoveryLogSuspended"}', value: 1 }]
+
   - name: a replica has a slow disk
     interval: 1m
     input_series:

@@ -113,6 +113,21 @@ pub const CHECKS: &[Check] = &[
         }),
     },
     Check {
+        name: "recovery-log",
+        gravity: Warning,
+        title: "The recovery log lacks the latest writes",
+        why: "A crash loses them, although they were acknowledged.",
+        look: Look::Data(|server| match server.info.get("recovery_log_state")? {
+            "behind" => Some(Case::new("the disk is too slow").say("Move dir to a faster or dedicated disk.")),
+            "ended" => {
+                let case =
+                    Case::new(format!("it has ended, because {}", shown(server.info.text("recovery_log_reason"))));
+                Some(case.say("The next snapshot resumes it:").tell(server, "BGSAVE"))
+            }
+            _ => None,
+        }),
+    },
+    Check {
         name: "old-snapshot",
         gravity: Warning,
         title: "The last snapshot is old and AOF is disabled",
@@ -122,7 +137,7 @@ pub const CHECKS: &[Check] = &[
             let now = server.info.int("server_time_usec")? / 1_000_000;
             let age = now - server.info.int("rdb_last_save_time")?;
             let counts = server.config.is("appendonly", "no") && !server.config.is("save", "");
-            (counts && age > 86_400).then(|| {
+            (counts && !server.info.is("recovery_log_state", "ok") && age > 86_400).then(|| {
                 Case::new(format!("{changes} changes in {} are in memory only", span(age))).tell(server, "BGSAVE")
             })
         }),
@@ -240,6 +255,8 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "old-snapshot",
         "appendonly=no; rdb_changes_since_last_save:5; server_time_usec:900000000000; rdb_last_save_time:100",
     ),
+    ("recovery-log", "recovery_log_state:behind"),
+    ("recovery-log", "recovery_log_state:ended; recovery_log_reason:the last snapshot lacks keys"),
     ("stalled-disk", "disk_stall_seconds:9"),
     ("slow-disk", "aof_delayed_fsync:3"),
     ("never-synced", "appendfsync=no"),

@@ -1,0 +1,157 @@
+//! The files that belong to one snapshot file, and the lock that gives them one owner.
+//!
+//! ```text
+//!   dump.rdb
+//!   .dump.rdb.log-7.rdb  .dump.rdb.log-8.rdb    the log
+//!   .dump.rdb.aside-3.rdb                       the last log that a start could not use in full
+//!   .dump.rdb.lock.rdb                          locked by the server that uses the log
+//!   .dump.rdb.replays.rdb                       a byte for each replay that has not ended
+//! ```
+//!
+//! The names are hidden and end in `.rdb`, so that what ignores snapshots also ignores them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::ops::RangeBounds;
+use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
+
+use config::Config;
+use platform::disk::{self, Disk, Lock};
+
+const LOG: &str = "log-";
+const ASIDE: &str = "aside-";
+
+/// The snapshot file of this configuration, whatever the working directory is later.
+pub(super) fn snapshot_path(config: &Config) -> PathBuf {
+    let path = disk::path(&config.general.dir).join(disk::path(&config.snapshot.dbfilename));
+    path.components().filter(|part| *part != Component::CurDir).collect()
+}
+
+pub(super) struct Directory {
+    disk: Arc<dyn Disk>,
+    pub(super) snapshot: PathBuf,
+    lock: Option<Lock>,
+    /// The numbers and lengths of the log's files.
+    pub(super) logs: BTreeMap<u64, u64>,
+    aside: BTreeSet<u64>,
+}
+
+impl Directory {
+    pub(super) fn new(disk: Arc<dyn Disk>, snapshot: PathBuf) -> Self {
+        let mut directory = Directory { disk, snapshot, lock: None, logs: BTreeMap::new(), aside: BTreeSet::new() };
+        directory.list();
+        directory
+    }
+
+    fn list(&mut self) {
+        let paths = self.disk.list(self.parent()).unwrap_or_default();
+        let numbers = |kind| -> BTreeSet<u64> {
+            let number = |path: &PathBuf| {
+                let number: u64 = path.file_stem()?.to_string_lossy().rsplit_once('-')?.1.parse().ok()?;
+                (number < 1 << 62 && self.numbered(kind, number) == *path).then_some(number)
+            };
+            paths.iter().filter_map(number).collect()
+        };
+        let logs = numbers(LOG).into_iter().map(|number| (number, self.disk.len(&self.log(number)).unwrap_or(0)));
+        (self.logs, self.aside) = (logs.collect(), numbers(ASIDE));
+    }
+
+    pub(super) fn parent(&self) -> &Path {
+        self.snapshot.parent().unwrap_or(Path::new(""))
+    }
+
+    fn path(&self, middle: &str) -> PathBuf {
+        let mut name = OsString::from(".");
+        name.push(self.snapshot.file_name().unwrap_or_default());
+        name.push(format!(".{middle}.rdb"));
+        self.snapshot.with_file_name(name)
+    }
+
+    fn numbered(&self, kind: &str, number: u64) -> PathBuf {
+        self.path(&format!("{kind}{number}"))
+    }
+
+    pub(super) fn log(&self, number: u64) -> PathBuf {
+        self.numbered(LOG, number)
+    }
+
+    /// The log's files as a shell pattern, for messages.
+    pub(super) fn log_pattern(&self) -> String {
+        self.path(&format!("{LOG}*")).display().to_string()
+    }
+
+    /// The same for the log that is set aside.
+    pub(super) fn aside_pattern(&self) -> String {
+        self.path(&format!("{ASIDE}*")).display().to_string()
+    }
+
+    /// A number above those of all files.
+    pub(super) fn next_number(&self) -> u64 {
+        self.logs.keys().chain(&self.aside).max().map_or(1, |last| last + 1)
+    }
+
+    /// Takes the lock, unless another server has it. A read-only directory, or one without locks, has no other writer to exclude.
+    pub(super) fn own(&mut self) -> bool {
+        if self.lock.is_none() {
+            let Some(lock) = self.disk.lock(&self.path("lock")).transpose() else { return false };
+            self.lock = Some(lock.unwrap_or_else(|_| Box::new(())));
+            self.list();
+        }
+        true
+    }
+
+    /// Gives up the lock.
+    pub(super) fn release(&mut self) {
+        if let Some(_lock) = self.lock.take() {
+            self.disk.remove(&self.path("lock"));
+        }
+    }
+
+    pub(super) fn remove_logs(&mut self, numbers: impl RangeBounds<u64> + Clone) {
+        if self.logs.range(numbers.clone()).next().is_some() && self.own() {
+            // Oldest first: what a crash leaves is then no log of an older snapshot.
+            for (number, _) in Vec::from_iter(self.logs.extract_if(numbers, |_, _| true)) {
+                self.disk.remove(&self.log(number));
+            }
+        }
+    }
+
+    pub(super) fn remove_aside(&mut self) {
+        if !self.aside.is_empty() && self.own() {
+            std::mem::take(&mut self.aside).into_iter().for_each(|it| self.disk.remove(&self.numbered(ASIDE, it)));
+        }
+    }
+
+    /// Keeps the log in place of the last one that was set aside. The files in `used` also remain part of the log.
+    pub(super) fn set_aside(&mut self, used: &[u64]) {
+        if self.logs.keys().all(|number| used.contains(number) && self.aside.contains(number)) {
+            // An earlier start has set these aside, with the files that followed them.
+            return;
+        }
+        self.remove_aside();
+        for number in Vec::from_iter(self.logs.keys().copied()) {
+            let (log, aside) = (self.log(number), self.numbered(ASIDE, number));
+            let kept =
+                if used.contains(&number) { self.disk.keep(&log, &aside) } else { self.disk.rename(&log, &aside) };
+            self.aside.extend(kept.is_ok().then_some(number));
+        }
+        self.logs.retain(|number, _| used.contains(number));
+        // An error leaves files that the next start sets aside again.
+        let _ = self.disk.sync_folder(self.parent());
+    }
+
+    /// How many replays have begun and not ended.
+    pub(super) fn unfinished_replays(&self) -> u64 {
+        self.disk.len(&self.path("replays")).unwrap_or(0)
+    }
+
+    pub(super) fn begin_replay(&self) {
+        // A replay is worth more than its count.
+        let _ = self.disk.append(&self.path("replays")).and_then(|mut file| file.append(b"."));
+    }
+
+    pub(super) fn end_replay(&self) {
+        self.disk.remove(&self.path("replays"));
+    }
+}

@@ -1,0 +1,157 @@
+//! What a start does with the log that it finds, and how it continues that log.
+
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use config::Config;
+use journal::{ReplId, ReplOffset};
+use keyspace::UnixMillis;
+use platform::disk::{Disk, Stamp};
+
+use super::chain::{self, Chain, Mismatch};
+use super::directory::{Directory, snapshot_path};
+use super::fingerprint::{Fingerprint, empty_snapshot};
+use super::format::{Base, Link, Record};
+use super::{Cause, DataOffsetSource, RecoveryLog, is_wanted};
+
+/// After so many replays that were killed, the next would probably be killed too, as by a memory limit.
+const MOST_REPLAYS: u64 = 2;
+
+/// The files from which a server has started.
+pub(crate) struct Found {
+    path: PathBuf,
+    snapshot: Option<(Fingerprint, Stamp)>,
+    /// Why the log that lies beside it is of no use.
+    unused: Option<&'static str>,
+    /// The keys that had expired by this time were left out of the snapshot.
+    pub(crate) loaded_at: Option<UnixMillis>,
+    /// Where the replay of a log has ended.
+    pub(crate) end: Option<Link>,
+    /// The replication ID and offset there.
+    pub(crate) position: Option<(ReplId, ReplOffset)>,
+}
+
+/// Where the log of the snapshot file ends: `None` without such a log, and `Some(None)` if it has no replication ID. It reads
+/// the whole log.
+pub fn position(disk: &Arc<dyn Disk>, config: &Config) -> Option<Option<(ReplId, ReplOffset)>> {
+    let directory = config.snapshot.recovery_log.then(|| Directory::new(disk.clone(), snapshot_path(config)))?;
+    let snapshot = Fingerprint::of_file(&**disk, &directory.snapshot);
+    let Ok(chain) = chain::find::<Infallible>(&**disk, &directory, snapshot, &mut || Ok(()));
+    chain.ok().filter(|_| directory.unfinished_replays() < MOST_REPLAYS).map(|chain| chain.position)
+}
+
+impl RecoveryLog {
+    /// Looks at the snapshot file, and for the log that continues it. [`RecoveryLog::loaded`] sets any other log aside.
+    pub(crate) fn find<E>(
+        &self,
+        config: &Config,
+        pause: &mut dyn FnMut() -> Result<(), E>,
+    ) -> Result<(Found, Option<Chain>), E> {
+        let (disk, path) = (&*self.platform.disk, snapshot_path(config));
+        let snapshot = Fingerprint::of_file(disk, &path);
+        let found = Found { path: path.clone(), snapshot, unused: None, loaded_at: None, end: None, position: None };
+        // An unreadable snapshot stops the start, and its log must be there when that has been repaired.
+        if !config.snapshot.recovery_log || snapshot.is_none() && disk.len(&path).is_some() {
+            return Ok((found, None));
+        }
+        let mut directory = Directory::new(self.platform.disk.clone(), path);
+        if directory.logs.is_empty() {
+            return Ok((found, None));
+        }
+        if !directory.own() {
+            self.platform.notice("Another server is writing the recovery log, so only the snapshot is loaded");
+            return Ok((found, None));
+        }
+        let reason = match chain::find(disk, &directory, snapshot, pause)? {
+            Ok(_) if directory.unfinished_replays() >= MOST_REPLAYS => "the server was killed twice while replaying it",
+            Ok(chain) => {
+                self.writer.lock().adopt(directory);
+                return Ok((found, Some(chain)));
+            }
+            Err(mismatch) => Mismatch::text(mismatch),
+        };
+        self.writer.lock().adopt(directory);
+        Ok((Found { unused: Some(reason), ..found }, None))
+    }
+
+    /// The path of a file of the chain.
+    pub(crate) fn path_of(&self, number: u64) -> PathBuf {
+        self.writer.lock().present_directory().map(|directory| directory.log(number)).unwrap_or_default()
+    }
+
+    /// Runs a replay. The next start knows if the process is killed meanwhile.
+    pub(crate) fn count_replay<T>(&self, replay: impl FnOnce() -> T) -> T {
+        self.writer.lock().present_directory().inspect(|directory| directory.begin_replay());
+        let result = replay();
+        self.writer.lock().present_directory().inspect(|directory| directory.end_replay());
+        result
+    }
+
+    /// The start has loaded the snapshot, and so many `commands` from these files of the chain. What it has left is set aside.
+    pub(crate) fn loaded(&self, found: Found, replayed: Option<(&Chain, usize, u64)>) {
+        let mut writer = self.writer.lock();
+        if let (Some(directory), Some(reason)) = (writer.present_directory(), found.unused) {
+            directory.set_aside(&[]);
+            directory.end_replay();
+            self.platform.warning(format!(
+                "The recovery log was not loaded, because {reason}. It is kept as {}",
+                directory.aside_pattern()
+            ));
+        }
+        if let (Some(directory), Some((chain, files, commands))) = (writer.present_directory(), replayed) {
+            let used = Vec::from_iter(chain.files[..files].iter().map(|(number, _)| *number));
+            directory.remove_logs(..used[0]);
+            self.platform.notice(format!(
+                "Recovered {commands} commands from the recovery log, because the server had stopped without saving. To \
+                 start from the snapshot alone, use SHUTDOWN NOSAVE and delete {}",
+                directory.log_pattern()
+            ));
+            if chain.has_rest || found.end != chain.files.last().map(|(_, end)| *end) {
+                directory.set_aside(&used);
+                self.platform.warning(format!(
+                    "The rest of the recovery log could not be loaded, so later writes are missing. The log is kept as {}",
+                    directory.aside_pattern()
+                ));
+            }
+            writer.inherited = used;
+        }
+        self.plan.lock().is_enabled = true;
+        *self.found.lock() = Some(found);
+    }
+
+    /// Where the log ends that this start has replayed, in the form of [`position`].
+    pub fn recovered(&self) -> Option<Option<(ReplId, ReplOffset)>> {
+        self.found.lock().as_ref().filter(|found| found.end.is_some()).map(|found| found.position)
+    }
+
+    /// The data are loaded, and no client has written yet. `is_as_loaded`: they were not flushed meanwhile. Needs the global lock,
+    /// and waits for the disk.
+    pub fn start(&self, config: &Config, is_as_loaded: bool, data_offset: DataOffsetSource) {
+        let _ = self.data_offset.set(data_offset);
+        let (found, mut writer) = (self.found.lock(), self.writer.lock());
+        let found = found.as_ref().filter(|found| is_as_loaded && found.path == snapshot_path(config));
+        let mut plan = self.plan.lock();
+        (plan.is_enabled, plan.is_wanted, plan.size) = (true, is_wanted(config), writer.size());
+        let Some(found) = found.filter(|_| plan.is_wanted) else {
+            plan.ended = Some(Cause::NoSnapshot);
+            drop(plan);
+            return writer.present_directory().into_iter().for_each(Directory::release);
+        };
+        let segment = self.begin_segment(&mut plan, config);
+        (writer.aborts, plan.ended) = (plan.aborts, None);
+        plan.orders.retain(|order| order.offset().is_none());
+        drop(plan);
+        writer.begin(segment, found.end);
+        writer.snapshot = found.snapshot.map(|(fingerprint, stamp)| (stamp, fingerprint.len));
+        self.lacks_snapshot.store(found.snapshot.is_none(), Ordering::Relaxed);
+        let fingerprint = found.snapshot.map_or_else(|| Fingerprint::of_bytes(&empty_snapshot()), |it| it.0);
+        let base = Base { fingerprint, loaded_at: found.loaded_at, is_pending: found.snapshot.is_none() };
+        let placed = found.snapshot.map(|(fingerprint, stamp)| Record::Placed(fingerprint, stamp));
+        for record in found.end.is_none().then_some(Record::Snapshot(base)).into_iter().chain(placed) {
+            // A segment without a file only keeps them.
+            let _ = writer.note(0, record);
+        }
+    }
+}
