@@ -19,7 +19,7 @@ pub const TURNED_OFF: &str = "AOF is disabled";
 
 /// Rewrites are the way out of both.
 pub const LOST: &str = "Data lost from the AOF by a failed fsync is no longer buffered: an AOF rewrite is needed";
-pub const ASTRAY: &str = "The AOF is not in the configured directory (it was deleted, or dir was changed): \
+pub const ASTRAY: &str = "The AOF is not in the configured directory (it was deleted or replaced, or dir was changed): \
                         rewriting it there";
 pub const MOVED_AGAIN: &str = "The configured directory changed during the AOF rewrite";
 pub const WRITES_AGAIN: &str = "AOF write error looks solved. The server can write again.";

@@ -150,6 +150,15 @@ registry! {
         if_lost: "A restart needs a full sync",
         identity: Identity::Directory,
     }
+    SNAPSHOT_NAME {
+        name: "<own snapshot>.name",
+        feature: "Persistence",
+        contents: "The name of the snapshot of a second server in the directory, such as `dump-6380.rdb`",
+        format: Format::Plain,
+        on_damage: OnDamage::Ignore,
+        if_lost: "That server loads `dbfilename` if it starts while the first server is down",
+        identity: Identity::None,
+    }
     RESERVE {
         name: "disk.reserve",
         feature: "Durability",

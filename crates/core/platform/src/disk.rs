@@ -204,6 +204,14 @@ pub trait Disk: Send + Sync {
     fn sync_folder(&self, path: &Path) -> Result<()>;
     /// Keeps other processes from a file; `None` when one of them has it.
     fn lock(&self, path: &Path) -> Result<Option<Lock>>;
+    /// Fails, with the cause and the remedy, if another process uses the AOF `appenddirname/appendfilename` in `dir`.
+    fn check_aof(&self, _dir: &Path, _name: &Path) -> Result<()> {
+        Ok(())
+    }
+    /// Whether it is certain that no process has a file open for writing.
+    fn has_no_writer(&self, _path: &Path) -> bool {
+        true
+    }
     /// Stands still, for tests that slow the disk down.
     fn pause(&self, time: Duration);
 

@@ -100,6 +100,18 @@ pub fn find(name: &[u8]) -> Option<&'static Directive> {
 }
 
 impl Config {
+    /// `dbfilename` as a file, a flag or `CONFIG SET` has given it.
+    pub fn configured_dbfilename(&self) -> &[u8] {
+        self.sources.own_snapshot.as_ref().map_or(&self.snapshot.dbfilename, |(configured, _)| configured)
+    }
+
+    /// Changes the effective `dbfilename`. `CONFIG REWRITE` keeps the configured one, because servers may share their file.
+    pub fn use_snapshot(&mut self, name: Vec<u8>) {
+        let configured = self.configured_dbfilename().to_vec();
+        self.sources.own_snapshot = (configured != name).then(|| (configured, name.clone()));
+        self.snapshot.dbfilename = name;
+    }
+
     /// The port by which people know this server: that for plain connections, or else that for TLS.
     pub fn main_port(&self) -> u16 {
         if self.network.port == 0 { self.tls.port } else { self.network.port }

@@ -22,6 +22,8 @@ pub struct Sources {
     declared: Arc<Vec<Line>>,
     pub(crate) secrets: Arc<Secrets>,
     pub(crate) named: Named,
+    /// The configured `dbfilename`, and the name that replaces it because another server has that file.
+    pub own_snapshot: Option<(Vec<u8>, Vec<u8>)>,
 }
 
 /// The directives that a file or flag has set. A line that states a default makes no other configuration.
@@ -47,6 +49,7 @@ impl Sources {
             declared: Arc::new(declared),
             secrets: Arc::new(secrets),
             named: Named::default(),
+            own_snapshot: None,
         }
     }
 

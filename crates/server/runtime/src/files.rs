@@ -12,6 +12,7 @@
 //! | appending, and space beyond the end | `files/append.rs` |
 //! | what the disk has, whatever the page cache shows | `files/direct.rs` |
 //! | deleting large files | `files/deletion.rs` |
+//! | whether another process uses a file | `files/claim.rs`, `files/writers.rs` |
 //! | space for a full disk | `files/reserve.rs` |
 //!
 //! Temporary files are removed when a replacement is dropped, and by [`remove_temporaries`] when a signal handler ends the
@@ -35,15 +36,17 @@ mod leftovers;
 mod replacement;
 mod reserve;
 mod temporaries;
+mod writers;
 
 pub use append::{AppendFile, ShortWrite, Syncer};
-pub use claim::claim_name;
+pub use claim::Claims;
 pub use deletion::{LazyClose, remove, rename};
 pub use direct::DirectFile;
 pub use leftovers::remove_leftovers;
 pub use replacement::{CommitError, Replacement, Step, keep, replace, replace_copy, take_place};
 pub use reserve::{RESERVE, Reserve};
 pub use temporaries::remove_temporaries;
+pub use writers::{has_no_writer, has_other_writer};
 
 /// How much later a file was written than another; zero where it was not, or nobody can say.
 pub fn written_after(path: &Path, other: &Path) -> Duration {

@@ -7,9 +7,7 @@ use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use config::Config;
 use parking_lot::Mutex;
-use runtime::{files, log};
 use statefile::{NODES_LOCK, StateFile};
 
 use super::Error;
@@ -36,19 +34,6 @@ impl DirectoryLock {
     /// Gives it up.
     pub fn release(&self) {
         *self.0.lock() = None;
-    }
-}
-
-/// Logs a warning for each data file with which another running server has started.
-pub fn warn_of_shared_files(config: &Config) {
-    let snapshot = (!config.snapshot.save.is_empty()).then(|| config.snapshot.dbfilename.clone());
-    let aof = config.aof.appendonly.then(|| [&config.aof.appenddirname[..], &config.aof.appendfilename].join(&b'/'));
-    let Some(directory) = &*WORKING.0.lock() else { return };
-    for name in snapshot.into_iter().chain(aof).filter(|name| files::claim_name(directory, name).unwrap_or(false)) {
-        log::warning(format!(
-            "WARNING: Another server in this directory also uses {}. They overwrite each other's data. Give each server its own dir.",
-            String::from_utf8_lossy(&name)
-        ));
     }
 }
 

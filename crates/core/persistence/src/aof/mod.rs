@@ -164,7 +164,7 @@ struct Health {
 pub enum Trouble {
     /// A start would look for it in another folder: `dir` was changed.
     Elsewhere,
-    /// Its folder was deleted or moved away.
+    /// One of its files was deleted, replaced or moved away.
     Gone,
     /// A part of it may not be on the disk, and cannot be written again.
     Lost,

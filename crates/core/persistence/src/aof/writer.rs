@@ -115,6 +115,10 @@ pub(super) struct Writer {
     /// The working directory under which it was opened.
     pub(super) home: Vec<u8>,
     file: Box<dyn AppendFile>,
+    /// The inode of `file`, which shows whether another process has replaced it.
+    inode: Option<u64>,
+    /// No process had the increment open for writing before this one, so a move detaches no other server from it.
+    is_sole_writer: bool,
     /// That of `file`, kept between two syncs.
     syncer: Option<Box<dyn Syncer>>,
     /// Changes whenever `file` is replaced or emptied.
@@ -174,16 +178,19 @@ impl Writer {
     ) -> Result<Self, AofError> {
         let disk = &*platform.disk;
         let (dir, names) = place(disk, config)?;
+        let mut is_sole_writer = true;
         let file = match manifest.increments().last() {
             Some(last) if !first_base => {
                 let name = String::from_utf8_lossy(&last.name).into_owned();
                 platform.log_step(log_text::aof::opening_increment(&name));
-                disk.append(&dir.join(disk::path(&last.name))).map_err(|e| AofError::OpenIncrement(name.into(), e))?
+                let path = dir.join(disk::path(&last.name));
+                is_sole_writer = disk.has_no_writer(&path);
+                disk.append(&path).map_err(|e| AofError::OpenIncrement(name.into(), e))?
             }
             _ => increment(disk, &dir, &names, &mut manifest)?,
         };
         let whole = file.len();
-        Ok(Writer {
+        let mut log = Writer {
             position: Recorder::new(platform, dir.join(disk::path(&names.position())), index),
             platform: platform.clone(),
             gaps_from: u64::MAX,
@@ -193,6 +200,8 @@ impl Writer {
             manifest,
             home: config.general.dir.clone(),
             file,
+            inode: None,
+            is_sole_writer,
             syncer: None,
             file_id: FileId::unique(),
             is_replaced: false,
@@ -214,7 +223,9 @@ impl Writer {
             stamped: 0,
             dirty: true,
             first_base,
-        })
+        };
+        log.inode = log.named_inode();
+        Ok(log)
     }
 
     /// Doubts the loaded bytes until they are moved, or have been read from the disk itself. Returns whether there are any.
@@ -227,8 +238,9 @@ impl Writer {
         self.inherited = Some(digest);
         // On a disk that is nearly full, the new file would not get the headroom of the old one.
         let has_room = self.platform.disk.space(&path).is_none_or(|space| space.has_room_for(self.whole));
+        let may_move = has_room && self.is_sole_writer;
         let relocate =
-            |log: &mut Self| if has_room { log.relocate(journal) } else { Err(DiskError::no_space().into()) };
+            |log: &mut Self| if may_move { log.relocate(journal) } else { Err(DiskError::no_space().into()) };
         if self.whole <= MOVED_UNCHECKED && relocate(self).is_ok() {
             return true;
         }
@@ -253,6 +265,11 @@ impl Writer {
     /// The path of the increment that grows.
     fn path(&self) -> PathBuf {
         self.dir.join(disk::path(self.manifest.increments().last().map_or(&[], |file| &file.name)))
+    }
+
+    /// The inode that has the increment's name now.
+    fn named_inode(&self) -> Option<u64> {
+        self.platform.disk.stamp(&self.path()).map(|stamp| stamp.inode)
     }
 
     /// Whether a flush would do no more than append and sync.
@@ -467,7 +484,7 @@ impl Writer {
         }
         self.manifest = manifest;
         self.file.free_headroom();
-        (self.file, self.is_replaced) = (file, false);
+        (self.file, self.inode, self.is_replaced) = (file, self.named_inode(), false);
         self.is_over = false;
         self.start_empty();
         Ok(())
@@ -671,21 +688,20 @@ impl Writer {
                 self.unsynced = Unsynced::Lost;
                 return Err(AofError::Lost);
             }
-            (self.file, self.syncer, self.is_replaced) = (file, None, false);
+            (self.file, self.inode, self.syncer, self.is_replaced) = (file, self.named_inode(), None, false);
         }
         Ok(())
     }
 
     // --- what a start would find
 
-    /// Whether a file that a start needs has been deleted. Before the first base, that is only the growing increment.
+    /// Whether a file that a start needs has been deleted, or the growing increment has been replaced. Before the first base,
+    /// only that increment counts.
     pub(super) fn is_gone(&self, disk: &dyn Disk) -> bool {
         let is_gone = |name: &[u8]| disk.len(&self.dir.join(disk::path(name))).is_none();
         let mut files = self.manifest.base().into_iter().chain(self.manifest.increments());
-        match self.first_base {
-            true => self.manifest.increments().last().is_some_and(|file| is_gone(&file.name)),
-            false => is_gone(&self.names.manifest()) || files.any(|file| is_gone(&file.name)),
-        }
+        self.named_inode().is_none_or(|inode| !self.is_replaced && self.inode.is_some_and(|own| own != inode))
+            || !self.first_base && (is_gone(&self.names.manifest()) || files.any(|file| is_gone(&file.name)))
     }
 
     /// It is not wanted: its increment goes, which no manifest names.
@@ -702,10 +718,12 @@ fn parts<'b>(before: &'b [u8], pieces: &'b [Bytes], after: &'b [u8]) -> impl Ite
     std::iter::once(before).chain(pieces).chain(std::iter::once(after)).filter(|part| !part.is_empty())
 }
 
-/// Where the files are, and what they are called. The folder is made.
+/// Where the files are, and what they are called. The directory is created. Fails if another process uses them.
 pub(super) fn place(disk: &dyn Disk, config: &Config) -> Result<(PathBuf, Names), AofError> {
     let home = disk::path(&config.general.dir);
-    let dir = home.join(disk::path(&config.aof.appenddirname));
+    let dir = disk::path(&config.aof.appenddirname);
+    disk.check_aof(home, &dir.join(disk::path(&config.aof.appendfilename)))?;
+    let dir = home.join(dir);
     let dir = disk.make_folder(&dir).map_err(|e| AofError::CreateDirectory(dir.clone(), e))?;
     Ok((dir, Names::new(&config.aof.appendfilename)))
 }

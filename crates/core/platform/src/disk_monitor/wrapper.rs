@@ -154,6 +154,14 @@ impl Disk for MonitoredDisk {
         self.watch.call("lock", &Arc::from(path), || self.disk.lock(path))
     }
 
+    fn check_aof(&self, dir: &Path, name: &Path) -> Result<()> {
+        self.watch.call("open", &Arc::from(name), || self.disk.check_aof(dir, name))
+    }
+
+    fn has_no_writer(&self, path: &Path) -> bool {
+        self.watch.call("open", &Arc::from(path), || self.disk.has_no_writer(path))
+    }
+
     fn read(&self, path: &Path) -> Result<Option<Vec<u8>>> {
         self.watch.call("read", &Arc::from(path), || self.disk.read(path))
     }

@@ -135,6 +135,7 @@ impl Config {
     /// of a server that is none.
     pub fn for_file(&self) -> Config {
         let mut config = self.clone();
+        config.snapshot.dbfilename = self.configured_dbfilename().to_vec();
         if self.membership.is_none() {
             config.group.list = None;
         } else if self.group.list.is_some() {

@@ -19,7 +19,7 @@ use super::listeners::{self, Port};
 use super::load::{self, Purpose, Refusal, Texts};
 use super::running::Running;
 use super::settings::{self, Outside};
-use super::{archive, checker, traces};
+use super::{archive, checker, ownership, traces};
 
 const DETAILS: &str = "Run the server's command with --check for details";
 
@@ -88,6 +88,7 @@ fn check(name: &str, line: &CommandLine, mode: Mode, running: Option<&Running>) 
         config::Effect::Tls => Failure { is_in_files: true, ..why.to_string().into() },
         _ => format!("{}: {why}", directive.name).into(),
     })?;
+    ownership::recall(&mut config);
     let waker = Reactor::new().map_err(|error| errno::text(&error))?.inbox().waker().clone();
     let host = Arc::new(ProcessHost::new(waker, outside, None, 1));
     let platform = Platform { disk: Arc::new(DryDisk), clock: Arc::new(SystemClock), host };

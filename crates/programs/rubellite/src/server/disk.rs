@@ -13,6 +13,8 @@ use platform::disk::{
 use runtime::files::{CommitError, DirectFile, LazyClose, RESERVE, Replacement, Reserve, Step};
 use runtime::{errno, files, source};
 
+use super::ownership;
+
 #[cfg(test)]
 mod tests;
 
@@ -22,6 +24,16 @@ pub struct SystemDisk;
 /// What has failed, and with which file.
 fn failed(operation: Operation, path: &Path) -> impl Fn(io::Error) -> DiskError {
     move |e| DiskError { operation, path: path.to_owned(), kind: e.kind(), text: errno::text(&e) }
+}
+
+fn in_use(path: &Path, text: String) -> DiskError {
+    DiskError { operation: Operation::Lock, path: path.to_owned(), kind: ErrorKind::ResourceBusy, text }
+}
+
+/// A server without save points has no claim on its snapshot, so a server that has started later may own it.
+fn check_owner(path: &Path) -> Result<()> {
+    let text = || format!("Another server uses {}. Give this server its own dir or dbfilename", path.display());
+    if ownership::is_foreign(path) { Err(in_use(path, text())) } else { Ok(()) }
 }
 
 impl Disk for SystemDisk {
@@ -127,6 +139,7 @@ impl Disk for SystemDisk {
     }
 
     fn take_place(&self, from: &Path, to: &Path) -> Result<()> {
+        check_owner(to)?;
         files::take_place(from, to).map_err(failed(Operation::Rename, to))
     }
 
@@ -139,7 +152,7 @@ impl Disk for SystemDisk {
     }
 
     fn remove(&self, path: &Path) {
-        let _ = files::remove(path);
+        let _ = check_owner(path).map(|()| files::remove(path));
     }
 
     fn cut(&self, path: &Path, len: u64) -> Result<()> {
@@ -154,6 +167,14 @@ impl Disk for SystemDisk {
     fn lock(&self, path: &Path) -> Result<Option<Lock>> {
         let lock = files::lock(path).map_err(failed(Operation::Lock, path))?;
         Ok(lock.map(|lock| Box::new(lock) as Lock))
+    }
+
+    fn check_aof(&self, dir: &Path, name: &Path) -> Result<()> {
+        ownership::check_aof(dir, name).map_err(|text| in_use(name, text))
+    }
+
+    fn has_no_writer(&self, path: &Path) -> bool {
+        files::has_no_writer(path)
     }
 
     fn pause(&self, time: Duration) {
@@ -302,6 +323,7 @@ struct Fresh {
 impl Fresh {
     fn put(self, commit: impl FnOnce(Replacement) -> std::result::Result<(), CommitError>) -> Result<()> {
         let path = &self.path;
+        check_owner(path)?;
         let file = self.file.into_inner().map_err(|e| failed(Operation::Write, path)(e.into_error()))?;
         commit(file).map_err(|e| {
             let operation = if e.step == Step::Rename { Operation::Rename } else { Operation::Sync };

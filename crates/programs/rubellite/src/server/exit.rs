@@ -8,7 +8,7 @@ use service::shutdown;
 
 use super::settings::Outside;
 use super::thread::IoPool;
-use super::{archive, checker};
+use super::{archive, checker, ownership};
 
 /// What the process keeps until its data are on the disk.
 pub struct Remains {
@@ -35,6 +35,7 @@ pub fn finish(server: &Server, outside: &Outside, remains: Remains) -> u8 {
     }
     remains.http_ports.into_iter().flatten().for_each(Port::close);
     in_use::WORKING.release();
+    ownership::release();
     checker::close();
     log::finish();
     drop(remains.connections);

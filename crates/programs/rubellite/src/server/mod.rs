@@ -28,6 +28,7 @@ pub mod load;
 mod member_sentinel;
 mod migrator;
 mod offline;
+mod ownership;
 pub mod page;
 mod peer_check;
 mod peers;

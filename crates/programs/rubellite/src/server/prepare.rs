@@ -23,7 +23,7 @@ use super::disk::SystemDisk;
 use super::host::{ProcessHost, SystemClock, VERSION};
 use super::load::Texts;
 use super::settings::{self, Outside, Title};
-use super::{checker, sentinel};
+use super::{checker, ownership, sentinel};
 
 const EVENT_LOOP: &str = "cannot create an event loop";
 
@@ -70,16 +70,21 @@ pub(super) fn prepare(name: &str, texts: Texts, own: usize) -> Result<Prepared, 
         _ => format!("{}: {why}", directive.name),
     })?;
     if machine.is_none() {
-        in_use::warn_of_shared_files(&config);
+        ownership::begin(&mut config, settings::check_ports)?;
     }
     remove_leftovers(&config);
     let control = Reactor::new().map_err(during(EVENT_LOOP))?;
     let host = ProcessHost::new(control.inbox().waker().clone(), outside.clone(), file, threads);
     let platform = Platform { disk: Arc::new(SystemDisk), clock: Arc::new(SystemClock), host: Arc::new(host) };
+    let had_aof = config.aof.appendonly;
     let parts = Parts { config: Arc::new(config), declared, registry, threads, shards: assemble::shards_for(threads) };
     let mut server = assemble::assemble(parts, platform)?;
     // The shared configuration outranks the files.
     let config = server.startup_config.clone();
+    // A state file can turn the AOF on.
+    if machine.is_none() && config.aof.appendonly != had_aof {
+        ownership::begin(&mut Config::clone(&config), settings::check_ports)?;
+    }
     config.member_password_warning().into_iter().for_each(log::warning);
     let watcher = Reactor::new().map_err(during(EVENT_LOOP))?;
     if let Some(machine) = machine {

@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -18,6 +19,7 @@ use runtime::daemon::{self, Supervisor};
 use runtime::{crash, errno, files, listen, log, rlimit, title};
 
 use super::listeners::Port;
+use super::ownership;
 use super::tls::keys;
 
 /// What can be changed while the server runs.
@@ -58,17 +60,22 @@ type Failed = (&'static Directive, Reason);
 impl Outside {
     /// Lets what has changed take effect. What had taken effect before an error is taken back.
     pub fn change(&self, old: &Config, new: &mut Config, changed: &[&'static Directive]) -> Result<(), Failed> {
+        let roll_back = |done: &[&'static Directive], new: &Config| {
+            let mut former = old.clone();
+            // It was in effect a moment ago.
+            done.iter().for_each(|directive| _ = self.take(directive.effect, Some(new), &mut former));
+        };
         for (done, directive) in changed.iter().enumerate() {
             if let Err(reason) = self.take(directive.effect, Some(old), new) {
-                let mut former = old.clone();
-                for directive in &changed[..done] {
-                    // It was in effect a moment ago.
-                    let _ = self.take(directive.effect, Some(new), &mut former);
-                }
+                roll_back(&changed[..done], new);
                 return Err((directive, reason));
             }
         }
-        Ok(())
+        // This is last, because these directives choose the files together.
+        let choosers = ["dbfilename", "dir", "appendonly"];
+        let chooser = choosers.iter().find_map(|name| changed.iter().find(|it| it.name == *name));
+        let Some(directive) = chooser.or(changed.first()) else { return Ok(()) };
+        ownership::change(old, new).map_err(|reason| (*directive, reason)).inspect_err(|_| roll_back(changed, new))
     }
 
     /// Lets everything take effect for the first time.
@@ -252,6 +259,18 @@ pub fn listen_tcp(config: &Config, (port, name): (Port, &'static str), acceptor:
         return false;
     };
     acceptor.open_as(name, sockets, &transport).map_err(|error| log::warning(errno::text(&error))).is_ok()
+}
+
+/// Fails with the last line of a start whose client port or Unix socket is in use.
+pub fn check_ports(config: &Config) -> Result<(), String> {
+    CLIENT_PORTS.into_iter().try_for_each(|(port, name)| match port.wanted(config) {
+        Some(listener) if listener.open().is_none() => Err(log_text::start::no_listener(listener.number, name)),
+        _ => Ok(()),
+    })?;
+    let socket = config.network.unixsocket.as_deref().map(|path| Path::new(OsStr::from_bytes(path)));
+    socket
+        .filter(|path| UnixStream::connect(path).is_ok())
+        .map_or(Ok(()), |path| listen::unix(path, None, None, 1).map(drop))
 }
 
 /// Listens for clients wherever the configuration says.

@@ -42,6 +42,7 @@ mod memory;
 mod memory_owners;
 mod migrate;
 mod module_settings;
+mod ownership;
 mod page;
 mod parallel;
 mod partial_resync;

@@ -41,6 +41,8 @@ impl Deployment {
         for name in ["PARTIAL-RESTORE.txt", "nodes-a.conf.damaged", "old.conf.former", "shared.state.replaced"] {
             fs::write(node.file(name), "some text\n").unwrap();
         }
+        // This takes a second server in the directory.
+        fs::write(node.file("dump-1.rdb.name"), "dump-1.rdb\n").unwrap();
         let mut member = Builder::ours().plan_members(3).servers.remove(0);
         member.boot();
         wait::until("a member's Sentinel", || !member.info("group_sentinel_id").is_empty());

@@ -1,6 +1,6 @@
 //! What `doctor`, `top` and the console discover, and that they agree about it.
 
-use e2e::{Builder, Program, Server, wait};
+use e2e::{Builder, Server, wait};
 use serde_json::Value;
 
 use crate::support::console::Console;
@@ -87,18 +87,13 @@ fn the_password_is_not_sent_to_the_address_in_a_hello_message() {
 }
 
 #[test]
-fn servers_that_share_a_snapshot_file_are_reported() {
-    e2e::rubellite_only!("the warning about shared files");
+fn a_replica_in_the_directory_of_its_primary_shares_no_file() {
+    e2e::rubellite_only!("doctor");
     let first = Server::start(&["--save", "3600 1"]);
-    let port = first.port().to_string();
-    let beside = |file: &str| {
-        let mut server = Server::prepare(&Program::ours(), &["--save", "3600 1", "--dbfilename", file]);
-        server.add_arguments(&["--dir", first.folder().to_str().unwrap(), "--replicaof", "127.0.0.1", &port]);
-        server.boot();
-        let report = output(&["doctor", &server.port().to_string()]);
-        (server.log().contains("Another server in this directory"), report.contains("[shared-files]"))
-    };
-    assert_eq!([beside("other.rdb"), beside("dump.rdb")], [(false, false), (true, true)]);
+    let (directory, port) = (first.folder().to_str().unwrap(), first.port().to_string());
+    let second = Server::start(&["--save", "3600 1", "--dir", directory, "--replicaof", "127.0.0.1", &port]);
+    let report = output(&["doctor", &second.port().to_string()]);
+    assert!(!report.contains("[shared-files]"), "{report}");
 }
 
 #[test]
