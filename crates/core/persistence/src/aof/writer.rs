@@ -114,7 +114,8 @@ pub(super) struct Writer {
     pub(super) manifest: Manifest,
     /// The working directory under which it was opened.
     pub(super) home: Vec<u8>,
-    file: Box<dyn AppendFile>,
+    /// `None` from the rename of a move until [`Writer::reopen`].
+    file: Option<Box<dyn AppendFile>>,
     /// The inode of `file`, which shows whether another process has replaced it.
     inode: Option<u64>,
     /// No process had the increment open for writing before this one, so a move detaches no other server from it.
@@ -123,8 +124,6 @@ pub(super) struct Writer {
     syncer: Option<Box<dyn Syncer>>,
     /// Changes whenever `file` is replaced or emptied.
     file_id: FileId,
-    /// Another file may have taken the name of `file`, and has yet to be opened.
-    is_replaced: bool,
     /// `file` is of a history that is over, and the increment of the new one could not be opened yet.
     pub(super) is_over: bool,
     /// What has been written ends here.
@@ -199,12 +198,11 @@ impl Writer {
             names,
             manifest,
             home: config.general.dir.clone(),
-            file,
+            file: Some(file),
             inode: None,
             is_sole_writer,
             syncer: None,
             file_id: FileId::unique(),
-            is_replaced: false,
             is_over: false,
             at,
             whole,
@@ -250,7 +248,7 @@ impl Writer {
             None => matches!(relocate(self), Err(AofError::Disk(error)) if !error.is_device_error()),
         };
         // A move that has failed may have renamed the file, and not synced that.
-        let has_durable_name = !self.is_replaced || self.platform.disk.sync_folder(&self.dir).is_ok();
+        let has_durable_name = self.file.is_some() || self.platform.disk.sync_folder(&self.dir).is_ok();
         if is_trusted && has_durable_name && !self.is_lost() && self.reopen().is_ok() {
             self.unsynced = Unsynced::Written;
         } else if self.unsynced != Unsynced::Written {
@@ -372,9 +370,9 @@ impl Writer {
         to: ReplOffset,
         history: Option<&History>,
     ) -> Result<(), AofError> {
-        self.reopen()?;
-        if self.file.len() > self.whole {
-            self.file.truncate(self.whole)?;
+        let (whole, file) = (self.whole, self.reopen()?);
+        if file.len() > whole {
+            file.truncate(whole)?;
         }
         if self.begins {
             self.select(journal, &mut added);
@@ -403,13 +401,14 @@ impl Writer {
         let trailer_start = out.len();
         self.position.close_frame(&flush, &mut digest, out);
         let (before, after) = out.split_at(if linked.is_empty() { out.len() } else { head_len });
-        if let Err(short) = parts(before, linked, after).try_for_each(|part| self.file.append(part)) {
+        let file = self.file.as_mut().expect("it was opened above");
+        if let Err(short) = parts(before, linked, after).try_for_each(|part| file.append(part)) {
             self.stamped = 0;
             // Behind half a chunk the next one could not be read. If this fails, it is done before that is written.
-            let _ = self.file.truncate(self.whole);
+            let _ = file.truncate(self.whole);
             return Err(short.into());
         }
-        (self.whole, self.begins) = (self.file.len(), false);
+        (self.whole, self.begins) = (file.len(), false);
         self.appended += self.whole - flush.start;
         if self.inserts.is_full() {
             (self.inserts, self.synced, self.has_inserts) = (Inserts::default(), None, false);
@@ -483,8 +482,10 @@ impl Writer {
             write_manifest(disk, &self.dir, &self.names, &manifest)?;
         }
         self.manifest = manifest;
-        self.file.free_headroom();
-        (self.file, self.inode, self.is_replaced) = (file, self.named_inode(), false);
+        if let Some(mut former) = self.file.replace(file) {
+            former.free_headroom();
+        }
+        self.inode = self.named_inode();
         self.is_over = false;
         self.start_empty();
         Ok(())
@@ -492,8 +493,7 @@ impl Writer {
 
     /// What follows goes into the same increment, and takes the place of what it has.
     fn begin_again(&mut self) -> Result<(), AofError> {
-        self.reopen()?;
-        self.file.truncate(0)?;
+        self.reopen()?.truncate(0)?;
         self.start_empty();
         Ok(())
     }
@@ -516,10 +516,11 @@ impl Writer {
 
     /// Keeps space allocated beyond the increment's end. Returns false if the disk is too full for that.
     pub(super) fn keep_headroom(&mut self) -> bool {
-        if self.file.lacks_headroom() {
-            self.file.allocate_headroom();
+        let Some(file) = &mut self.file else { return true };
+        if file.lacks_headroom() {
+            file.allocate_headroom();
         }
-        !self.file.lacks_headroom()
+        !file.lacks_headroom()
     }
 
     // --- syncing
@@ -562,7 +563,8 @@ impl Writer {
         self.relocate(journal)?;
         (self.dirty, self.has_inserts) = (false, true);
         let to = Mark { at: self.at, len: self.whole };
-        let syncer = self.syncer.take().map_or_else(|| self.file.syncer(), Ok).inspect_err(|_| self.dirty = true)?;
+        let syncer = self.syncer.take().map_or_else(|| self.reopen()?.syncer().map_err(AofError::from), Ok);
+        let syncer = syncer.inspect_err(|_| self.dirty = true)?;
         Ok(Sync { syncer, to, from: self.synced, file: self.file_id, point: self.position.written() })
     }
 
@@ -606,7 +608,7 @@ impl Writer {
     pub(super) fn roll_back(&mut self) {
         let (Some(mark), Unsynced::Doubtful(_)) = (self.synced, self.unsynced) else { return };
         let is_only_inherited = self.inherited.is_some() && mark.len == self.whole;
-        if !is_only_inherited && self.reopen().is_ok() && self.file.truncate(mark.len).is_ok() {
+        if !is_only_inherited && self.reopen().is_ok_and(|file| file.truncate(mark.len).is_ok()) {
             (self.at, self.whole) = (mark.at, mark.len);
             self.inserts = Inserts::default();
             self.begins = true;
@@ -674,23 +676,23 @@ impl Writer {
         if len != self.whole {
             return Err(AofError::Lost);
         }
-        // A commit can fail after its rename.
-        self.is_replaced = true;
+        // An SMB share does not replace an open file. And a commit can fail after its rename.
+        (self.file, self.syncer) = (None, None);
         copy.commit()?;
-        self.reopen()
+        self.reopen().map(drop)
     }
 
-    /// Opens the file that has the increment's name now.
-    fn reopen(&mut self) -> Result<(), AofError> {
-        if self.is_replaced {
+    /// The open increment. After a move, that is the file that has its name now.
+    fn reopen(&mut self) -> Result<&mut Box<dyn AppendFile>, AofError> {
+        if self.file.is_none() {
             let file = self.platform.disk.append(&self.path())?;
             if file.len() < self.whole {
                 self.unsynced = Unsynced::Lost;
                 return Err(AofError::Lost);
             }
-            (self.file, self.inode, self.syncer, self.is_replaced) = (file, self.named_inode(), None, false);
+            (self.file, self.inode) = (Some(file), self.named_inode());
         }
-        Ok(())
+        self.file.as_mut().ok_or(AofError::Lost)
     }
 
     // --- what a start would find
@@ -700,7 +702,7 @@ impl Writer {
     pub(super) fn is_gone(&self, disk: &dyn Disk) -> bool {
         let is_gone = |name: &[u8]| disk.len(&self.dir.join(disk::path(name))).is_none();
         let mut files = self.manifest.base().into_iter().chain(self.manifest.increments());
-        self.named_inode().is_none_or(|inode| !self.is_replaced && self.inode.is_some_and(|own| own != inode))
+        self.named_inode().is_none_or(|inode| self.file.is_some() && self.inode.is_some_and(|own| own != inode))
             || !self.first_base && (is_gone(&self.names.manifest()) || files.any(|file| is_gone(&file.name)))
     }
 

@@ -7,6 +7,8 @@
 use std::fs::File;
 use std::path::Path;
 
+use super::deletion::UNPLACED;
+
 /// Tells others that the file is being written. Where there are no locks, none is free either.
 pub(super) fn claim(file: &File) {
     let _ = file.try_lock();
@@ -15,10 +17,18 @@ pub(super) fn claim(file: &File) {
 /// How old an empty file must be. A file is locked after its creation, and before its first write.
 const QUIET: std::time::Duration = std::time::Duration::from_secs(10);
 
-/// Removes what killed processes have left in a folder. Answers how many files that were, and their bytes.
+/// Removes what killed processes have left in a directory, and returns the number of files and their bytes. It also completes a
+/// rename that has deleted its target.
 pub fn remove_leftovers(folder: &Path) -> (usize, u64) {
     let (mut files, mut bytes) = (0, 0);
     for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+        let (path, target) = (entry.path(), entry.path().with_extension(""));
+        if path.extension().is_some_and(|it| it == UNPLACED)
+            && !target.exists()
+            && super::rename(&path, &target).is_ok()
+        {
+            crate::log::warning(format!("Restored {} from {}", target.display(), path.display()));
+        }
         if !entry.file_name().to_str().is_some_and(is_ours) {
             continue;
         }

@@ -19,7 +19,6 @@ use std::io::{self, ErrorKind, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use log_text::process;
 use parking_lot::Mutex;
@@ -60,19 +59,12 @@ impl Replacement {
     /// Begins a file that will become `target`, beside it. With `incremental`, what is written goes to the disk in steps
     /// (`rdb-save-incremental-fsync`).
     pub fn create(target: &Path, incremental: bool) -> io::Result<Self> {
-        Self::create_as(&Self::temporary_name(target), target, incremental)
+        Self::create_as(&deletion::temporary_name(target), target, incremental)
     }
 
     /// The same with mode 0600, whatever the target had.
     pub fn create_private(target: &Path) -> io::Result<Self> {
-        Self::begin(&Self::temporary_name(target), target, false, true)
-    }
-
-    fn temporary_name(target: &Path) -> PathBuf {
-        static COUNT: AtomicU64 = AtomicU64::new(0);
-        let extension = target.extension().map_or(String::new(), |e| format!(".{}", e.to_string_lossy()));
-        let count = COUNT.fetch_add(1, Ordering::Relaxed);
-        format!("temp-{}-{count}{extension}", std::process::id()).into()
+        Self::begin(&deletion::temporary_name(target), target, false, true)
     }
 
     /// The same under a temporary name of the caller's choice. It stands beside the target, whatever folder it names.
