@@ -218,6 +218,10 @@ impl Line for Wire<'_> {
 
     fn create_file(&mut self, name: &[u8]) -> Result<(), LinkError> {
         self.name = PathBuf::from(OsStr::from_bytes(name));
+        // Only a replica without save points has no claim on its snapshot, and it does not need the file after the sync.
+        if super::ownership::is_foreign(&self.name) {
+            self.name = PathBuf::from(format!("temp-{}-0.sync", std::process::id()));
+        }
         let temporary = PathBuf::from(format!("temp-{}.{}.rdb", clock::unix_ms() / 1000, std::process::id()));
         self.file = Some(Replacement::create_as(&temporary, &self.name, true).map_err(file_error)?);
         Ok(())

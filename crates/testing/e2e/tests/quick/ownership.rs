@@ -167,3 +167,16 @@ fn servers_on_one_port_of_different_addresses_keep_their_snapshots() {
     assert!(second.log().contains(&format!("is dump-127-0-0-2-{port}.rdb")), "{}", second.log());
     assert_eq!(dbfilename(&first), "dump.rdb");
 }
+
+#[test]
+fn a_full_sync_leaves_the_snapshot_of_another_server_alone() {
+    e2e::rubellite_only!("one owner for each file");
+    let cache = Server::start(&[]);
+    let mut store = beside(&cache, &SAVES);
+    store.boot();
+    store.connect().expect("SAVE", "OK");
+    let before = inode(&cache.file("dump.rdb"));
+    cache.follow(store.port());
+    cache.wait_for_sync();
+    assert_eq!(inode(&cache.file("dump.rdb")), before);
+}
