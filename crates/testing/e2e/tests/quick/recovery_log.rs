@@ -35,7 +35,7 @@ fn kills_under_writes_and_saves_lose_nothing() {
     e2e::rubellite_only!("the recovery log");
     let mut server = Server::start(&SAVE);
     let jobs = [Job::append(keys("append", 10)), Job::transaction(keys("transaction", 10))];
-    let load = Load::start(Endpoint::fixed(&server), jobs);
+    let mut load = Load::start(Endpoint::fixed(&server), jobs);
     for round in 0..4 {
         wait::until("writes", || server.info("rdb_changes_since_last_save").parse::<u64>().unwrap() > 0);
         if round % 2 == 1 {
