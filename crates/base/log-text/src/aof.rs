@@ -98,6 +98,47 @@ pub fn unreadable(file: &str, offset: u64, error: &str) -> String {
     )
 }
 
+/// A command has failed, which ends the load. `offset` is that of its transaction, if it has one.
+pub fn failed(file: &str, offset: u64, command: &str, error: &str) -> String {
+    format!(
+        "Error reading the append only file {file}: the command '{command}' at offset {offset} has failed: {error}. The \
+         file is unchanged. Start with the settings of the server that wrote it, such as databases. To skip such \
+         commands and load the rest, set propagation-error-behavior ignore"
+    )
+}
+
+pub fn bad_length(file: &str, offset: u64) -> String {
+    bad_format(file, &format!("the command at offset {offset} has a length that covers all later commands"), true)
+}
+
+pub fn changed(file: &str, unchanged: u64, position: &str) -> String {
+    format!(
+        "The append only file {file} has a wrong checksum: bytes after offset {unchanged} differ from what was written. \
+         Restore it from a replica or a backup. To load it as it is, delete {position}"
+    )
+}
+
+pub const ALTERED: &str =
+    "The AOF differs from what this server wrote: it was cut, edited or replaced. It is loaded as it is";
+
+pub fn conflict(snapshot: &str, aof: &str, is_unrelated: bool) -> String {
+    let what = if is_unrelated { "a snapshot of other data" } else { "a later snapshot, which may have other writes" };
+    format!(
+        "The directory has an AOF and {what}. Both are unchanged. To load the snapshot, move {aof} away. To load the \
+         AOF, move {snapshot} away"
+    )
+}
+
+/// `former` is the AOF's former manifest.
+pub fn superseded(snapshot: &str, former: &str) -> String {
+    format!(
+        "Loading {snapshot}, because it is later than the AOF. The AOF's former files are kept, and listed in {former}"
+    )
+}
+
+pub const LATER_THAN_SNAPSHOT: &str =
+    "Loading the AOF, because a command had turned it on and no snapshot is later. It is off again: see appendonly";
+
 /// A command that has failed; the load goes on.
 pub fn refused(file: &str, error: &str) -> String {
     format!("A command in the append only file {file} failed: {error}")

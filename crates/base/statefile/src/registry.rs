@@ -144,11 +144,20 @@ registry! {
     POSITION {
         name: "<appendfilename>.position",
         feature: "Replication",
-        contents: "The replication IDs and offset of the AOF. It is in `appenddirname`",
+        contents: "A checksum of the AOF, and its replication IDs and offset. It is in `appenddirname`",
         format: Format::Checksummed,
         on_damage: OnDamage::Tolerate,
-        if_lost: "A restart needs a full sync",
+        if_lost: "A restart checks no checksum of the AOF, and needs a full sync",
         identity: Identity::Directory,
+    }
+    LINEAGE {
+        name: "<appendfilename>.lineage",
+        feature: "Recovery",
+        contents: "Which snapshots are later than the AOF. It is in `appenddirname`",
+        format: Format::Sealed(Envelope { name: "rubellite-lineage", version: 1 }),
+        on_damage: OnDamage::Tolerate,
+        if_lost: "The directive `appendonly` decides which of them is loaded",
+        identity: Identity::None,
     }
     RESERVE {
         name: "disk.reserve",
@@ -189,7 +198,7 @@ registry! {
     DAMAGED {
         name: "<file>.damaged",
         feature: "Recovery",
-        contents: "A file as it was before it was restored from its copy, or the torn tail of a group member's AOF",
+        contents: "A file as it was before it was restored from its copy, or the tail that a start has cut off the AOF",
         format: Format::Plain,
         on_damage: OnDamage::Ignore,
         if_lost: "Nothing changes",

@@ -3,7 +3,8 @@
 //! ```text
 //!   appendonlydir/
 //!     appendonly.aof.manifest           which files, in which order                                         manifest
-//!     appendonly.aof.position           replication id and offset, on primaries and replicas                position
+//!     appendonly.aof.position           a checksum, and the replication id and offset                       position
+//!     appendonly.aof.lineage            its order among the snapshots                                       lineage
 //!     appendonly.aof.3.base.rdb         the state at one point: a snapshot, or commands that make it
 //!     appendonly.aof.7.incr.aof         what came after it                                                  scan
 //!     appendonly.aof.8.incr.aof
@@ -17,6 +18,7 @@
 //! - [`scan::Scanner`]: parses commands and annotations from chunks of any size, and tracks the end of the last complete
 //!   command or transaction, to which a truncated file is cut back.
 //! - [`position`]: the replication ID and offset of the files.
+//! - [`lineage`]: whether the snapshot or the AOF is later.
 //! - [`annotation`]: comment lines between commands.
 //! - [`frame`]: the annotations that give each flush its replication offset and a checksum.
 //!
@@ -27,6 +29,7 @@
 
 pub mod annotation;
 pub mod frame;
+pub mod lineage;
 pub mod manifest;
 pub mod name;
 pub mod position;

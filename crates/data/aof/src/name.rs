@@ -37,6 +37,11 @@ impl Names {
         statefile::POSITION.name_for(&self.stem)
     }
 
+    /// `appendonly.aof.lineage`: its order among the snapshots.
+    pub fn lineage(&self) -> Vec<u8> {
+        statefile::LINEAGE.name_for(&self.stem)
+    }
+
     fn with(&self, suffix: &[u8]) -> Vec<u8> {
         [&self.stem, suffix].concat()
     }

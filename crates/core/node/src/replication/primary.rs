@@ -39,7 +39,8 @@ pub fn begin_sync(executor: &mut Executor<'_>) {
                 server.host.log(LogLevel::Notice, &log_text::primary::without_field_times(&waiting[0].name()));
             }
             // Open slots concern a replica of this moment, and no file that is loaded later.
-            let extra = control.cluster.iter().filter_map(|view| crate::cluster::open_slots_aux(view)).collect();
+            let open_slots = control.cluster.iter().filter_map(|view| crate::cluster::open_slots_aux(view));
+            let extra = [(persistence::aof::FULL_SYNC.into(), b"1".to_vec())].into_iter().chain(open_slots).collect();
             let streamed = is_streamed(&control, &waiting);
             let Ok(transfer) = server.persistence.begin_sync(&mut executor.dataset(), format, streamed, extra) else {
                 return;

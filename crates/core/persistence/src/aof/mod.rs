@@ -18,6 +18,7 @@
 //! | moving a file off blocks whose write-back has failed | `relocation.rs` |
 //! | a primary's snapshot as the base | `received.rs` |
 //! | the replication id and offset of the files | `position.rs` writes them, `resume.rs` recovers them |
+//! | whether a snapshot is later | `lineage.rs` |
 //! | a torn tail or damage | `verify.rs` |
 //! | an offset in the files | `index.rs`, `cursor.rs`; before they are loaded, `stored.rs` |
 //! | removing an uncommitted tail | `cut.rs` |
@@ -49,6 +50,7 @@ mod error;
 mod faults;
 mod index;
 mod inserts;
+mod lineage;
 mod messages;
 mod orders;
 mod position;
@@ -84,6 +86,7 @@ pub struct Aof {
     state: FairMutex<Option<State>>,
     orders: Mutex<VecDeque<Order>>,
     health: Mutex<Health>,
+    lineage: Mutex<lineage::Current>,
     /// Never held during disk I/O.
     index: Arc<Mutex<Index>>,
     /// The thread of the state files, whose fences hold the journal back.
@@ -104,7 +107,7 @@ pub struct Aof {
     is_on_reserve: AtomicBool,
     /// Mirrors `first_base` of the log, for callers that must not wait for `state`, which is held during disk I/O.
     incomplete: AtomicBool,
-    /// This server has a primary or replicas, or had them: the position file is kept up to date.
+    /// This server has a primary or replicas, or had them: the position file has its replication IDs.
     replicates: AtomicBool,
     /// See [`Aof::set_group_in_sync`].
     is_group_in_sync: AtomicBool,
@@ -126,6 +129,8 @@ pub struct Aof {
 pub(crate) const BEGAN_EMPTY: &str = "aof-began-empty";
 /// The auxiliary field of a snapshot that a named cluster's node writes while its AOF has the same data: that node's ID.
 pub(crate) const OF_NODE: &str = "aof-of-node";
+/// The auxiliary field of a full sync's snapshot. Replicas store that file, and its lineage is not theirs.
+pub const FULL_SYNC: &str = "full-sync";
 
 struct Offline {
     dir: PathBuf,
@@ -181,6 +186,7 @@ impl Aof {
             state: FairMutex::new(None),
             orders: Mutex::default(),
             health: Mutex::default(),
+            lineage: Mutex::default(),
             index: Arc::default(),
             state_files,
             finishing: AtomicU64::new(0),
@@ -259,6 +265,8 @@ impl Aof {
         self.open(config, manifest, false)?;
         if let Some(State { log, .. }) = &mut *self.lock() {
             let is_past_checkpoint = files.is_past_checkpoint;
+            self.record_lineage(&log.dir, &log.names, &log.manifest, false);
+            log.position.is_archived |= files.is_kept;
             let has_inherited = log.inherit(&self.journal, &files);
             log.position.resume(files);
             if (has_inherited || replicates) && log.settle(&self.journal).is_err() {
@@ -716,6 +724,7 @@ fn finish(
     aof.platform.disk.rename(new.path, &dir.join(disk::path(&base)))?;
     write_manifest(&*aof.platform.disk, dir, names, &next)?;
     *manifest = next;
+    aof.record_lineage(dir, names, manifest, false);
     aof.collect_unless_disabled(dir, names, manifest, config);
     Ok(disk::path(&base).to_owned())
 }

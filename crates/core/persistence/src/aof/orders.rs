@@ -50,6 +50,7 @@ impl Aof {
     pub fn begin(&self, config: &Config) {
         self.journal.wake(replication_id(&*self.platform.host));
         self.health.lock().home.clone_from(&config.general.dir);
+        self.lineage.lock().is_commanded = true;
         self.post(Order::Begin(Start::at_end(&self.journal), Arc::new(config.clone())));
         self.on.store(true, Ordering::Release);
     }
@@ -206,6 +207,9 @@ impl Aof {
 
     fn close(&self, mut state: State, end: ReplOffset, config: &Config) -> Result<(), AofError> {
         self.abandon_next(&mut state);
+        if !state.log.first_base {
+            self.record_lineage(&state.log.dir, &state.log.names, &state.log.manifest, true);
+        }
         state.limit = end;
         self.write(&mut state, config)?;
         state.log.settle(&self.journal)?;

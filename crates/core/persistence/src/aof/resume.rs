@@ -39,6 +39,8 @@ const LONGEST_GAP: u64 = 1 << 30;
 pub struct Files {
     pub(super) digest: Digest,
     pub(super) key: Option<Key>,
+    /// Their position file has replication IDs, and not only a checksum.
+    pub(super) is_kept: bool,
     /// The IDs at their end, if the journal continues from there.
     pub(super) history: Option<History>,
     pub(super) index: Index,
@@ -116,6 +118,7 @@ pub(crate) fn conclude<E: From<DiskError>>(
     let position = verifier.position.as_ref();
     let first = position.and_then(|position| position.checkpoints.iter().min_by_key(|checkpoint| checkpoint.len));
     let (mut recovered, mut cut) = (None, None);
+    let position = position.filter(|position| position.id != ReplId::NONE.digits());
     if let (Some(position), Some((number, _)), Some(end)) = (position, verifier.checkpoint, verifier.end) {
         let header = verifier.index.since(end.offset.saturating_sub(backlog_size)).unwrap_or(&verifier.index.0).first();
         let header = header.and_then(|entry| Some((verifier.number_of(&entry.name)?, entry.stream)));
@@ -129,7 +132,7 @@ pub(crate) fn conclude<E: From<DiskError>>(
         let end = Point { byte: last.start + first.len, offset: first.offset };
         cut = recover(&verifier, (earlier.len(), position.stream), end, 0, pause)?.map(|it| it.position());
     }
-    let has_file = verifier.position_file.is_some() && !position.is_some_and(|position| position.is_local);
+    let has_file = verifier.position_file.is_some() && !verifier.position.as_ref().is_some_and(|it| it.is_local);
     let is_copied = verifier.position_file.as_deref() == Some(position::COPIED);
     let is_altered = verifier.end.is_none() && first.is_some();
     let has_tail = verifier.end.is_none_or(|end| end.byte < verifier.bytes());
@@ -138,6 +141,7 @@ pub(crate) fn conclude<E: From<DiskError>>(
     let synced = headers.take_while(|header| header.stream.start <= verifier.synced).last();
     let mut files = Files {
         key: verifier.key(),
+        is_kept: position.is_some(),
         history: recovered.as_ref().map(|it| it.history),
         is_past_checkpoint: verifier.end != verifier.checkpoint.map(|(_, point)| point),
         synced: synced.map(|it| Prefix { len: it.stream.start, digest: it.digest.clone() }).unwrap_or_default(),

@@ -13,6 +13,9 @@
 //! | unframed | it has no trailers, and another program may have appended it (`aof::frame::is_unframed`) |
 //! | torn | neither. Unless it has a shape of `tear.rs`, it may also be damage to the last flush |
 //!
+//! Bytes that differ although the later ones are still in their place have *changed*, as by a flipped bit. An edit that removes a
+//! command moves them.
+//!
 //! The loader keeps the verifier just ahead of itself, so that the disk is read once and no torn command runs.
 
 use std::path::{Path, PathBuf};
@@ -84,6 +87,10 @@ pub struct Verifier<'d> {
     pub(super) index: Index,
     has_wrong_trailer: bool,
     is_damaged: bool,
+    /// The increment that has changed since its last match, and the length of that match.
+    changed: Option<(usize, u64)>,
+    /// The length of the last checkpoint that has not matched in this increment.
+    missed: Option<u64>,
     buffer: Vec<u8>,
 }
 
@@ -133,6 +140,8 @@ impl<'d> Verifier<'d> {
             index: Index::default(),
             has_wrong_trailer: false,
             is_damaged: false,
+            changed: None,
+            missed: None,
             buffer: Vec::new(),
         };
         verifier.begin_increment(0);
@@ -168,6 +177,20 @@ impl<'d> Verifier<'d> {
     pub(crate) fn is_torn(&self) -> Result<bool, DiskError> {
         let (read, tail) = (|at, into: &mut [u8]| self.read_at(at, into), self.matched.0..self.len);
         Ok(self.key().is_some() && !self.is_damaged && tear::is_torn(&read, tail, self.has_wrong_trailer)?)
+    }
+
+    /// Whether that write has left holes in a flush that has its trailer.
+    pub(crate) fn has_holes(&self) -> Result<bool, DiskError> {
+        Ok(self.changed.is_some() && self.is_torn()?)
+    }
+
+    /// The increment that has changed, and how much of it has not. The verifier must have read the last one, which `is_whole` if
+    /// it ends after a command.
+    pub(crate) fn changed(&self, is_whole: bool) -> Option<(&Path, u64)> {
+        let is_same_file = self.position.as_ref()?.before == Some(self.digest.before);
+        let at_end = is_whole && is_same_file && self.missed == Some(self.len) && self.matched.0 < self.len;
+        let (number, unchanged) = self.changed.or(at_end.then_some((self.number(), self.matched.0)))?;
+        Some((self.increments.get(number)?, unchanged))
     }
 
     /// Reads to the end. The loader may have truncated the last increment meanwhile.
@@ -252,6 +275,7 @@ impl<'d> Verifier<'d> {
     fn begin_increment(&mut self, start: u64) {
         self.reached.push(Reached { start, before: self.digest.before });
         (self.len, self.synced, self.matched, self.header) = (0, 0, (0, self.digest.clone()), None);
+        self.missed = None;
         let position = self.position.as_ref().filter(|_| !self.increments.is_empty());
         self.ahead = position.map(|position| position.checkpoints.clone()).unwrap_or_default();
         self.ahead.sort_by_key(|checkpoint| std::cmp::Reverse((checkpoint.len, checkpoint.offset)));
@@ -316,6 +340,8 @@ impl<'d> Verifier<'d> {
                 let point = Point { byte: self.bytes(), offset: checkpoint.offset };
                 (self.checkpoint, self.matched) = (Some((self.number(), point)), (self.len, self.digest.clone()));
                 self.accept(point);
+            } else {
+                self.missed = Some(self.len);
             }
         }
         self.digest.update(bytes);
@@ -326,6 +352,9 @@ impl<'d> Verifier<'d> {
         if trailer.digest != self.digest.increment.short() {
             // An increment is synced before the next one begins.
             self.is_damaged |= trailer.synced > self.matched.0 || !self.is_in_last();
+            if self.is_in_place(trailer, line) {
+                self.changed.get_or_insert((self.number(), self.matched.0));
+            }
             self.has_wrong_trailer = true;
             return self.hash(line);
         }
@@ -351,8 +380,20 @@ impl<'d> Verifier<'d> {
         }
     }
 
+    /// Whether the next line, a wrong trailer, stands where it was written. After the checkpoints, only the frame shows that.
+    fn is_in_place(&self, trailer: Trailer, line: &[u8]) -> bool {
+        if self.is_in_last() && !self.ahead.is_empty() {
+            return self.ahead.iter().any(|it| it.len == self.len + line.len() as u64 && it.offset >= trailer.offset);
+        }
+        let (at, mut start) = (self.matched.0, [0; MAX_LINE]);
+        !self.has_wrong_trailer
+            && self
+                .read_at(at, &mut start)
+                .is_ok_and(|len| frame::trailer_position(&start[..len]) == Some(self.len - at))
+    }
+
     /// A server has had the files as they are up to here, so it had loaded any earlier change.
     fn accept(&mut self, end: Point) {
-        (self.end, self.is_damaged, self.has_wrong_trailer) = (Some(end), false, false);
+        (self.end, self.is_damaged, self.has_wrong_trailer, self.changed) = (Some(end), false, false, None);
     }
 }

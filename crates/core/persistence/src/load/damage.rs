@@ -30,14 +30,16 @@ impl Reader<'_> {
             LoadError::Startup(_, error) => return self.damage(error),
             LoadError::Snapshot(error) => self.snapshot_damage(disk::path(&config.snapshot.dbfilename), error)?,
             LoadError::Base { name, error: Some(error) } => self.snapshot_damage(&in_aof(name), error)?,
-            LoadError::Base { name, error: None } | LoadError::Truncated { name, .. } => {
-                (in_aof(name), "it ends within a record".to_owned())
-            }
+            LoadError::Base { name, error: None }
+            | LoadError::Truncated { name, .. }
+            | LoadError::Length { name, .. } => (in_aof(name), "it ends within a record".to_owned()),
             LoadError::Corrupt { name, error, .. } => (in_aof(name), error.to_string()),
             LoadError::OpenAof { name, error: None } => (in_aof(name), "it is missing".to_owned()),
             LoadError::Aof(AofError::InvalidManifest(path, why)) => (path.clone(), why.clone()),
-            LoadError::UnknownCommand { name, offset, .. } if self.contradicts_position(&config).ok()? => {
-                (in_aof(name), format!("it has a wrong digest, and an unknown command at offset {offset}"))
+            LoadError::UnknownCommand { name, offset, .. } | LoadError::FailedCommand { name, offset, .. }
+                if self.contradicts_position(&config).ok()? =>
+            {
+                (in_aof(name), format!("it has a wrong digest, and an unusable command at offset {offset}"))
             }
             LoadError::Disk(error)
             | LoadError::OpenAof { error: Some(error), .. }

@@ -50,6 +50,14 @@ pub enum LoadError {
     Truncated { name: String, good_up_to: u64, is_last: bool },
     /// A file has a command that this server does not have. `error` is the reply that a client would get.
     UnknownCommand { name: String, offset: u64, error: Vec<u8> },
+    /// The same for a command that has replied with an error. `command` has its first words.
+    FailedCommand { name: String, offset: u64, command: String, error: Vec<u8> },
+    /// The command at this offset reaches beyond the end of the file, over other commands.
+    Length { name: String, offset: u64 },
+    /// A file has a wrong checksum after its first `unchanged` bytes. `position` is the path of the position file.
+    Changed { name: String, unchanged: u64, position: PathBuf },
+    /// Neither the snapshot nor the AOF is known to have the later data.
+    Conflict { snapshot: PathBuf, aof: PathBuf, is_unrelated: bool },
     /// An active-active site has loaded a key that it cannot merge. `what` describes its value.
     Unmergeable { db: u16, key: Vec<u8>, what: &'static str },
 }
@@ -117,6 +125,16 @@ impl fmt::Display for LoadError {
                  site-name to delete or convert it",
                 key.escape_ascii()
             ),
+            LoadError::FailedCommand { name, offset, command, error } => {
+                aof::failed(name, *offset, command, &error.escape_ascii().to_string())
+            }
+            LoadError::Length { name, offset } => aof::bad_length(name, *offset),
+            LoadError::Changed { name, unchanged, position } => {
+                aof::changed(name, *unchanged, &position.to_string_lossy())
+            }
+            LoadError::Conflict { snapshot, aof, is_unrelated } => {
+                aof::conflict(&snapshot.to_string_lossy(), &aof.to_string_lossy(), *is_unrelated)
+            }
             LoadError::UnknownCommand { name, offset, error } => {
                 aof::unreadable(name, *offset, &String::from_utf8_lossy(error))
             }

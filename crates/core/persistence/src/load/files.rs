@@ -198,8 +198,7 @@ impl<'a> Reader<'a> {
             verifier: self.verifier.take(),
             increment,
             // Other servers keep the whole commands of a torn tail, as Redis does: an edit of unsynced bytes looks the same.
-            cuts_torn_flushes: may_truncate
-                && (is_member || outlasts_failures(config) && config.aof.appendfsync != AppendFsync::No),
+            cuts_torn_flushes: is_member || outlasts_failures(config) && config.aof.appendfsync != AppendFsync::No,
             verified: 0,
             torn_at: None,
         };
@@ -218,39 +217,46 @@ impl<'a> Reader<'a> {
                 && let Some(lost) = self.platform.disk.len(path).and_then(|len| len.checked_sub(good_up_to))
                 && allowed.contains(&lost)
             {
-                self.platform.warning(log_text::aof::truncating(&name, good_up_to));
-                self.platform.disk.cut(path, good_up_to).map_err(fail)?;
+                tail::cut(self.platform, path, &name, good_up_to).map_err(fail)?;
                 self.platform.warning(log_text::aof::damaged_tail(&name, lost));
                 self.found_aof = false;
                 return Ok(());
             }
             return Err(LoadError::Corrupt { name, error, is_last });
         }
+        // A member loads such a file, and then replaces it from another.
+        if is_last
+            && !is_member
+            && torn_at.is_none()
+            && let Some(verifier) = &self.verifier
+            && let Some((file, unchanged)) = verifier.changed(!matches!(log.scanner.tail(), Tail::CutOff { .. }))
+        {
+            let position = path.with_file_name(disk::path(&Names::new(&config.aof.appendfilename).position()));
+            return Err(LoadError::Changed { name: file.display().to_string(), unchanged, position });
+        }
+        let is_torn_flush = |this: &Self| this.verifier.as_ref().map_or(Ok(false), Verifier::is_torn);
         let mut end = torn_at;
         if let Tail::CutOff { good_up_to, in_multi } = log.scanner.tail() {
             if in_multi {
                 self.platform.warning(log_text::aof::reverted(&name));
             }
-            // A damaged length makes the rest of the file look like one unfinished argument.
-            if !may_truncate
-                || is_member
-                    && !tail::is_torn(&*self.platform.disk, path, &log.scanner)?
-                    && self.contradicts_position(config)?
-            {
+            if !may_truncate {
                 return Err(LoadError::Truncated { name, good_up_to, is_last });
+            }
+            // A damaged length makes the rest of the file look like one unfinished argument. A member may cut in doubt.
+            if !tail::is_torn(&*self.platform.disk, path, &log.scanner)?
+                && (!is_member && !is_torn_flush(self)? || self.contradicts_position(config)?)
+            {
+                return Err(LoadError::Length { name, offset: log.scanner.offset() });
             }
             end = Some(good_up_to);
         }
         if let Some(good_up_to) = end {
-            if is_member && !self.verifier.as_ref().map_or(Ok(false), Verifier::is_torn)? && !(self.record_doubt)() {
+            if is_member && !is_torn_flush(self)? && !(self.record_doubt)() {
                 return Err(LoadError::Truncated { name, good_up_to, is_last });
             }
-            if is_member || torn_at.is_some() {
-                tail::keep(self.platform, path, good_up_to);
-            }
             self.platform.warning(log_text::aof::short_read(&name));
-            self.platform.warning(log_text::aof::truncating(&name, good_up_to));
-            self.platform.disk.cut(path, good_up_to).map_err(fail)?;
+            tail::cut(self.platform, path, &name, good_up_to).map_err(fail)?;
             self.platform.warning(log_text::aof::truncated(&name));
         }
         Ok(())
@@ -297,20 +303,42 @@ impl<'a> Reader<'a> {
         Ok(resume::find(&*self.platform.disk, (dir, &names, &manifest), 0, &mut || self.importer.pause(0))?.is_altered)
     }
 
-    /// An unknown command is as bad as a corrupt file, unless `propagation-error-behavior` is `ignore`. Returns the number of
+    /// A command that is unknown or fails ends the load, unless `propagation-error-behavior` is `ignore`. Returns the number of
     /// commands that ran.
     fn apply(&mut self, commands: &[Logged<'_>], name: &str) -> Result<u64, LoadError> {
         self.importer.apply(commands, &mut |command, refused| {
             self.is_incomplete = true;
-            match (refused, self.server.config().replication.propagation_error_behavior) {
-                (Refused::Unknown(error), PropagationErrorBehavior::Ignore) | (Refused::Failed(error), _) => {
+            let (config, offset) = (self.server.config(), command.start.first_command);
+            let skips = config.replication.propagation_error_behavior == PropagationErrorBehavior::Ignore;
+            // The base of a writable replica has its own writes, on which its primary's commands can fail.
+            let may_differ = self.server.is_replica() && !config.replication.replica_read_only;
+            match refused {
+                Refused::Unknown(error) if !skips => {
+                    Err(LoadError::UnknownCommand { name: name.into(), offset, error })
+                }
+                Refused::Failed(error) if !skips && !may_differ && !is_own_error_of_script(command, &error) => {
+                    let words =
+                        command.args.iter().take(2).map(|word| word[..word.len().min(64)].escape_ascii().to_string());
+                    Err(LoadError::FailedCommand {
+                        name: name.into(),
+                        offset,
+                        command: Vec::from_iter(words).join(" "),
+                        error,
+                    })
+                }
+                Refused::Unknown(error) | Refused::Failed(error) => {
                     self.platform.warning(log_text::aof::refused(name, &error.escape_ascii().to_string()));
                     Ok(())
-                }
-                (Refused::Unknown(error), _) => {
-                    Err(LoadError::UnknownCommand { name: name.to_owned(), offset: command.start.first_command, error })
                 }
             }
         })
     }
+}
+
+/// Redis before 7 logs a script that has written and then failed. It fails at the same place again, unless it cannot run here.
+fn is_own_error_of_script(command: &Logged<'_>, error: &[u8]) -> bool {
+    let (is, error) = (|name: &[u8]| command.args.at(0).eq_ignore_ascii_case(name), String::from_utf8_lossy(error));
+    let causes =
+        ["NOSCRIPT", "Error compiling", "Unknown Redis command", "Unknown command", "DB index is out of range"];
+    (is(b"eval") || is(b"evalsha")) && !causes.iter().any(|cause| error.contains(cause))
 }

@@ -8,13 +8,15 @@
 //! | Reading a snapshot file, or the files of a manifest | `files.rs` |
 //! | Preparing the next piece of an AOF while one is applied | `pieces.rs` |
 //! | The commands of a log, in batches of whole operations | `batches.rs` |
+//! | Whether the snapshot or the AOF is loaded | `choice.rs` |
 //! | What a start loads, and how the AOF continues | `recover.rs` |
 //! | A start from the snapshot file | `dump.rs` |
-//! | In a group: which errors are damage, and which only a torn tail | `damage.rs`, `tail.rs` |
+//! | Which errors are damage, and which only a torn tail | `damage.rs`, `tail.rs` |
 //!
 //! The server provides a [`Context`], and for files an [`Importer`] that holds the global lock and executes commands.
 
 mod batches;
+mod choice;
 mod compress;
 mod damage;
 mod dump;

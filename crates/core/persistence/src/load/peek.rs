@@ -6,18 +6,18 @@ use ::aof::Names;
 use config::Config;
 use journal::{ReplId, ReplOffset};
 use platform::disk::{self, Disk};
-use rdb::{Decoder, Event};
 
+use super::choice::{Candidates, snapshot_fields};
 use crate::aof::OF_NODE;
 
-/// The auxiliary fields that are read here are among the first.
-const HEAD: usize = 4096;
+/// Whether a start would load an AOF, or replace it with a later snapshot.
+pub fn has_aof(disk: &dyn Disk, config: &Config) -> bool {
+    config.aof.appendonly && Candidates::find(disk, config).has_aof || loads_aof(disk, config)
+}
 
 /// Whether a start would load an AOF.
-pub fn has_aof(disk: &dyn Disk, config: &Config) -> bool {
-    let name = &config.aof.appendfilename;
-    let manifest = disk::path(&config.aof.appenddirname).join(disk::path(&Names::new(name).manifest()));
-    config.aof.appendonly && disk.len(&manifest).or_else(|| disk.len(disk::path(name))).is_some()
+pub fn loads_aof(disk: &dyn Disk, config: &Config) -> bool {
+    Candidates::find(disk, config).prefers_aof(config).unwrap_or(false)
 }
 
 /// The path of the manifest, if that is missing beside a base. A start would begin a new AOF over those files.
@@ -31,12 +31,13 @@ pub fn lost_manifest(disk: &dyn Disk, config: &Config) -> Option<PathBuf> {
     is_lost.then(|| dir.join(disk::path(&Names::new(stem).manifest())))
 }
 
-/// Whether a start would load an AOF, although the snapshot file was written after that had begun.
+/// Whether a start would load an AOF, although the snapshot file was written after that had begun, and no lineage orders them.
 pub fn hides_later_snapshot(disk: &dyn Disk, config: &Config) -> bool {
     let (name, snapshot) = (&config.aof.appendfilename, disk::path(&config.snapshot.dbfilename));
     let manifest = disk::path(&config.aof.appenddirname).join(disk::path(&Names::new(name).manifest()));
     let aof = if disk.len(&manifest).is_some() { manifest.as_path() } else { disk::path(name) };
-    config.aof.appendonly && !disk.written_after(snapshot, aof).is_zero()
+    let found = Candidates::find(disk, config);
+    config.aof.appendonly && found.snapshot.and(found.aof).is_none() && !disk.written_after(snapshot, aof).is_zero()
 }
 
 /// Whether the snapshot file is from this cluster node, and its AOF had the same data.
@@ -48,20 +49,4 @@ pub fn is_snapshot_in_aof(disk: &dyn Disk, config: &Config, node_id: &[u8]) -> b
 pub fn snapshot_position(disk: &dyn Disk, config: &Config) -> Option<(ReplId, ReplOffset)> {
     let [id, offset] = snapshot_fields(disk, config, ["repl-id", "repl-offset"])?;
     Some((ReplId::parse(&id)?, ReplOffset(str::from_utf8(&offset).ok()?.parse().ok()?)))
-}
-
-/// The values of these auxiliary fields, if the snapshot file begins with them in this order.
-fn snapshot_fields<const N: usize>(disk: &dyn Disk, config: &Config, names: [&str; N]) -> Option<[Vec<u8>; N]> {
-    let mut head = [0; HEAD];
-    let len = disk.open(disk::path(&config.snapshot.dbfilename)).ok()??.read_at(0, &mut head).ok()?;
-    let (mut decoder, mut values) = (Decoder::new(rdb::decode::Options::default()), Vec::new());
-    decoder.feed(&head[..len]);
-    while let Some(wanted) = names.get(values.len()) {
-        match decoder.next().ok()?? {
-            Event::Aux { name, value } if name == wanted.as_bytes() => values.push(value.to_vec()),
-            Event::Header(_) | Event::Aux { .. } => {}
-            _ => return None,
-        }
-    }
-    values.try_into().ok()
 }

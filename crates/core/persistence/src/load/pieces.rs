@@ -27,6 +27,7 @@ pub(super) struct Pieces<'a> {
     pub(super) verifier: Option<Verifier<'a>>,
     /// The file's number among the increments.
     pub(super) increment: Option<usize>,
+    /// Otherwise it keeps the whole commands of a flush that is only cut short.
     pub(super) cuts_torn_flushes: bool,
     /// The bytes of the file that have been verified.
     pub(super) verified: u64,
@@ -45,8 +46,11 @@ impl Pieces<'_> {
         self.unscanned = Some(len);
         if let Some((verifier, number)) = self.verifier.as_mut().zip(self.increment) {
             verifier.advance(number, self.verified + len as u64, pause)?;
-            if self.cuts_torn_flushes {
-                self.torn_at = verifier.torn_before(self.verified + len as u64, pause)?;
+            if self.may_be_padded
+                && let Some(at) = verifier.torn_before(self.verified + len as u64, pause)?
+                && (self.cuts_torn_flushes || verifier.has_holes()?)
+            {
+                self.torn_at = Some(at);
             }
             len = self.torn_at.map_or(len, |at| at.saturating_sub(self.verified) as usize);
             self.verified += len as u64;

@@ -1,13 +1,15 @@
 //! What the server finds when it starts: an append-only file, a snapshot file, or nothing.
 //!
 //! ```text
-//!   appendonly yes:  manifest ─► base, increments        (a tail that a crash has cut off is cut away)
-//!                    no manifest, but a dump.rdb ─► it is loaded and becomes the first base; Redis would ignore it
-//!   appendonly no:   dump.rdb
+//!   the AOF:    manifest ─► base, increments        (a tail that a crash has cut off is cut away)
+//!   dump.rdb:   with appendonly yes it becomes the first base; Redis would ignore it
 //! ```
+//!
+//! `choice.rs` decides between the two.
 
 use std::path::{Path, PathBuf};
 
+use ::aof::lineage::Lineage;
 use ::aof::{Manifest, Names};
 use config::Config;
 use journal::{ReplId, ReplOffset};
@@ -16,6 +18,7 @@ use platform::{Platform, replication_id};
 use rdb::Version;
 use rdb::encode::{Checksum, Form};
 
+use super::choice::Candidates;
 use super::dump::{recover_dump, recover_snapshot};
 use super::{LoadError, Reader, Recovery};
 use crate::aof::resume::{self, Found};
@@ -27,10 +30,19 @@ impl Reader<'_> {
     pub fn recover(&mut self) -> Result<Recovery, LoadError> {
         let (config, began) = (self.server.config(), self.platform.micros());
         self.piece = self.piece.min(config.snapshot.loading_process_events_interval_bytes as usize);
-        if config.aof.appendonly {
-            return recover_log(self, &config, began);
+        let found = Candidates::find(&*self.platform.disk, &config);
+        let (loads_aof, aof) = (found.prefers_aof(&config)?, found.aof.map(|it| it.lineage));
+        let loaded = aof.filter(|_| loads_aof).or(found.snapshot);
+        let id = loaded.map_or_else(|| self.platform.host.entropy(), |it| it.id);
+        // New snapshots must also be later than an AOF that is not loaded.
+        let generation = loaded.into_iter().chain(aof).map(|it| it.generation).max().unwrap_or(0);
+        self.persistence.aof.inherit_lineage(Lineage { id, generation, is_aof_on: false });
+        match config.aof.appendonly {
+            false if !loads_aof => return recover_dump(self, &config, began),
+            false => self.platform.warning(log_text::aof::LATER_THAN_SNAPSHOT),
+            true => {}
         }
-        recover_dump(self, &config, began)
+        recover_log(self, &config, began, loads_aof)
     }
 
     /// The same for an AOF whose data are in memory already.
@@ -60,14 +72,15 @@ impl Reader<'_> {
     }
 }
 
-fn recover_log(reader: &mut Reader<'_>, config: &Config, began: u64) -> Result<Recovery, LoadError> {
+fn recover_log(reader: &mut Reader<'_>, config: &Config, began: u64, loads_aof: bool) -> Result<Recovery, LoadError> {
     let platform = reader.platform;
     let dir = PathBuf::from(disk::path(&config.aof.appenddirname));
     let names = Names::new(&config.aof.appendfilename);
     let old = disk::path(&config.aof.appendfilename);
     let manifest = match read_manifest(platform, &dir, &names)? {
+        Some(former) if !loads_aof => replace_aof(reader, &dir, &names, former, config)?,
         Some(manifest) => {
-            reader.found_aof = true;
+            reader.found_aof = config.aof.appendonly;
             // An upgrade that a crash has interrupted between its two steps.
             let adopted = dir.join(disk::path(names.stem()));
             let unmoved =
@@ -122,6 +135,9 @@ fn continue_log(
             recovered.install(journal, is_replica, new_id);
         }
         None => {
+            if is_altered && !has_file {
+                platform.warning(log_text::aof::ALTERED);
+            }
             if has_file && !is_copied {
                 platform.notice(log_text::aof::POSITION_UNUSABLE);
                 if !reader.server.is_replica() {
@@ -132,8 +148,33 @@ fn continue_log(
             journal.wake(new_id);
         }
     }
-    reader.persistence.aof.resume(config, manifest, files, has_file)?;
+    if config.aof.appendonly {
+        reader.persistence.aof.resume(config, manifest, files, has_file)?;
+    } else if !config.snapshot.save.is_empty() {
+        reader.persistence.schedule_save();
+    }
     Ok(recovery)
+}
+
+/// Makes a later snapshot the base. The former files stay, and are in force until the new manifest is written.
+fn replace_aof(
+    reader: &mut Reader<'_>,
+    dir: &Path,
+    names: &Names,
+    mut manifest: Manifest,
+    config: &Config,
+) -> Result<Manifest, LoadError> {
+    let (platform, dump) = (reader.platform, disk::path(&config.snapshot.dbfilename));
+    let former = dir.join(disk::path(&names.manifest())).with_added_extension("superseded");
+    platform.warning(log_text::aof::superseded(&dump.to_string_lossy(), &former.to_string_lossy()));
+    recover_snapshot(reader, dump, false)?.ok_or_else(|| LoadError::OpenSnapshot(dump.into(), None))?;
+    platform.disk.replace(&former, &manifest.to_bytes())?;
+    platform.disk.copy(dump, &dir.join(disk::path(&manifest.add_base(names, true).name)))?;
+    manifest.retire_increments_before(u64::MAX);
+    manifest.take_history_except(|_| false);
+    platform.disk.remove(&dir.join(disk::path(&names.position())));
+    platform.disk.sync_folder(dir)?;
+    Ok(manifest)
 }
 
 /// No append-only file yet: its first base is the file of a version before 7, the snapshot file, or an empty one.

@@ -1,4 +1,4 @@
-//! The unreadable end of a member's AOF that has no frames, as 0.6.0 writes it. With frames, `aof/verify.rs` decides.
+//! The unreadable end of an AOF: whether it looks torn, and how it is cut off. With frames, `aof/verify.rs` knows more.
 //!
 //! ```text
 //!   commands │ anything without a complete command               torn
@@ -12,9 +12,9 @@ use std::path::Path;
 
 use ::aof::{Item, Scanner};
 use platform::Platform;
-use platform::disk::{Disk, DiskError};
+use platform::disk::{Disk, DiskError, Making};
 
-/// A longer tail is neither searched nor kept.
+/// A longer tail is not searched, and counts as damaged.
 const MAX_TAIL: u64 = 64 << 20;
 const SECTOR: u64 = 512;
 /// How much of a command has to be well-formed.
@@ -43,13 +43,25 @@ fn is_command(bytes: &[u8]) -> bool {
     scanner.next().is_ok_and(|item| matches!(item, Some(Item::Command(..))) || bytes.len() > PROBE)
 }
 
-/// Saves the bytes from `offset` on, in place of an earlier tail. A full disk must not prevent the start, so that may fail.
-pub(super) fn keep(platform: &Platform, path: &Path, offset: u64) {
-    if let Ok(Some(tail)) = read(&*platform.disk, path, offset)
-        && platform.disk.replace_copy(Path::new(KEPT), path, &tail).is_ok()
-    {
-        platform.warning(format!("The {} bytes of the AOF's torn tail are kept in {KEPT}", tail.len()));
+/// Cuts the file at `offset`, and keeps the rest in place of an earlier tail. A full disk must not prevent the start, so that may fail.
+pub(super) fn cut(platform: &Platform, path: &Path, name: &str, offset: u64) -> Result<(), DiskError> {
+    platform.warning(match keep(&*platform.disk, path, offset) {
+        Ok(len) => format!("The {len} bytes of the AOF's torn tail are kept in {KEPT}"),
+        Err(error) => format!("Cannot keep the AOF's torn tail in {KEPT}: {error}"),
+    });
+    platform.warning(log_text::aof::truncating(name, offset));
+    platform.disk.cut(path, offset)
+}
+
+fn keep(disk: &dyn Disk, path: &Path, offset: u64) -> Result<u64, DiskError> {
+    let Some(file) = disk.open(path)? else { return Ok(0) };
+    let mut kept = disk.create(Path::new(KEPT), Making { like: Some(path), ..Making::default() })?;
+    let (mut buffer, mut total) = (vec![0; 1 << 20], 0);
+    while let len @ 1.. = file.read_at(offset + total, &mut buffer)? {
+        kept.write(&buffer[..len])?;
+        total += len as u64;
     }
+    kept.commit().map(|()| total)
 }
 
 fn read(disk: &dyn Disk, path: &Path, offset: u64) -> Result<Option<Vec<u8>>, DiskError> {

@@ -1,5 +1,6 @@
 //! What a snapshot or an AOF base records about its data: auxiliary fields or annotations.
 
+use ::aof::lineage::Lineage;
 use platform::product::COMPATIBLE_VERSION;
 
 use crate::{Dataset, Persistence, origin};
@@ -29,6 +30,9 @@ impl Persistence {
         }
         if !is_aof_base && self.aof.is_on() && !self.aof.is_incomplete() {
             fields.extend(data.node_id.clone().map(|id| (crate::aof::OF_NODE, id)));
+        }
+        if !is_aof_base {
+            fields.extend(self.aof.snapshot_lineage().map(|it| (Lineage::FIELD, it.to_string())));
         }
         fields.push(("aof-base", u8::from(is_aof_base).to_string()));
         fields.into_iter().map(|(name, value)| (name.into(), value.into())).collect()

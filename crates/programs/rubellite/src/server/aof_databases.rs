@@ -1,6 +1,6 @@
 //! Which databases the files of an AOF name. They may have had keys that are gone by now.
 //!
-//! A start that lacks such a database fails on the base, or applies that database's commands to another one.
+//! A start that lacks such a database fails.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader};

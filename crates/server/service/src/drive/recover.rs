@@ -19,7 +19,7 @@ use crate::group::Damage;
 pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Result<u64, LoadError> {
     let sleeper = Sleeper::new();
     let mut executor = Executor::with_wake(server, controls, executor, sleeper.clone());
-    let from_aof = peek::has_aof(&*server.disk, &executor.control().config);
+    let from_aof = peek::loads_aof(&*server.disk, &executor.control().config);
     if let Some(node) = &server.cluster {
         let former_ports = node.ask(|machine| machine.former_ports().to_vec());
         server.durability.follow_port_change(&server.control.load().config, &former_ports);
@@ -106,11 +106,19 @@ fn load(mut files: Files<'_, '_>) -> Result<Loaded, LoadError> {
             return Ok(Loaded { recovery, has_whole_aof: reader.found_whole_aof(), cut: reader.found_cut() });
         }
         Some(Err(error)) => {
-            use LoadError::{Base, Corrupt, OpenAof, Truncated};
+            use LoadError::{Base, Changed, Corrupt, Length, OpenAof, Truncated};
             let file = damage.and_then(|_| reader.damage(&error));
             let needs_repair = match damage {
                 Some(_) => file.is_some() && control.config.aof.appendonly,
-                None => matches!(error, Base { .. } | Corrupt { .. } | Truncated { .. } | OpenAof { error: None, .. }),
+                None => matches!(
+                    error,
+                    Base { .. }
+                        | Changed { .. }
+                        | Corrupt { .. }
+                        | Length { .. }
+                        | Truncated { .. }
+                        | OpenAof { error: None, .. }
+                ),
             };
             if needs_repair {
                 server.durability.withdraw_proof(&server.control.load().config);

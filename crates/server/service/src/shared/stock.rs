@@ -67,7 +67,8 @@ fn may_ignore_unrecorded(config: &Config, disk: &dyn Disk) -> bool {
     let is_joining = config.cluster.name.is_some() && config.security.shared_config;
     // An AOF that its lines forbid shows that it has ignored them.
     let has_lost_record = !config.aof.appendonly && peek::has_aof(disk, &with_aof);
-    let has_stale_aof = !config.aof.appendonly && peek::hides_later_snapshot(disk, &with_aof);
+    let has_stale_aof = !config.aof.appendonly
+        && (peek::hides_later_snapshot(disk, &with_aof) || has_lost_record && !peek::loads_aof(disk, &with_aof));
     (is_joining || has_lost_record) && !has_stale_aof
 }
 

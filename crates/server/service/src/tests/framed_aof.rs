@@ -62,10 +62,12 @@ impl Server {
     }
 }
 
-fn flip(text: &str) -> impl FnOnce(&mut Vec<u8>) {
+/// Removes the first byte of a short value.
+fn shorten(text: &str) -> impl FnOnce(&mut Vec<u8>) {
     move |bytes| {
         let at = bytes.windows(text.len()).position(|it| it == text.as_bytes()).expect("it was written");
-        bytes[at] ^= 1;
+        bytes.remove(at);
+        bytes[at - 3] -= 1;
     }
 }
 
@@ -79,10 +81,19 @@ fn flushes_record_their_offset_without_writing_the_position_file() {
 }
 
 #[test]
-fn a_server_without_replicas_writes_no_frames() {
+fn a_server_without_replicas_frames_all_but_its_first_commands_and_states_no_history() {
     let mut server = Server::start("", &[]);
     server.write("SET a 1");
     assert!(!server.file(INCREMENT).contains(&b'#'));
+    let (len, _) = server.write(&format!("SET b {}", "v".repeat(4096)));
+    assert_eq!(server.write("PUBLISH chat hello").0, len);
+    let text = String::from_utf8(server.file(INCREMENT)).expect("it is text");
+    assert!(text.contains("#LEN:") && text.contains("#SUM:") && !text.contains("#REPL:"));
+    assert_eq!(server.restart("", |_| ()).recovered(), None);
+
+    server.node.server.persistence.aof.record_position();
+    let (_, end) = server.write("SET c 1");
+    assert_eq!(server.restart("", |_| ()).recovered(), Some(end));
 }
 
 #[test]
@@ -98,18 +109,18 @@ fn a_durable_server_runs_no_command_of_a_torn_flush() {
 }
 
 #[test]
-fn a_change_to_synced_bytes_costs_the_position_at_every_start_and_cuts_nothing() {
+fn an_edit_of_synced_bytes_costs_the_position_at_every_start_and_cuts_nothing() {
     let mut server = Server::primary();
     let [.., (len, _)] = ["SET a 1", "SET b balance", "SET c 1"].map(|line| server.write(line));
     for settings in ["", DURABLE] {
-        let first = server.restart(settings, flip("balance"));
+        let first = server.restart(settings, shorten("balance"));
         first.node.server.persistence.aof.sync().expect("the disk works");
         for mut changed in [first.restart(settings, |_| ()), first] {
-            assert_eq!((changed.recovered(), changed.file(INCREMENT).len()), (None, len));
+            assert_eq!((changed.recovered(), changed.file(INCREMENT).len()), (None, len - 1));
             assert!(changed.has_keys(3));
         }
     }
-    let mut edited = server.restart("", flip("balance"));
+    let mut edited = server.restart("", shorten("balance"));
     let (_, end) = edited.write("SET d 1");
     assert_eq!(edited.restart("", |_| ()).history().second(), Some((edited.history().id, end)));
 }

@@ -90,7 +90,7 @@ fn data(server: &Server) -> (String, BTreeSet<String>) {
 fn load(aof: &[u8], threads: &str, may_divide: bool) -> Server {
     let mut server = Server::prepare(&Program::ours(), &[&AOF[..], &["--threads", threads]].concat());
     // A load keeps keys whose time has passed. This stops their deletion afterwards, which counts as a change.
-    server.add_arguments(&["--import-mode", "yes"]);
+    server.add_arguments(&["--import-mode", "yes", "--propagation-error-behavior", "ignore"]);
     std::fs::write(server.file("appendonly.aof"), aof).expect("the file is written");
     server.boot();
     let has_cores = std::thread::available_parallelism().is_ok_and(|cores| cores.get() > 1);

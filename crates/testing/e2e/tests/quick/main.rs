@@ -8,6 +8,7 @@ mod support;
 
 mod advisories;
 mod aof_load;
+mod aof_start;
 mod archive;
 mod archive_lineage;
 mod backup;

@@ -33,7 +33,7 @@ fn a_new_node_starts_beside_its_own_snapshot_but_not_beside_a_later_one_of_other
     let [mut node, mut other] = [(); 2].map(|()| Builder::ours().config("cluster shop").node());
     let refuses = |node: &mut Server| {
         node.spawn();
-        node.wait_for_log("a later snapshot");
+        node.wait_for_log("a snapshot of other data");
         assert!(!node.wait_for_end().success());
     };
     let stop = |node: &mut Server| {
@@ -45,7 +45,9 @@ fn a_new_node_starts_beside_its_own_snapshot_but_not_beside_a_later_one_of_other
     node.boot();
     write(&node, "CONFIG SET appendonly no");
     stop(&mut node);
-    refuses(&mut node);
+    node.boot();
+    node.wait_for_log("because it is later than the AOF");
+    stop(&mut node);
 
     stop(&mut other);
     std::fs::rename(other.file("dump.rdb"), node.file("dump.rdb")).unwrap();

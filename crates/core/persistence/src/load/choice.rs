@@ -1,0 +1,100 @@
+//! Whether a start loads the snapshot or the AOF, by their [`Lineage`].
+//!
+//! | The snapshot is | `appendonly yes` | `appendonly no`, after `CONFIG SET appendonly yes` |
+//! |---|---|---|
+//! | missing, or not later | AOF | AOF |
+//! | later | snapshot | snapshot |
+//! | of another lineage | refusal | refusal |
+//! | without a lineage, or the AOF is | AOF; a refusal if it was off, and the snapshot's file is newer | the newer file |
+//!
+//! Any other start with `appendonly no` loads the snapshot, because that is how users restore one.
+
+use std::path::PathBuf;
+
+use ::aof::lineage::{AofLineage, Lineage};
+use ::aof::{Manifest, Names};
+use config::Config;
+use platform::disk::{self, Disk};
+use rdb::{Decoder, Event};
+
+use super::LoadError;
+use crate::aof::FULL_SYNC;
+
+/// The auxiliary fields that are read here are among the first.
+const HEAD: usize = 4096;
+
+/// The data files in the working directory.
+pub(super) struct Candidates {
+    pub(super) snapshot: Option<Lineage>,
+    pub(super) aof: Option<AofLineage>,
+    pub(super) has_aof: bool,
+    /// Its directory, or the single file of Redis 6.
+    aof_path: PathBuf,
+    /// By the times of the files, which prove nothing.
+    is_snapshot_newer: bool,
+}
+
+impl Candidates {
+    /// Errors are left to the load.
+    pub(super) fn find(disk: &dyn Disk, config: &Config) -> Self {
+        let (dir, names) = (disk::path(&config.aof.appenddirname), Names::new(&config.aof.appendfilename));
+        let in_dir = |name: &[u8]| dir.join(disk::path(name));
+        let read = |name: &[u8]| disk.read(&in_dir(name)).ok().flatten();
+        let manifest = read(&names.manifest()).and_then(|text| Manifest::parse(&text).ok());
+        let last = manifest.as_ref().and_then(|it| it.increments().last().or(it.base()));
+        let last = last.map_or_else(|| PathBuf::from(disk::path(names.stem())), |file| in_dir(&file.name));
+        let base = manifest.as_ref().map(|it| it.base().map_or(0, |base| base.seq));
+        let field = snapshot_fields(disk, config, [Lineage::FIELD])
+            .filter(|_| snapshot_fields(disk, config, [FULL_SYNC]).is_none());
+        Candidates {
+            snapshot: field.and_then(|[text]| Lineage::parse(str::from_utf8(&text).ok()?)),
+            aof: read(&names.lineage()).and_then(|file| AofLineage::parse(&file)).filter(|it| Some(it.base) == base),
+            aof_path: if manifest.is_some() { dir.into() } else { last.clone() },
+            has_aof: disk.len(&in_dir(&names.manifest())).or_else(|| disk.len(&last)).is_some(),
+            is_snapshot_newer: !disk.written_after(disk::path(&config.snapshot.dbfilename), &last).is_zero(),
+        }
+    }
+
+    /// Whether there is an AOF, and it is the one to load.
+    pub(super) fn prefers_aof(&self, config: &Config) -> Result<bool, LoadError> {
+        let is_on = config.aof.appendonly;
+        // Without save points, turning the AOF off has asked for no persistence.
+        let is_wanted =
+            |aof: AofLineage| aof.is_commanded && (aof.lineage.is_aof_on || !config.snapshot.save.is_empty());
+        let conflict = |is_unrelated| LoadError::Conflict {
+            snapshot: disk::path(&config.snapshot.dbfilename).into(),
+            aof: self.aof_path.clone(),
+            is_unrelated,
+        };
+        match (self.snapshot, self.aof.map(|it| it.lineage)) {
+            _ if !self.has_aof || !is_on && !self.aof.is_some_and(is_wanted) => Ok(false),
+            (Some(snapshot), Some(aof)) if snapshot.id != aof.id => Err(conflict(true)),
+            (Some(snapshot), Some(aof)) => Ok(!snapshot.is_after(aof)),
+            _ if !is_on => Ok(!self.is_snapshot_newer),
+            (Some(known), None) | (None, Some(known)) if !known.is_aof_on && self.is_snapshot_newer => {
+                Err(conflict(false))
+            }
+            _ => Ok(true),
+        }
+    }
+}
+
+/// The values of these auxiliary fields, if the snapshot file begins with them in this order.
+pub(super) fn snapshot_fields<const N: usize>(
+    disk: &dyn Disk,
+    config: &Config,
+    names: [&str; N],
+) -> Option<[Vec<u8>; N]> {
+    let mut head = [0; HEAD];
+    let len = disk.open(disk::path(&config.snapshot.dbfilename)).ok()??.read_at(0, &mut head).ok()?;
+    let (mut decoder, mut values) = (Decoder::new(rdb::decode::Options::default()), Vec::new());
+    decoder.feed(&head[..len]);
+    while let Some(wanted) = names.get(values.len()) {
+        match decoder.next().ok()?? {
+            Event::Aux { name, value } if name == wanted.as_bytes() => values.push(value.to_vec()),
+            Event::Header(_) | Event::Aux { .. } => {}
+            _ => return None,
+        }
+    }
+    values.try_into().ok()
+}

@@ -1,0 +1,182 @@
+//! A start serves all the data that its snapshot and its AOF hold, or says why it cannot.
+
+use std::fs;
+use std::path::Path;
+
+use e2e::{Program, Server, encode};
+
+const INCREMENT: &str = "appendonlydir/appendonly.aof.1.incr.aof";
+const AOF: [&str; 2] = ["--appendonly", "yes"];
+
+/// With this many keys an increment has only checkpoints, and with that many also frames.
+const SIZES: [usize; 2] = [3, 300];
+
+fn with_keys(count: usize) -> Server {
+    let server = Server::start(&AOF);
+    let mut client = server.connect();
+    (0..count).for_each(|n| client.expect(&format!("SET key:{n} value-{n}."), "OK"));
+    server
+}
+
+fn with_commands(lines: &[&[&str]]) -> Server {
+    let server = Server::prepare(&Program::ours(), &AOF);
+    fs::write(server.file("appendonly.aof"), Vec::from_iter(lines.iter().map(|line| encode(line))).concat()).unwrap();
+    server
+}
+
+fn stop(server: &mut Server, is_clean: bool) {
+    if is_clean { assert!(server.shut_down("").success()) } else { server.kill() }
+}
+
+/// Returns the new contents.
+fn edit(path: &Path, change: impl FnOnce(&str) -> String) -> String {
+    let before = fs::read_to_string(path).unwrap();
+    let after = change(&before);
+    assert_ne!(after, before);
+    fs::write(path, &after).unwrap();
+    after
+}
+
+fn assert_refuses(server: &mut Server, texts: &[&str]) {
+    let before = server.log().len();
+    server.spawn();
+    assert_eq!(server.wait_for_end().code(), Some(1));
+    let log = server.log();
+    assert!(texts.iter().all(|text| log[before..].contains(text)), "{log}");
+}
+
+fn turn_aof_on(server: &Server) {
+    server.connect().expect("CONFIG SET appendonly yes", "OK");
+    server.wait_for_log("Background AOF rewrite finished successfully");
+    server.wait_for_info("aof_rewrite_in_progress", "0");
+}
+
+#[test]
+fn a_command_that_fails_stops_the_start_unless_it_is_to_be_ignored() {
+    e2e::rubellite_only!("Valkey skips it");
+    for failing in [&["SELECT", "99"][..], &["RESTORE", "b", "0", "unreadable"], &["EVAL", "redis.call('nope')", "0"]] {
+        let mut server = with_commands(&[&["SET", "a", "1"], failing, &["SET", "c", "1"]]);
+        assert_refuses(&mut server, &[&format!("'{} ", failing[0]), "propagation-error-behavior ignore"]);
+        server.add_arguments(&["--propagation-error-behavior", "ignore"]);
+        server.boot();
+        assert_eq!(server.run("GET a").text(), "1");
+    }
+}
+
+#[test]
+fn a_script_of_redis_6_may_fail_after_its_write() {
+    let mut server =
+        with_commands(&[&["EVAL", "redis.call('INCR', KEYS[1]) return redis.error_reply('full')", "1", "a"]]);
+    server.boot();
+    assert_eq!(server.run("GET a").text(), "1");
+}
+
+#[test]
+fn a_changed_value_stops_the_start_until_the_position_file_is_deleted() {
+    e2e::rubellite_only!("checksums");
+    for (count, is_clean) in SIZES.into_iter().flat_map(|count| [(count, true), (count, false)]) {
+        for n in [0, count / 2, count - 1] {
+            let mut server = with_keys(count);
+            stop(&mut server, is_clean);
+            let text = edit(&server.file(INCREMENT), |it| it.replace(&format!("value-{n}."), &format!("walue-{n}.")));
+            assert_refuses(&mut server, &["wrong checksum", "appendonly.aof.position"]);
+            assert_eq!(fs::read_to_string(server.file(INCREMENT)).unwrap(), text);
+            fs::remove_file(server.file("appendonlydir/appendonly.aof.position")).unwrap();
+            server.boot();
+            server.connect().expect("SET more 1", "OK");
+            server.kill_and_restart();
+            assert_eq!(server.run("DBSIZE").integer(), count as i64 + 1);
+        }
+    }
+}
+
+#[test]
+fn a_damaged_length_cuts_nothing_and_a_torn_tail_is_kept() {
+    e2e::rubellite_only!("Valkey cuts the file");
+    let mut server = with_commands(&[&["SET", "a", &"x".repeat(100)], &["SET", "b", "1"], &["SET", "c", "1"]]);
+    let path = server.file("appendonly.aof");
+    let text = edit(&path, |it| it.replace("$100", "$900"));
+    assert_refuses(&mut server, &["covers all later commands", "--fix"]);
+    assert_eq!(fs::read_to_string(&path).unwrap(), text);
+    edit(&path, |it| it.replace("$900", "$100") + "*3\r\n$3\r\nSE");
+    server.boot();
+    assert_eq!(server.run("DBSIZE").integer(), 3);
+    assert_eq!(fs::read(server.file("aof-tail.damaged")).unwrap(), b"*3\r\n$3\r\nSE");
+}
+
+#[test]
+fn a_last_flushall_can_be_removed_although_it_has_saved_an_empty_snapshot() {
+    const FLUSHALL: &str = "*1\r\n$8\r\nFLUSHALL\r\n";
+    let edits: [fn(&str) -> String; 2] = [|it| it.replace(FLUSHALL, ""), |it| it[..it.find(FLUSHALL).unwrap()].into()];
+    for (count, is_clean) in SIZES.into_iter().flat_map(|count| [(count, true), (count, false)]) {
+        for change in edits {
+            let mut server = with_keys(count);
+            server.connect().expect("FLUSHALL", "OK");
+            stop(&mut server, is_clean);
+            edit(&server.file(INCREMENT), change);
+            server.boot();
+            server.connect().expect("SET more 1", "OK");
+            server.kill_and_restart();
+            assert_eq!(server.run("DBSIZE").integer(), count as i64 + 1);
+        }
+    }
+}
+
+#[test]
+fn a_later_snapshot_replaces_the_aof_whose_files_stay() {
+    e2e::rubellite_only!("Valkey loads the AOF");
+    let mut server = with_keys(1);
+    server.connect().expect("CONFIG SET appendonly no", "OK");
+    server.connect().expect("SET later 1", "OK");
+    stop(&mut server, true);
+    server.boot();
+    server.connect().expect("SET latest 1", "OK");
+    server.kill_and_restart();
+    assert_eq!(server.run("DBSIZE").integer(), 3);
+    assert!(fs::read_to_string(server.file(INCREMENT)).unwrap().contains("value-0."));
+}
+
+#[test]
+fn an_aof_that_a_command_has_turned_on_is_loaded_until_a_snapshot_is_later() {
+    e2e::rubellite_only!("Valkey loads the snapshot");
+    for first in ["SAVE", "SELECT 0"] {
+        let mut server = Server::start(&[]);
+        server.connect().expect(first, "OK");
+        turn_aof_on(&server);
+        server.connect().expect("SET a 1", "OK");
+        server.kill_and_restart();
+        assert_eq!(server.info("aof_enabled"), "0");
+        server.connect().expect("SET b 1", "OK");
+        stop(&mut server, true);
+        server.boot();
+        assert_eq!(server.run("DBSIZE").integer(), 2);
+    }
+}
+
+#[test]
+fn a_snapshot_of_other_data_stops_a_start_with_the_aof_and_is_restored_without() {
+    e2e::rubellite_only!("Valkey loads the AOF");
+    let [mut server, mut other] = [1, 2].map(with_keys);
+    stop(&mut server, true);
+    stop(&mut other, true);
+    fs::copy(other.file("dump.rdb"), server.file("dump.rdb")).unwrap();
+    assert_refuses(&mut server, &["other data", "move appendonlydir away", "move dump.rdb away"]);
+    server.add_arguments(&["--appendonly", "no"]);
+    server.boot();
+    turn_aof_on(&server);
+    server.add_arguments(&AOF);
+    server.kill_and_restart();
+    assert_eq!(server.run("DBSIZE").integer(), 2);
+}
+
+#[test]
+fn the_snapshot_of_a_full_sync_is_no_rival_of_a_replicas_aof() {
+    let (primary, mut replica) = (with_keys(2), with_keys(1));
+    primary.connect().expect("CONFIG SET repl-diskless-sync no", "OK");
+    replica.follow(primary.port());
+    replica.wait_for_sync();
+    replica.wait_for_info("aof_rewrite_in_progress", "0");
+    assert!(replica.file("dump.rdb").exists());
+    replica.kill_and_restart();
+    assert_eq!(replica.run("DBSIZE").integer(), 2);
+}
