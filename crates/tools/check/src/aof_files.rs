@@ -235,6 +235,12 @@ impl Check<'_, '_> {
             self.checksums.wrong.take().filter(|it| it.end <= len),
         ) {
             (Some((_, why)), _) => format!("the server will not load it: {why}"),
+            (None, Some(Range { start, end })) if self.checksums.is_edit => {
+                self.console.line(format_args!(
+                    "AOF {name} was edited between offsets {start} and {end}, so later checksums do not apply"
+                ));
+                return Ok(outcome);
+            }
             (None, Some(Range { start, end })) => format!(
                 "its checksum is wrong: the first change is between offsets {start} and {end}. Unless you have edited the \
                  file, restore it from a replica or a backup"

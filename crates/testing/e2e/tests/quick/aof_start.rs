@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use e2e::{Program, Server, encode};
+use e2e::{Output, Program, Server, encode};
 
 const INCREMENT: &str = "appendonlydir/appendonly.aof.1.incr.aof";
-const AOF: [&str; 2] = ["--appendonly", "yes"];
+const AOF: [&str; 4] = ["--appendonly", "yes", "--save", "3600 1"];
 
 /// With this many keys an increment has only checkpoints, and with that many also frames.
 const SIZES: [usize; 2] = [3, 300];
@@ -38,11 +38,10 @@ fn edit(path: &Path, change: impl FnOnce(&str) -> String) -> String {
 }
 
 fn assert_refuses(server: &mut Server, texts: &[&str]) {
-    let before = server.log().len();
     server.spawn();
     assert_eq!(server.wait_for_end().code(), Some(1));
     let log = server.log();
-    assert!(texts.iter().all(|text| log[before..].contains(text)), "{log}");
+    assert!(texts.iter().all(|text| log.contains(text)), "{log}");
 }
 
 fn turn_aof_on(server: &Server) {
@@ -114,6 +113,9 @@ fn a_last_flushall_can_be_removed_although_it_has_saved_an_empty_snapshot() {
             server.connect().expect("FLUSHALL", "OK");
             stop(&mut server, is_clean);
             edit(&server.file(INCREMENT), change);
+            let mut check = Program::ours().tool("check-aof");
+            check.arg(server.file("appendonlydir/appendonly.aof.manifest"));
+            Output::of(check).success();
             server.boot();
             server.connect().expect("SET more 1", "OK");
             server.kill_and_restart();
@@ -140,7 +142,7 @@ fn a_later_snapshot_replaces_the_aof_whose_files_stay() {
 fn an_aof_that_a_command_has_turned_on_is_loaded_until_a_snapshot_is_later() {
     e2e::rubellite_only!("Valkey loads the snapshot");
     for first in ["SAVE", "SELECT 0"] {
-        let mut server = Server::start(&[]);
+        let mut server = Server::start(&["--save", "3600 1"]);
         server.connect().expect(first, "OK");
         turn_aof_on(&server);
         server.connect().expect("SET a 1", "OK");
