@@ -197,7 +197,7 @@ fn an_edited_or_restored_aof_causes_a_full_sync() {
         settle(&primary, &replica);
         primary.kill();
         let edit = |(path, bytes): (PathBuf, Vec<u8>)| match String::from_utf8(bytes) {
-            Ok(text) => (path, text.replace("second", "edited").into_bytes()),
+            Ok(text) => (path, text.replace("$6\r\nsecond", "$4\r\nedit").into_bytes()),
             Err(binary) => (path, binary.into_bytes()),
         };
         let edited = files(&primary.file("appendonlydir")).into_iter().map(edit).collect();
