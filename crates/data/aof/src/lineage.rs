@@ -28,8 +28,8 @@ pub struct AofLineage {
     pub lineage: Lineage,
     /// The sequence number of the base that it describes, or 0. Other programs rewrite the AOF and leave this file.
     pub base: u64,
-    /// A command had turned the AOF on.
-    pub is_commanded: bool,
+    /// If a command had turned the AOF on: [`AofLineage::owner`] of that server. Others in the directory do not load it.
+    pub commanded_by: Option<u64>,
 }
 
 impl Lineage {
@@ -61,9 +61,14 @@ impl AofLineage {
         _ => panic!("the lineage file is sealed"),
     };
 
+    /// Distinguishes the servers in one directory, by their `dbfilename`.
+    pub fn owner(dbfilename: &[u8]) -> u64 {
+        xxhash_rust::xxh3::xxh3_64(dbfilename)
+    }
+
     /// The file.
     pub fn to_text(self) -> String {
-        let cause = if self.is_commanded { "command" } else { "directive" };
+        let cause = self.commanded_by.map_or("directive".to_owned(), |owner| format!("command:{owner:x}"));
         Self::ENVELOPE.seal(&format!("{} {cause} {}\n", self.base, self.lineage))
     }
 
@@ -74,7 +79,7 @@ impl AofLineage {
         Some(AofLineage {
             lineage: Lineage::parse(lineage)?,
             base: base.parse().ok()?,
-            is_commanded: cause == "command",
+            commanded_by: cause.strip_prefix("command:").and_then(|owner| u64::from_str_radix(owner, 16).ok()),
         })
     }
 }

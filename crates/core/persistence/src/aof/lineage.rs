@@ -13,13 +13,13 @@ use super::Aof;
 pub(super) struct Current {
     /// That of the last file. A server that has not loaded its directory has none.
     lineage: Option<Lineage>,
-    pub(super) is_commanded: bool,
+    pub(super) commanded_by: Option<u64>,
 }
 
 impl Aof {
     /// A start continues this lineage.
     pub(crate) fn inherit_lineage(&self, lineage: Lineage) {
-        *self.lineage.lock() = Current { lineage: Some(lineage), is_commanded: false };
+        *self.lineage.lock() = Current { lineage: Some(lineage), commanded_by: None };
     }
 
     /// For a snapshot that begins now.
@@ -33,10 +33,10 @@ impl Aof {
     /// Records that the files of this manifest have the latest data, or with `is_last` that they get no more.
     /// After a failure no snapshot claims to be later than they are.
     pub(super) fn record_lineage(&self, dir: &Path, names: &Names, manifest: &Manifest, is_last: bool) {
-        let Current { lineage: Some(last), is_commanded } = *self.lineage.lock() else { return };
+        let Current { lineage: Some(last), commanded_by } = *self.lineage.lock() else { return };
         let generation = last.generation + u64::from(!is_last);
         let lineage = Lineage { generation, is_aof_on: !is_last && self.is_on(), ..last };
-        let text = AofLineage { lineage, base: manifest.base().map_or(0, |base| base.seq), is_commanded }.to_text();
+        let text = AofLineage { lineage, base: manifest.base().map_or(0, |base| base.seq), commanded_by }.to_text();
         let path = dir.join(disk::path(&names.lineage()));
         match self.platform.disk.replace(&path, text.as_bytes()) {
             Ok(()) => {

@@ -32,6 +32,11 @@ pub(super) struct Candidates {
     aof_path: PathBuf,
     /// By the times of the files, which prove nothing.
     is_snapshot_newer: bool,
+    is_aof_newer: bool,
+    /// The snapshot has a recovery log.
+    has_log: bool,
+    /// Another server in the directory is writing the AOF. With `appendonly yes`, that has stopped the start.
+    is_in_use: bool,
 }
 
 impl Candidates {
@@ -46,12 +51,16 @@ impl Candidates {
         let base = manifest.as_ref().map(|it| it.base().map_or(0, |base| base.seq));
         let field = snapshot_fields(disk, config, [Lineage::FIELD])
             .filter(|_| snapshot_fields(disk, config, [FULL_SYNC]).is_none());
+        let (home, snapshot) = (disk::path(&config.general.dir), disk::path(&config.snapshot.dbfilename));
         Candidates {
+            is_aof_newer: !disk.written_after(&last, snapshot).is_zero(),
+            has_log: base.is_some() && crate::recovery::has_files(disk, config),
+            is_in_use: base.is_some() && !config.aof.appendonly && disk.check_aof(home, &in_dir(names.stem())).is_err(),
             snapshot: field.and_then(|[text]| Lineage::parse(str::from_utf8(&text).ok()?)),
             aof: read(&names.lineage()).and_then(|file| AofLineage::parse(&file)).filter(|it| Some(it.base) == base),
             aof_path: if manifest.is_some() { dir.into() } else { last.clone() },
             has_aof: disk.len(&in_dir(&names.manifest())).or_else(|| disk.len(&last)).is_some(),
-            is_snapshot_newer: !disk.written_after(disk::path(&config.snapshot.dbfilename), &last).is_zero(),
+            is_snapshot_newer: !disk.written_after(snapshot, &last).is_zero(),
         }
     }
 
@@ -59,8 +68,10 @@ impl Candidates {
     pub(super) fn prefers_aof(&self, config: &Config) -> Result<bool, LoadError> {
         let is_on = config.aof.appendonly;
         // Without save points, turning the AOF off has asked for no persistence.
-        let is_wanted =
-            |aof: AofLineage| aof.is_commanded && (aof.lineage.is_aof_on || !config.snapshot.save.is_empty());
+        let is_wanted = |aof: AofLineage| {
+            let is_own = aof.commanded_by == Some(AofLineage::owner(&config.snapshot.dbfilename)) && !self.is_in_use;
+            is_own && (aof.lineage.is_aof_on || !config.snapshot.save.is_empty())
+        };
         let conflict = |is_unrelated| LoadError::Conflict {
             snapshot: disk::path(&config.snapshot.dbfilename).into(),
             aof: self.aof_path.clone(),
@@ -69,13 +80,25 @@ impl Candidates {
         match (self.snapshot, self.aof.map(|it| it.lineage)) {
             _ if !self.has_aof || !is_on && !self.aof.is_some_and(is_wanted) => Ok(false),
             (Some(snapshot), Some(aof)) if snapshot.id != aof.id => Err(conflict(true)),
-            (Some(snapshot), Some(aof)) => Ok(!snapshot.is_after(aof)),
+            (Some(snapshot), Some(aof)) if snapshot.is_after(aof) => Ok(false),
+            // Only a start without the AOF gives this snapshot a log.
+            (Some(snapshot), Some(aof)) if self.has_log && snapshot.generation == aof.generation => {
+                if self.is_aof_newer { Err(conflict(false)) } else { Ok(false) }
+            }
+            (Some(_), Some(_)) => Ok(true),
             _ if !is_on => Ok(!self.is_snapshot_newer),
             (Some(known), None) | (None, Some(known)) if !known.is_aof_on && self.is_snapshot_newer => {
                 Err(conflict(false))
             }
             _ => Ok(true),
         }
+    }
+
+    /// Whether a start from the snapshot leaves out writes of the AOF. What it saves is then no later version of that AOF.
+    pub(super) fn snapshot_forks(&self) -> bool {
+        self.snapshot.zip(self.aof).is_some_and(|(snapshot, AofLineage { lineage, .. })| {
+            !snapshot.is_after(lineage) && (snapshot.generation < lineage.generation || self.is_aof_newer)
+        })
     }
 }
 

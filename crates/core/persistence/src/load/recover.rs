@@ -32,7 +32,7 @@ impl Reader<'_> {
         self.piece = self.piece.min(config.snapshot.loading_process_events_interval_bytes as usize);
         let found = Candidates::find(&*self.platform.disk, &config);
         let (loads_aof, aof) = (found.prefers_aof(&config)?, found.aof.map(|it| it.lineage));
-        let loaded = aof.filter(|_| loads_aof).or(found.snapshot);
+        let loaded = aof.filter(|_| loads_aof).or(found.snapshot).filter(|_| loads_aof || !found.snapshot_forks());
         let id = loaded.map_or_else(|| self.platform.host.entropy(), |it| it.id);
         // New snapshots must also be later than an AOF that is not loaded.
         let generation = loaded.into_iter().chain(aof).map(|it| it.generation).max().unwrap_or(0);

@@ -28,6 +28,26 @@ pub(super) fn snapshot_path(config: &Config) -> PathBuf {
     path.components().filter(|part| *part != Component::CurDir).collect()
 }
 
+fn beside(snapshot: &Path, middle: &str) -> PathBuf {
+    let mut name = OsString::from(".");
+    name.push(snapshot.file_name().unwrap_or_default());
+    name.push(format!(".{middle}.rdb"));
+    snapshot.with_file_name(name)
+}
+
+/// The number of a file, if it is of this kind and belongs to this snapshot.
+fn number(snapshot: &Path, kind: &str, path: &Path) -> Option<u64> {
+    let number: u64 = path.file_stem()?.to_string_lossy().rsplit_once('-')?.1.parse().ok()?;
+    (number < 1 << 62 && beside(snapshot, &format!("{kind}{number}")) == path).then_some(number)
+}
+
+/// Whether a start would find files of a log.
+pub(crate) fn has_files(disk: &dyn Disk, config: &Config) -> bool {
+    let snapshot = snapshot_path(config);
+    let paths = disk.list(snapshot.parent().unwrap_or(Path::new(""))).unwrap_or_default();
+    config.snapshot.recovery_log && paths.iter().any(|path| number(&snapshot, LOG, path).is_some())
+}
+
 pub(super) struct Directory {
     disk: Arc<dyn Disk>,
     pub(super) snapshot: PathBuf,
@@ -46,13 +66,7 @@ impl Directory {
 
     fn list(&mut self) {
         let paths = self.disk.list(self.parent()).unwrap_or_default();
-        let numbers = |kind| -> BTreeSet<u64> {
-            let number = |path: &PathBuf| {
-                let number: u64 = path.file_stem()?.to_string_lossy().rsplit_once('-')?.1.parse().ok()?;
-                (number < 1 << 62 && self.numbered(kind, number) == *path).then_some(number)
-            };
-            paths.iter().filter_map(number).collect()
-        };
+        let numbers = |kind| BTreeSet::from_iter(paths.iter().filter_map(|path| number(&self.snapshot, kind, path)));
         let logs = numbers(LOG).into_iter().map(|number| (number, self.disk.len(&self.log(number)).unwrap_or(0)));
         (self.logs, self.aside) = (logs.collect(), numbers(ASIDE));
     }
@@ -62,10 +76,7 @@ impl Directory {
     }
 
     fn path(&self, middle: &str) -> PathBuf {
-        let mut name = OsString::from(".");
-        name.push(self.snapshot.file_name().unwrap_or_default());
-        name.push(format!(".{middle}.rdb"));
-        self.snapshot.with_file_name(name)
+        beside(&self.snapshot, middle)
     }
 
     fn numbered(&self, kind: &str, number: u64) -> PathBuf {

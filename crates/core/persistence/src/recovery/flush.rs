@@ -100,6 +100,9 @@ impl RecoveryLog {
     pub fn sync(&self) {
         if self.is_written() {
             self.check_files();
+        } else {
+            // Beside an AOF, the flush thread does not come here.
+            self.flush();
         }
         self.fsync();
     }

@@ -44,6 +44,7 @@ use platform::{DiskThread, Platform};
 use roster::weaken::{Rule, is_weak};
 
 pub(crate) use self::chain::Chain;
+pub(crate) use self::directory::has_files;
 use self::directory::snapshot_path;
 pub(crate) use self::fingerprint::{Ends, Fingerprint};
 use self::format::{Identity, Point};
@@ -59,6 +60,8 @@ use self::writer::{Calls, Writer};
 const MOST_LAG: u64 = 64 << 20;
 /// After an fsync has run this long, a power failure would lose more than the log promises.
 const SLOW_SYNC_NANOS: u64 = 2_000_000_000;
+
+const BEGINS_LATER: &str = "The recovery log begins with the next snapshot. BGSAVE starts one now";
 
 /// Gives the offset after which the journal has only expiries and messages, if there is one.
 type DataOffsetSource = Box<dyn Fn() -> Option<ReplOffset> + Send + Sync>;
@@ -153,7 +156,7 @@ impl RecoveryLog {
         plan.wants_snapshot = plan.ended.as_ref().is_some_and(|cause| *cause != Cause::SnapshotChanged);
     }
 
-    /// The configuration changes. Returns whether a flush has files to remove. Needs the global lock.
+    /// The configuration changes. Returns whether a flush has to follow. Needs the global lock.
     pub fn configure(&self, old: &Config, new: &Config) -> bool {
         let (plan, wanted) = (&mut *self.plan.lock(), is_wanted(new));
         let is_moved = wanted && snapshot_path(old) != snapshot_path(new);
@@ -169,11 +172,13 @@ impl RecoveryLog {
             }
         }
         self.stop(plan);
-        (plan.is_wanted, plan.wants_snapshot, plan.ended) = (wanted, false, Some(Cause::NoSnapshot));
-        if wanted {
-            self.platform.notice("The recovery log begins with the next snapshot. BGSAVE starts one now");
+        // A server that turns its AOF off has had the guarantee so far.
+        let is_urgent = old.aof.appendonly && !old.snapshot.save.is_empty() && !is_moved;
+        (plan.is_wanted, plan.wants_snapshot, plan.ended) = (wanted, is_urgent, Some(Cause::NoSnapshot));
+        if wanted && !is_urgent {
+            self.platform.notice(BEGINS_LATER);
         }
-        discards
+        !plan.orders.is_empty()
     }
 
     /// `FLUSHALL` has run, so no older data should stay on disk.

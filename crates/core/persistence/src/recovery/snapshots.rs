@@ -176,7 +176,7 @@ impl RecoveryLog {
         }
         match Fingerprint::of_file(&*self.platform.disk, &snapshot_path(config)).filter(|it| Some(it.0.len) == len) {
             Some((fingerprint, _)) => _ = self.place(&self.cut(config, false), Some(fingerprint), || Ok::<(), ()>(())),
-            None => self.platform.notice("The recovery log begins with the next snapshot. BGSAVE starts one now"),
+            None => self.platform.notice(super::BEGINS_LATER),
         }
     }
 

@@ -132,6 +132,11 @@ impl RecoveryLog {
         let _ = self.data_offset.set(data_offset);
         let (found, mut writer) = (self.found.lock(), self.writer.lock());
         let found = found.as_ref().filter(|found| is_as_loaded && found.path == snapshot_path(config));
+        if config.snapshot.recovery_log {
+            let (disk, path) = (&self.platform.disk, snapshot_path(config));
+            writer.directory(&path);
+            writer.snapshot = disk.stamp(&path).zip(disk.len(&path));
+        }
         let mut plan = self.plan.lock();
         (plan.is_enabled, plan.is_wanted, plan.size) = (true, is_wanted(config), writer.size());
         let Some(found) = found.filter(|_| plan.is_wanted) else {

@@ -182,3 +182,56 @@ fn the_snapshot_of_a_full_sync_is_no_rival_of_a_replicas_aof() {
     replica.kill_and_restart();
     assert_eq!(replica.run("DBSIZE").integer(), 2);
 }
+
+const SAVES: [&str; 2] = ["--save", "3600 1"];
+
+#[test]
+fn a_run_without_the_aof_supersedes_it_only_if_it_had_all_its_writes() {
+    e2e::rubellite_only!("Valkey loads the AOF");
+    for (is_first_clean, is_second_clean) in [(true, true), (true, false), (false, true), (false, false)] {
+        let mut server = Server::start(&[&AOF[..], &SAVES].concat());
+        server.connect().run_all(&["SAVE", "SET first 1"]).unwrap();
+        stop(&mut server, is_first_clean);
+        if !is_first_clean {
+            // Two writes within one tick of the kernel's clock get the same time.
+            let snapshot = fs::File::options().write(true).open(server.file("dump.rdb")).unwrap();
+            snapshot.set_modified(std::time::UNIX_EPOCH).unwrap();
+        }
+        server.add_arguments(&["--appendonly", "no"]);
+        server.boot();
+        server.connect().expect("SET second 1", "OK");
+        stop(&mut server, is_second_clean);
+        server.add_arguments(&AOF);
+        if is_first_clean {
+            server.boot();
+            server.connect().expect("EXISTS first second", "(integer) 2");
+        } else {
+            assert_refuses(&mut server, &["Both are unchanged"]);
+        }
+    }
+}
+
+#[test]
+fn a_kill_after_the_aof_was_turned_off_loses_nothing() {
+    e2e::rubellite_only!("the recovery log");
+    let mut server = Server::start(&[&AOF[..], &SAVES].concat());
+    server.connect().run_all(&["SET first 1", "CONFIG SET appendonly no"]).unwrap();
+    server.wait_for_info("recovery_log_state", "ok");
+    server.connect().expect("SET second 1", "OK");
+    server.kill_and_restart();
+    server.connect().expect("EXISTS first second", "(integer) 2");
+}
+
+#[test]
+fn an_aof_that_a_command_turned_on_is_not_that_of_another_server_in_the_directory() {
+    e2e::rubellite_only!("Valkey ignores such an AOF");
+    let mut first = Server::start(&[]);
+    turn_aof_on(&first);
+    first.connect().expect("SET key 1", "OK");
+    let dir = first.folder().to_str().unwrap().to_owned();
+    Server::start(&["--dir", &dir]).connect().expect("DBSIZE", "(integer) 0");
+    first.kill();
+    Server::start(&["--dir", &dir, "--dbfilename", "other.rdb"]).connect().expect("DBSIZE", "(integer) 0");
+    first.boot();
+    first.connect().expect("DBSIZE", "(integer) 1");
+}

@@ -76,7 +76,13 @@ fn a_key_that_had_expired_at_a_start_does_not_take_later_writes_with_it() {
 #[test]
 fn what_discards_writes_in_redis_discards_the_log() {
     let ways: [(fn(&mut Server), &str); 5] = [
-        (|server| _ = server.shut_down("NOSAVE"), "\"saved\""),
+        (
+            |server| {
+                server.shut_down("NOSAVE");
+                server.boot();
+            },
+            "\"saved\"",
+        ),
         (|server| server.connect().expect("CONFIG SET save ''", "OK"), "\"saved\""),
         (|server| server.connect().expect("DEBUG RELOAD NOSAVE", "OK"), "\"saved\""),
         (|server| std::fs::remove_file(server.file("dump.rdb")).unwrap(), "(nil)"),
@@ -105,7 +111,7 @@ fn a_copy_of_the_directory_recovers_and_a_second_server_leaves_the_log_alone() {
     copy.boot();
     assert_eq!(copy.run("GET key").text(), "logged");
     let second = Server::start(&["--dir", server.folder().to_str().unwrap()]);
-    assert_eq!(second.run("GET key").text(), "saved");
+    second.connect().expect("EXISTS key", "(integer) 0");
     second.connect().expect("FLUSHALL", "OK");
     server.kill_and_restart();
     assert_eq!(server.run("GET key").text(), "logged");
