@@ -184,3 +184,11 @@ pub fn sync_unconfirmed(why: &str) -> String {
 pub fn sync_guarded(why: &str) -> String {
     format!("Refusing a full sync: {why}. To discard this replica's data, set repl-sync-guard no")
 }
+
+/// A replica keeps its data from a primary that has lost its own.
+pub fn primary_started_empty(host: &str, port: u16) -> String {
+    format!(
+        "Refusing a full sync: the primary has started empty, and lacks this replica's data. To keep the data, restore the \
+         primary or promote this replica. To discard the data, send REPLICAOF {host} {port} to this replica"
+    )
+}

@@ -95,11 +95,18 @@ impl Dataset {
 
     /// Whether a full sync from this primary replaces the keys of `replica` with unrelated or edited data. After a failover it does not.
     pub fn overwrites(&self, replica: &Dataset) -> bool {
-        let has_id_of = |one: &Dataset, other: &Dataset| {
-            other.history.iter().any(|id| one.history.contains(id) || one.descends_from(id))
-        };
-        let is_related = has_id_of(self, replica) || has_id_of(replica, self);
+        let is_related = self.is_related_to(replica);
         !self.has_roster && (!is_related || self.state == Some(DataState::Edited)) && self.lacks(replica).is_some()
+    }
+
+    /// Whether either has a current or previous replication ID of the other.
+    pub fn is_related_to(&self, other: &Dataset) -> bool {
+        other.history.iter().any(|id| self.has_id(id)) || self.history.iter().any(|id| other.has_id(id))
+    }
+
+    /// Whether this is its replication ID, or an earlier one.
+    pub fn has_id(&self, id: &[u8]) -> bool {
+        self.history.iter().any(|own| own == id) || self.descends_from(id)
     }
 
     /// Whether the chain has this replication ID.

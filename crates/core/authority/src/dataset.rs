@@ -50,6 +50,14 @@ pub struct Dataset {
     pub end: u64,
     pub keys: u64,
     pub origin: Origin,
+    /// Whether its process began without keys. Unlike `origin` this is no guess, so it can be unknown.
+    pub started_empty: Option<bool>,
+    /// Its process has received data from a primary.
+    pub was_replica: bool,
+    /// `master_replid_discarded`.
+    pub discarded: Option<Vec<u8>>,
+    /// The offset at which a Redis or Valkey has last freed its backlog and changed its ID, or 0.
+    pub backlog_freed_at: u64,
     /// It is known to have no AOF, snapshot, save points or archive. Redis and Valkey do not report their save points.
     pub is_cache: bool,
     /// It has the list of a group.
@@ -86,6 +94,8 @@ impl Dataset {
                 b"master_replid" | b"master_replid2" if value.len() == 40 && value != [b'0'; 40] => {
                     it.history.extend((it.history.len() < 2).then(|| value.to_vec()));
                 }
+                b"master_replid_discarded" => it.discarded = value.get(..40).map(<[u8]>::to_vec),
+                b"total_net_repl_input_bytes" => it.was_replica = value != b"0",
                 b"second_repl_offset" => it.fork = number(value).and_then(|next| next.checked_sub(1)),
                 b"master_repl_offset" => it.end = number(value).unwrap_or(0),
                 b"master_repl_history" => it.chain = History::parse(value).map(Box::new),
@@ -131,7 +141,29 @@ impl Dataset {
         it.is_cache = !hints.has_aof && !has_snapshot && !may_save && !has_archive;
         it.data_end = it.data_end.or_else(|| it.fork.filter(|_| hints.has_only_expired(origin)));
         it.origin = origin.unwrap_or_else(|| hints.origin(it.keys));
+        match origin {
+            Some(origin) => it.started_empty = Some(origin == Origin::Empty),
+            None => it.infer_start(info, hints.has_aof),
+        }
         it
+    }
+
+    /// Redis and Valkey do not report how they started, but their statistics mostly show it.
+    fn infer_start(&mut self, info: &[u8], has_aof: bool) {
+        let number = |name: &str| {
+            let (_, value) = fields(info).find(|(it, _)| *it == name.as_bytes())?;
+            u64::try_from(resp::integer::parse(value)?).ok()
+        };
+        // Only loading or rewriting an AOF sets its base size. A base without an RDB preamble can be empty, though.
+        let is_aof_new = number("aof_base_size") == Some(0)
+            && number("aof_current_size").map(|size| size / 4) <= number("total_net_input_bytes");
+        self.started_empty = match number("rdb_last_load_keys_loaded") {
+            Some(0) => (!has_aof || is_aof_new).then_some(true),
+            loaded => loaded.map(|_| false),
+        };
+        // Without an AOF, the offset advances only while there is a backlog.
+        let held = number("repl_backlog_histlen").filter(|held| !has_aof && Some(*held) < number("repl_backlog_size"));
+        self.backlog_freed_at = held.map_or(0, |held| self.end.saturating_sub(held));
     }
 
     /// Whether the process was certainly running `span_ms` ago. INFO counts whole seconds.
@@ -169,6 +201,32 @@ mod tests {
         assert_eq!(it.watchers, [Watcher { id: b"x".to_vec(), route }, Watcher { id: b"y".to_vec(), route: None }]);
         let it = Dataset::parse(b"sentinel_watcher0:id=x,ip=::1,lip=::1,lport=6379\r\n");
         assert_eq!(it.watchers, [Watcher { id: b"x".to_vec(), route }]);
+    }
+
+    #[test]
+    fn the_statistics_of_redis_and_valkey_show_how_they_started() {
+        let parse = |info: &str| Dataset::parse(info.replace(' ', "\r\n").as_bytes());
+        let aof = "rdb_last_load_keys_loaded:0 aof_enabled:1 total_net_input_bytes:200";
+        for (info, started_empty) in [
+            ("rdb_last_load_keys_loaded:0 db0:keys=6", Some(true)),
+            ("rdb_last_load_keys_loaded:6", Some(false)),
+            ("redis_version:6.2.0", None),
+            (&format!("{aof} aof_base_size:0 aof_current_size:160 db0:keys=6"), Some(true)),
+            (&format!("{aof} aof_base_size:89 aof_current_size:409"), None),
+            (&format!("{aof} aof_base_size:0 aof_current_size:9000"), None),
+        ] {
+            assert_eq!(parse(info).started_empty, started_empty, "{info}");
+        }
+        for (info, freed_at) in [
+            ("repl_backlog_histlen:0", 900),
+            ("repl_backlog_histlen:50", 850),
+            ("repl_backlog_histlen:500", 0),
+            ("repl_backlog_histlen:0 aof_enabled:1", 0),
+            ("repl_backlog_histlen:0 master_repl_origin:empty", 0),
+        ] {
+            let it = parse(&format!("master_repl_offset:900 repl_backlog_size:500 {info}"));
+            assert_eq!(it.backlog_freed_at, freed_at, "{info}");
+        }
     }
 
     #[test]

@@ -314,7 +314,10 @@ impl<'s, L: Local> Follower<'s, L> {
                     self.session()?.link.proceed(&mut next);
                     self.act(next, line)?;
                 }
-                Action::History(history) => self.local.note_history(*history),
+                Action::History(history) => {
+                    self.replication.with(|state| state.guard.offered = Some(*history));
+                    self.local.note_history(*history);
+                }
                 Action::OpenChannel => self.open_channel(line)?,
                 Action::Continue(id) if self.session()?.channel.is_some() => self.main_resumed(id)?,
                 Action::Stream(bytes) if self.session()?.channel.is_some() => self.buffer(bytes)?,

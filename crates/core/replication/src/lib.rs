@@ -14,7 +14,7 @@
 //! - [`feed`] sends each replica its snapshot and the stream. A [`Screen`] ends the stream before a write that the replica cannot store.
 //! - [`follower`] runs one connection to a primary after another. It uses [`link`] for the protocol and [`stream`] to split the
 //!   command stream into atomic operations.
-//! - [`SyncGuard`] refuses a full sync that would destroy the data of a migration.
+//! - [`SyncGuard`] refuses a full sync that would destroy the only copy of the data.
 //! - [`durability`] shares the machines of the crate `roster` between threads, and keeps their files.
 //!
 //! The driver owns sockets and files, runs commands, and takes the global lock.

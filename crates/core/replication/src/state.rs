@@ -69,7 +69,7 @@ pub struct State {
     primary: Option<(String, u16)>,
     generation: u64,
     upstream: Upstream,
-    /// The state of `repl-sync-guard`.
+    /// Which full syncs are refused.
     pub guard: SyncGuard,
     failover: Option<Failover>,
     /// `REPLCONF` options by client ID, until the client sends `PSYNC`.

@@ -1,6 +1,10 @@
-//! `repl-sync-guard`: during a migration, an empty or unrelated data set never replaces the only full one.
+//! Refuses a full sync that would replace the only full data set.
 //!
-//! The other server may be Redis or Valkey, which accept any full sync, so this server judges at both ends of a link:
+//! **By default** a replica that persists refuses a primary that has started empty and lacks its data
+//! ([`SyncGuard::accepts_by_default`]). `REPLICAOF` ends that refusal, and so does a primary that has the data again.
+//!
+//! **`repl-sync-guard`**, for migrations, also refuses older and unrelated data. The other server may be Redis or Valkey, which
+//! accept any full sync, so this server then judges at both ends of a link:
 //!
 //! ```text
 //!   as a replica, by the primary's INFO      it lacks this server's data ─► PSYNC is not sent
@@ -8,7 +12,7 @@
 //!                                            ─► -NOMASTERLINK, after which a replica keeps its data and retries
 //! ```
 //!
-//! Invariants
+//! Invariants of the directive
 //! 1. Neither time nor `REPLICAOF` ends a refusal. Only the data, a promotion, or turning the directive off do.
 //! 2. A primary that was found unrelated stays so, however many keys clients then write to it.
 //! 3. A process that has had a link to a primary holds that primary's data, so it refuses no replica.
@@ -17,7 +21,7 @@
 
 use authority::compare::Loss;
 use authority::dataset::{Dataset, Origin};
-use journal::{ReplId, ReplOffset};
+use journal::{History, ReplId, ReplOffset};
 use log_text::replica as text;
 
 /// What the guard has seen in this process.
@@ -31,15 +35,85 @@ pub struct SyncGuard {
     has_refused: bool,
     /// The run ID of the primary that was found unrelated.
     unrelated: Option<Vec<u8>>,
+    /// The replication ID of the primary that the default rule has refused first since a link was last up.
+    emptied: Option<Vec<u8>>,
+    /// An operator has asked for the next sync, so the default rule allows it.
+    is_ordered: bool,
+    /// This replica's ID, if a full sync on the current connection needs an order or the default rule's consent.
+    vetted: Option<ReplId>,
+    /// The last ID that this server has given up on purpose: for such a sync, or with an unused backlog. Replicas that have it follow.
+    pub discarded: Option<ReplId>,
+    /// The history that a Rubellite primary has sent on this connection before its reply to `PSYNC`.
+    pub(crate) offered: Option<History>,
 }
 
 impl SyncGuard {
     pub(crate) fn link_up(&mut self) {
-        *self = SyncGuard { has_synced: true, ..SyncGuard::default() };
+        *self = SyncGuard { has_synced: true, discarded: self.discarded, ..SyncGuard::default() };
     }
 
     pub(crate) fn role_changed(&mut self) {
-        self.has_refused = false;
+        (self.has_refused, self.is_ordered) = (false, true);
+    }
+
+    pub(crate) fn full_sync_begins(&mut self) {
+        self.discarded = self.vetted.or(self.discarded);
+    }
+
+    /// Lifts the default rule until a link is up.
+    pub fn order_sync(&mut self) {
+        self.is_ordered = true;
+    }
+
+    /// This replica has connected with the replication ID `own`. `is_covered`: it has data that the default rule protects.
+    /// Returns whether that rule needs the primary's INFO.
+    pub fn connected(&mut self, own: ReplId, is_covered: bool) -> bool {
+        self.offered = None;
+        self.vetted = (is_covered || self.is_ordered).then_some(own);
+        is_covered && (!self.is_ordered || self.is_overruled())
+    }
+
+    /// Whether an order has ended a refusal by the default rule, and no link has been up since.
+    pub fn is_overruled(&self) -> bool {
+        self.emptied.is_some() && self.is_ordered
+    }
+
+    /// Whether the default rule keeps the link down.
+    pub fn refuses_by_default(&self) -> bool {
+        self.emptied.is_some() && !self.is_ordered
+    }
+
+    /// The default rule. `end` is the offset of this replica's last write, if its files have recorded a position.
+    pub fn accepts_by_default(&mut self, own: &Dataset, end: Option<u64>, primary: &Dataset) -> bool {
+        let Some(id) = primary.history.first() else { return true };
+        if self.is_ordered || own.keys == 0 || [id].into_iter().chain(&primary.discarded).any(|id| own.has_id(id)) {
+            return true;
+        }
+        let started_empty = match (primary.started_empty, end) {
+            (Some(false), _) => false,
+            (Some(true), Some(_)) => true,
+            // The IDs of an intact primary would differ too.
+            _ => primary.keys <= own.keys / 2,
+        };
+        // A restart of a refused primary loads what clients have written to it since, which is no restore.
+        let has_lost_data = if primary.is_related_to(own) {
+            // An empty snapshot has a replication ID too. A promoted replica has received its data since its start.
+            let was_refused = self.emptied.as_ref().is_some_and(|id| primary.has_id(id));
+            !primary.was_replica && (was_refused || started_empty && primary.fork < end)
+        } else {
+            self.emptied.is_some() || started_empty && primary.backlog_freed_at < own.end.max(1)
+        };
+        if has_lost_data {
+            self.emptied.get_or_insert_with(|| id.clone());
+        }
+        !has_lost_data
+    }
+
+    /// What is known of a primary that forbids INFO and announces a snapshot. Of Redis and Valkey, nothing is.
+    pub fn offering(&self) -> Dataset {
+        let Some(chain) = self.offered else { return Dataset::default() };
+        let (history, started_empty) = (vec![chain.id.as_bytes().to_vec()], Some(chain.second().is_none()));
+        Dataset { history, started_empty, chain: Some(Box::new(chain)), keys: u64::MAX, ..Dataset::default() }
     }
 
     /// Whether a full sync has been refused in the current role, and no link has been up since.
@@ -157,6 +231,48 @@ mod tests {
         assert!(guard.judge_primary(&own, 0, &filled).is_err());
         let refilled = Dataset { runid: filled.runid, ..data("da", Some(900), 900, 10, Origin::Empty) };
         assert!(guard.judge_primary(&own, 0, &refilled).is_ok(), "it has replicated this server since");
+    }
+
+    fn started(empty: impl Into<Option<bool>>, ids: &str, fork: Option<u64>, keys: u64) -> Dataset {
+        Dataset { started_empty: empty.into(), ..data(ids, fork, 5000, keys, Origin::Empty) }
+    }
+
+    #[test]
+    fn by_default_only_a_primary_that_started_empty_and_lacks_the_data_is_refused() {
+        let (own, wiped) = (data("a", None, 900, 10, Origin::Empty), started(true, "c", None, 99));
+        for (what, primary, is_accepted) in [
+            ("wiped, and written to", wiped.clone(), false),
+            ("from an old, empty snapshot", started(true, "ba", Some(0), 99), false),
+            ("of unknown start, with few keys", started(None, "c", None, 5), false),
+            ("of unknown start, with most keys", started(None, "c", None, 6), true),
+            ("flushed", started(true, "a", None, 0), true),
+            ("flushed and restarted", started(true, "ba", Some(950), 0), true),
+            ("from an old backup", started(false, "ba", Some(400), 1), true),
+            ("from an unrelated backup", started(false, "c", None, 1), true),
+            ("promoted", Dataset { was_replica: true, ..started(true, "ba", Some(400), 5) }, true),
+            ("sent elsewhere", Dataset { discarded: own.history.first().cloned(), ..wiped.clone() }, true),
+            ("with a freed backlog", Dataset { backlog_freed_at: 900, ..wiped.clone() }, true),
+        ] {
+            let mut guard = SyncGuard::default();
+            assert_eq!(guard.accepts_by_default(&own, Some(900), &primary), is_accepted, "{what}");
+            assert_eq!(guard.refuses_by_default(), !is_accepted, "{what}");
+        }
+        let without_position =
+            |keys| SyncGuard::default().accepts_by_default(&own, None, &started(true, "c", None, keys));
+        assert_eq!([5, 6].map(without_position), [false, true]);
+    }
+
+    #[test]
+    fn a_default_refusal_lasts_until_the_data_are_back_or_a_sync_is_ordered() {
+        let (mut guard, own) = (SyncGuard::default(), data("a", None, 900, 10, Origin::Empty));
+        let mut accepts = |primary| guard.accepts_by_default(&own, Some(900), &primary);
+        assert!(!accepts(started(true, "c", None, 0)));
+        assert!(!accepts(started(false, "d", None, 99)), "it has saved and restarted");
+        assert!(accepts(started(false, "ea", Some(400), 5)), "it was restored");
+        guard.order_sync();
+        assert!(guard.accepts_by_default(&own, Some(900), &started(true, "c", None, 0)));
+        guard.link_up();
+        assert!(!guard.accepts_by_default(&own, Some(900), &started(true, "f", None, 0)), "the order is used up");
     }
 
     #[test]

@@ -330,6 +330,8 @@ impl ReplicationCron {
             begin_sync(executor);
         }
         if forget && !server.durability.is_on() && server.replication.with(|state| state.free_backlog()) {
+            let id = server.journal.history().id;
+            server.replication.with(|state| state.guard.discarded = Some(id));
             server.journal.sleep();
         }
         executor.lease.release();

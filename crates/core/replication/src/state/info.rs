@@ -18,7 +18,8 @@ impl State {
                 put("role", "slave".to_owned());
                 put("master_host", host.clone());
                 put("master_port", port.to_string());
-                let is_guarding = config.replication.repl_sync_guard && self.guard.has_refused();
+                let is_guarding =
+                    config.replication.repl_sync_guard && self.guard.has_refused() || self.guard.refuses_by_default();
                 self.link_info(*online, now, end, distrusts_primary || is_guarding, put);
                 // Sentinels never promote a replica of priority 0.
                 let priority = if self.lacks_primary_data() { 0 } else { config.replication.replica_priority };
@@ -26,6 +27,9 @@ impl State {
                 put("slave_read_only", u8::from(config.replication.replica_read_only).to_string());
                 put("replica_announced", u8::from(config.replication.replica_announced).to_string());
             }
+        }
+        if let Some(id) = self.guard.discarded {
+            put("master_replid_discarded", id.to_string());
         }
         if !self.full_syncs().is_empty() {
             let counts = self.full_syncs().iter().map(|(reason, count)| format!("{}={count}", reason.name()));

@@ -133,6 +133,7 @@ impl State {
     /// This replica begins a full sync.
     pub fn count_full_sync(&mut self, reason: FullSyncReason) {
         *self.upstream.full_syncs.entry(reason).or_default() += 1;
+        self.guard.full_sync_begins();
     }
 
     /// How many full syncs this process has begun as a replica.

@@ -528,6 +528,7 @@ pub(super) fn follow(call: &mut Call<'_, '_>, at: usize) -> Done {
         let is_up = matches!(&control.role, Role::Replica { online: true, .. });
         server.replication.with(|state| state.set_retry_now(!is_up));
         if !is_up {
+            server.replication.with(|state| state.guard.order_sync());
             server.watched.with(|monitored| monitored.order_repeated(server.sentinel_time()));
             watched::note_order(server, &call.client.info);
         }

@@ -2,7 +2,7 @@
 //!
 //! | Module | Responsibility |
 //! |---|---|
-//! | [`sync_guard`] | What `repl-sync-guard` checks at both ends of a replication link |
+//! | [`sync_guard`] | What the sync guard checks at both ends of a replication link |
 //! | [`sync_checks`] | What a cluster node checks there |
 //! | [`health`] | What impairs this server or its replicas |
 //! | [`levelling`] | The winner of a takeover fetches what other members have beyond its log |

@@ -41,9 +41,25 @@ fn is_unconfirmed(server: &Server) -> bool {
     matches!(&server.control.load().role, Role::Replica { host, .. } if server.host.is_name_unconfirmed(host))
 }
 
-/// Whether a replica must verify its primary.
-pub fn guards_replica(server: &Server) -> bool {
+/// Whether the rules of `repl-sync-guard` apply to this replica.
+fn is_strict(server: &Server) -> bool {
     is_on(server) || is_unconfirmed(server)
+}
+
+/// Whether this replica has data that the default rule protects. Sentinels, groups and clusters have their own rules.
+fn is_covered(server: &Server) -> bool {
+    let config = server.control.load().config.clone();
+    let is_managed = config.cluster.enabled
+        || config.group.list.is_some()
+        || server.watched.with(|monitored| monitored.has_sentinels())
+        || server.has_sentinel_client();
+    (config.aof.appendonly || !config.snapshot.save.is_empty()) && !is_managed && own(server).keys > 0
+}
+
+/// A replica has connected to its primary. Returns whether it must verify that server.
+pub fn guards_replica(server: &Server) -> bool {
+    let (id, is_covered) = (server.journal.history().id, is_covered(server));
+    server.replication.with(|state| state.guard.connected(id, is_covered)) || is_strict(server)
 }
 
 /// At an unconfirmed address, only a replication ID identifies the primary. The guard alone would also accept a server
@@ -56,7 +72,29 @@ fn identify(server: &Server, own: &Dataset, has_id: impl Fn(&[u8]) -> bool) -> R
 }
 
 fn refusal(server: &Server, why: &str) -> String {
-    if is_on(server) { log_text::replica::sync_guarded(why) } else { log_text::replica::sync_unconfirmed(why) }
+    if !is_on(server) {
+        return log_text::replica::sync_unconfirmed(why);
+    }
+    if why != log_text::replica::PRIMARY_LOADING {
+        // Turning the directive off is then enough to discard the data, as this line says.
+        server.replication.with(|state| state.guard.order_sync());
+    }
+    log_text::replica::sync_guarded(why)
+}
+
+/// Applies the default rule. The error is for the log.
+fn verify_start(server: &Server, own: &Dataset, primary: &Dataset) -> Result<(), String> {
+    let Role::Replica { host, port, .. } = server.control.load().role.clone() else { return Ok(()) };
+    if is_on(server) || !is_covered(server) {
+        return Ok(());
+    }
+    if primary.loading {
+        return Err(format!("Postponing the sync: {}", log_text::replica::PRIMARY_LOADING));
+    }
+    let has_position = own.end > 0 || own.was_linked || server.persistence.loading.figures().data_offset.is_some();
+    let end = has_position.then(|| own.end.saturating_sub(server.replication.keepalive_bytes()));
+    let is_accepted = server.replication.with(|state| state.guard.accepts_by_default(own, end, primary));
+    if is_accepted { Ok(()) } else { Err(log_text::replica::primary_started_empty(&host, port)) }
 }
 
 /// The value of `repl_sync_guard` in INFO.
@@ -68,14 +106,20 @@ pub fn status(server: &Server) -> Option<&'static str> {
 /// Judges a primary by its INFO. The error is for the log.
 pub fn verify_primary(server: &Server, primary: &Dataset) -> Result<(), String> {
     let (own, keepalive_bytes) = (dataset(server), server.replication.keepalive_bytes());
-    let verdict = server.replication.with(|state| state.guard.judge_primary(&own, keepalive_bytes, primary));
-    verdict.map_err(|why| refusal(server, why))?;
-    identify(server, &own, |id| primary.history.iter().any(|theirs| theirs == id) || primary.descends_from(id))
+    if is_strict(server) {
+        let verdict = server.replication.with(|state| state.guard.judge_primary(&own, keepalive_bytes, primary));
+        verdict.map_err(|why| refusal(server, why))?;
+    }
+    identify(server, &own, |id| primary.has_id(id))?;
+    verify_start(server, &own, primary)
 }
 
 /// Judges a primary that forbids INFO by the ID that `+FULLRESYNC` announces. The error is for the log.
 pub fn verify_snapshot(server: &Server, id: ReplId) -> Result<(), String> {
     let own = dataset(server);
+    if !is_strict(server) {
+        return verify_start(server, &own, &server.replication.with(|state| state.guard.offering()));
+    }
     server.replication.with(|state| state.guard.judge_snapshot(&own, id)).map_err(|why| refusal(server, why))?;
     identify(server, &own, |known| known == id.as_bytes())
 }

@@ -217,6 +217,8 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
             "Replica: progress of the full sync."),
         ("master_sync_refused",
             "Replica: 1 while it refuses a full sync from a primary that lacks its data."),
+        ("master_replid_discarded",
+            "The last replication ID that was given up on purpose, as after `REPLICAOF`. Replicas that have it accept a full sync."),
         ("repl_sync_guard",
             "With `repl-sync-guard`: `refusing` if a full sync would destroy data, `unverified` on a restarted primary \
              until a replica has connected, otherwise `on`."),

@@ -74,6 +74,7 @@ mod smoke;
 mod start;
 mod state_files;
 mod stock_file;
+mod sync_guard;
 mod threads;
 mod timeseries;
 mod tls;

@@ -11,6 +11,7 @@ pub mod compression;
 pub mod console;
 pub mod doctor;
 pub mod edits;
+pub mod emptied;
 pub mod http;
 pub mod migrate;
 pub mod moving_loops;

@@ -3,6 +3,7 @@
 mod clocks;
 mod compare;
 mod dual_channel;
+mod emptied;
 mod failover;
 mod field_expiry;
 mod newer;

@@ -29,6 +29,14 @@ pub const CHECKS: &[Check] = &[
                 if let Some(progress) = sync_progress(picture, server) {
                     return case.say(format!("It is in a full sync, and {progress}. If that repeats, see its log."));
                 }
+                let order = format!("REPLICAOF {host} {port}");
+                if server.info.text("master_link_down_reason").contains(&order) {
+                    return case
+                        .say("The primary has started empty. To keep this replica's data, restore the primary, or promote:")
+                        .tell(server, "REPLICAOF NO ONE")
+                        .say("To discard the data instead:")
+                        .tell(server, &order);
+                }
                 let outlook = failover::of_replica(picture, server);
                 case.say(outlook.unwrap_or("See the replica's log. Check the address, masterauth and the network."))
             })
