@@ -4,15 +4,19 @@
 //! The level of a line stands in its description: `*` notice, `#` warning; "raw" is written as it is, without level and
 //! time, because a signal handler may not format.
 
-/// `#` Writes are refused because the data have reached `maxmemory`. `evicts`: keys may give way, but there was none that may.
-pub fn out_of_memory(used: u64, limit: u64, evicts: bool) -> String {
+/// `#` Writes are refused because the data have reached their limit. `evicts`: the policy evicts, but has found no key.
+pub fn out_of_memory(used: u64, limit: u64, is_of_container: bool, evicts: bool) -> String {
+    let (name, remedy) = match is_of_container {
+        true => ("the limit for this container (cgroup)", "Give the container more memory, set maxmemory"),
+        false => ("maxmemory", "Raise maxmemory"),
+    };
     let why = match evicts {
         true => "maxmemory-policy finds no key to evict",
         false => "maxmemory-policy is noeviction",
     };
     format!(
-        "Rejecting commands that need memory (OOM): {used} bytes are in use, maxmemory is {limit}, and {why}. Raise \
-         maxmemory, delete keys, or choose another policy."
+        "Rejecting commands that need memory (OOM): {used} bytes are in use, {name} is {limit}, and {why}. {remedy}, \
+         delete keys, or choose another policy."
     )
 }
 
@@ -24,9 +28,12 @@ pub fn maxmemory_near_cgroup_limit(maxmemory: u64, limit: u64) -> String {
     )
 }
 
-/// `*` The cgroup has a memory limit, and the server has none.
-pub fn cgroup_limit_without_maxmemory(limit: u64) -> String {
-    format!("The container (cgroup) is limited to {limit} bytes of memory, and maxmemory is not set.")
+/// `*` The cgroup has a memory limit, from which the server derives its `own`.
+pub fn cgroup_limit_without_maxmemory(limit: u64, own: u64) -> String {
+    format!(
+        "The container (cgroup) is limited to {limit} bytes of memory, and maxmemory is not set, so maxmemory-policy \
+         applies at {own} bytes."
+    )
 }
 
 /// `#` A script has run for longer than `busy-reply-threshold`: from now on others are answered BUSY.

@@ -391,7 +391,7 @@ fn env_of(config: &Config) -> Env {
     Env {
         limits,
         max_string: config.clients.proto_max_bulk_len as usize,
-        max_memory: config.memory.maxmemory,
+        max_memory: config.memory_limit(),
         evicts: config.memory.maxmemory_policy != config::directives::memory::MaxmemoryPolicy::Noeviction,
         idmp_limits: (e.stream_idmp_duration, e.stream_idmp_maxsize),
         defaults: Arc::new(defaults_of(config)),

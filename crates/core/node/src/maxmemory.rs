@@ -1,11 +1,32 @@
-//! The state that all threads share to enforce `maxmemory`. `run/eviction/mod.rs` evicts.
+//! The memory limit in force, and the state that all threads share to enforce it. `run/eviction/mod.rs` evicts.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
+use command::registry::{Mode, Registry};
+use config::Config;
 use parking_lot::Mutex;
+use platform::Host;
+
+use crate::control::Control;
 
 /// While commands are refused, the log says so once in this time.
 const LOG_INTERVAL_MS: i64 = 60_000;
+
+/// The current value for [`Config::container_memory`]. The kernel kills a process only when its swap is used up too.
+pub(crate) fn container_memory(host: &dyn Host, registry: &Registry) -> u64 {
+    let limit = host.memory_limit().filter(|_| registry.mode() == Mode::Server);
+    limit.map_or(0, |limit| limit.saturating_add(host.swap_limit()))
+}
+
+/// Records the container's memory in a control value that is about to be published. Returns whether it has changed.
+pub(crate) fn follow_container(control: &mut Control, container_memory: u64) -> bool {
+    let is_new = control.config.container_memory != container_memory;
+    if is_new {
+        *control = control.with_config(Arc::new(Config { container_memory, ..Config::clone(&control.config) }));
+    }
+    is_new
+}
 
 /// How far memory use is above `maxmemory`, and for how long it has been.
 #[derive(Debug)]
@@ -22,7 +43,7 @@ pub struct Pressure {
     sampled: AtomicU64,
     /// The most counted bytes that were reported.
     peak: AtomicU64,
-    /// `maxmemory` and the cgroup's limit when they were last compared.
+    /// The limit in force and the cgroup's when they were last compared.
     limits: Mutex<(u64, u64)>,
 }
 

@@ -40,7 +40,7 @@ use crate::handle::Handle;
 use crate::handlers::Commands;
 use crate::handlers::Handlers;
 use crate::life::Life;
-use crate::maxmemory::Pressure;
+use crate::maxmemory::{self, Pressure};
 use crate::missed_expiry::Missed;
 use crate::watched::Watched;
 use platform::product::{COMPATIBLE_VALKEY, COMPATIBLE_VERSION};
@@ -153,6 +153,7 @@ impl Server {
                 .observe(clock.nanos() / 1_000_000, authority::Evidence::Loaded { guard_ms, has_sentinels: false });
         }
         control.update_authority();
+        maxmemory::follow_container(&mut control, maxmemory::container_memory(&*host, &registry));
         control.is_harmless = commands.is_harmless;
         let engine = Engine::new(map, databases, executors + io_threads, clock);
         control.count_accesses(&engine);

@@ -51,6 +51,10 @@ pub trait Process: Send + Sync {
     fn memory_limit(&self) -> Option<u64> {
         None
     }
+    /// How many bytes the cgroup may swap out beyond that limit.
+    fn swap_limit(&self) -> u64 {
+        0
+    }
     /// What memory it uses. It goes over the allocator's tables: not for every command.
     fn memory(&self) -> MemoryFacts;
     /// Looks at the memory in use, so that its peak is known.

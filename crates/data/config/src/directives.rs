@@ -32,6 +32,8 @@ macro_rules! sections {
             pub sources: $crate::sources::Sources,
             /// Set while the server is a member of its `group`. No directive gives it.
             pub membership: Option<group::Membership>,
+            /// The bytes of memory and swap that the server's container may use, or 0. No directive gives it.
+            pub container_memory: u64,
         }
 
         static TABLES: &[&[Directive]] = &[ $( $file::TABLE ),+ ];

@@ -9,31 +9,57 @@ use parking_lot::Mutex;
 /// A limit can change at any time, so it is read again after this long.
 const MAX_AGE: Duration = Duration::from_secs(1);
 
-/// The lowest limit of the process's cgroup and its ancestors, in bytes, if it is below the host's memory.
-pub fn memory_limit() -> Option<u64> {
-    static CACHED: Mutex<Option<(Instant, Option<u64>)>> = Mutex::new(None);
+/// The lowest limits of a cgroup and its ancestors, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemoryLimits {
+    /// Of resident memory.
+    pub memory: u64,
+    /// Of the swap beyond that; no more than the host has.
+    pub swap: u64,
+}
+
+/// The limits of the process's cgroup, if it has less memory than the host.
+pub fn memory_limits() -> Option<MemoryLimits> {
+    static CACHED: Mutex<Option<(Instant, Option<MemoryLimits>)>> = Mutex::new(None);
     let mut cached = CACHED.lock();
     cached.take_if(|(at, _)| at.elapsed() > MAX_AGE);
     let read = || {
-        let limit = lowest_limit(Path::new("/sys/fs/cgroup"), &read_to_string("/proc/self/cgroup").ok()?);
-        limit.filter(|limit| *limit < crate::usage::system_memory())
+        let meminfo = read_to_string("/proc/meminfo").unwrap_or_default();
+        let limits = limits_in(Path::new("/sys/fs/cgroup"), &read_to_string("/proc/self/cgroup").ok()?, &meminfo);
+        limits.filter(|limits| limits.memory < crate::usage::system_memory())
     };
     cached.get_or_insert_with(|| (Instant::now(), read())).1
 }
 
+fn limits_in(mount: &Path, membership: &str, meminfo: &str) -> Option<MemoryLimits> {
+    let lowest = |file, inherited| lowest_limit(mount, membership, file, inherited);
+    let memory = lowest("memory.max", None).into_iter();
+    let memory = memory.chain(lowest("memory.limit_in_bytes", Some("hierarchical_memory_limit "))).min()?;
+    // Version 1 limits the sum of memory and swap.
+    let sum = lowest("memory.memsw.limit_in_bytes", Some("hierarchical_memsw_limit "));
+    let allowed = lowest("memory.swap.max", None).or(sum.map(|sum| sum.saturating_sub(memory)));
+    let total =
+        meminfo.lines().find_map(|line| line.strip_prefix("SwapTotal:")?.strip_suffix("kB")?.trim().parse().ok());
+    Some(MemoryLimits { memory, swap: total.unwrap_or(0u64).saturating_mul(1024).min(allowed.unwrap_or(u64::MAX)) })
+}
+
 /// `membership` has the lines `id:controllers:path`. In a container the path may not exist, because the mount starts at its cgroup.
-fn lowest_limit(mount: &Path, membership: &str) -> Option<u64> {
+/// Version 1 also reports the limit of ancestors that a container cannot see, in the line `inherited` of `memory.stat`.
+fn lowest_limit(mount: &Path, membership: &str, file: &str, inherited: Option<&str>) -> Option<u64> {
     let of_line = |line: &str| {
         let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-        let (root, file) = match controllers {
-            "" => (mount.to_owned(), "memory.max"),
-            _ if controllers.split(',').any(|name| name == "memory") => (mount.join("memory"), "memory.limit_in_bytes"),
+        let root = match controllers {
+            "" => mount.to_owned(),
+            _ if controllers.split(',').any(|name| name == "memory") => mount.join("memory"),
             _ => return None,
         };
         let limit = |group: &Path| read_to_string(root.join(group).join(file)).ok()?.trim().parse::<u64>().ok();
-        // Version 1 also reports the limit of ancestors that a container cannot see.
-        let stat = read_to_string(root.join("memory.stat")).unwrap_or_default();
-        let inherited = stat.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit ")?.parse().ok());
+        let inherited = inherited.and_then(|name| {
+            read_to_string(root.join("memory.stat"))
+                .ok()?
+                .lines()
+                .find_map(|line| line.strip_prefix(name)?.parse().ok())
+        });
         Path::new(path.trim_start_matches('/')).ancestors().filter_map(limit).chain(inherited).min()
     };
     membership.lines().filter_map(of_line).min()
@@ -82,7 +108,24 @@ mod tests {
             ),
             ("nonsense", &[("memory.max", "100")], None),
         ] {
-            assert_eq!(lowest_limit(mount_with(files).path(), membership), expected, "{membership} {files:?}");
+            let limits = limits_in(mount_with(files).path(), membership, "");
+            assert_eq!(limits.map(|limits| limits.memory), expected, "{membership} {files:?}");
+        }
+    }
+
+    #[test]
+    fn swap_counts_as_far_as_the_host_has_it_and_the_cgroup_allows_it() {
+        let (one, two) = (("memory/memory.limit_in_bytes", "100"), ("memory.max", "100"));
+        for (membership, files, host_kb, swap) in [
+            ("0::/", [two, ("memory.swap.max", "50")], 1, 50),
+            ("0::/", [two, ("memory.swap.max", "50")], 0, 0),
+            ("0::/", [two, ("memory.swap.max", "0")], 1, 0),
+            ("0::/", [two, ("memory.swap.max", "max")], 1, 1024),
+            ("4:memory:/", [one, ("memory/memory.memsw.limit_in_bytes", "130")], 1, 30),
+        ] {
+            let meminfo = format!("SwapCached:  7 kB\nSwapTotal:   {host_kb} kB\n");
+            let limits = limits_in(mount_with(&files).path(), membership, &meminfo);
+            assert_eq!(limits, Some(MemoryLimits { memory: 100, swap }), "{files:?}");
         }
     }
 

@@ -71,6 +71,8 @@ pub struct Notes {
     pub log: Mutex<Vec<String>>,
     /// What `used_memory` answers.
     pub memory: AtomicUsize,
+    /// The container's limits of memory and swap.
+    pub container: Mutex<Option<(u64, u64)>>,
     /// Computes bytes that are added to `memory`.
     pub data_memory: Mutex<Option<Box<dyn Fn() -> usize + Send>>>,
     /// How many unread bytes each socket reports.
@@ -135,6 +137,14 @@ impl Process for TestHost {
 
     fn counted_memory(&self, _: u64) -> u64 {
         self.used_memory() as u64
+    }
+
+    fn memory_limit(&self) -> Option<u64> {
+        self.notes.container.lock().map(|(memory, _)| memory)
+    }
+
+    fn swap_limit(&self) -> u64 {
+        self.notes.container.lock().map_or(0, |(_, swap)| swap)
     }
 
     fn memory(&self) -> MemoryFacts {

@@ -58,7 +58,7 @@ impl ClientMemory {
 
     /// Takes the limit from the configuration. A new one is kept to when the turn of the client ends that has set it.
     pub fn configure(&self, config: &Config) {
-        let limit = config.clients.maxmemory_clients.of(config.memory.maxmemory).map_or(0, |bytes| bytes.max(LEAST));
+        let limit = config.clients.maxmemory_clients.of(config.memory_limit()).map_or(0, |bytes| bytes.max(LEAST));
         self.rests_until.store(0, Ordering::Relaxed);
         if self.limit.swap(limit, Ordering::Relaxed) != limit {
             self.is_new.store(true, Ordering::Relaxed);

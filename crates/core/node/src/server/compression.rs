@@ -6,15 +6,15 @@ use super::Server;
 use super::counted_memory::counted;
 
 impl Server {
-    /// Passes on the settings. Without `maxmemory`, the limit is half of the memory of the cgroup or the host.
+    /// Passes on the settings. Without a memory limit, half of the host's memory takes its place.
     pub fn configure_compression(&self, config: &Config) {
         let (compression, is_on) = (&self.engine.compression, config.memory.value_compression);
         if !is_on && !compression.is_on() && compression.compressor.totals.values.get() == 0 {
             return;
         }
-        let limit = match config.memory.maxmemory {
-            0 => self.host.memory_limit().unwrap_or_else(|| self.host.process().system_memory) / 2,
-            maxmemory => maxmemory,
+        let limit = match config.memory_limit() {
+            0 => self.host.process().system_memory / 2,
+            limit => limit,
         };
         compression.configure(is_on, if limit == 0 { u64::MAX } else { limit });
     }

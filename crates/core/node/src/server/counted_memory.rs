@@ -8,7 +8,6 @@
 //! | The texts of cached scripts | When the cache changes |
 //! | The replication backlog up to its size, function libraries, compression dictionaries, what features declare | By [`sample`], on each tick |
 
-use command::registry::Mode;
 use journal::Backlog;
 use keyspace::Account;
 
@@ -85,18 +84,22 @@ pub fn sample(server: &Server) {
     let dictionaries = totals.dictionary_bytes.get().min(totals.saved_bytes.get());
     server.pressure.set_sampled(backlog + dictionaries + (functions + features) as u64);
     server.engine.ledger.void_marks();
-    let limit = server.control.load().config.memory.maxmemory;
+    let limit = server.control.load().config.memory_limit();
     server.notify(Event::MemorySampled { counted: counted(server), limit });
 }
 
-/// Logs if `maxmemory` does not protect the server from its cgroup's limit, once for each pair of the two.
+/// Logs the limit that follows from the cgroup's, or that `maxmemory` is too near that, once for each pair of the two.
 pub fn check_cgroup_limit(server: &Server, maxmemory: u64) {
     let Some(limit) = server.host.memory_limit() else { return };
-    if server.registry.mode() != Mode::Server || !server.pressure.are_new_limits(maxmemory, limit) {
+    let config = server.control.load().config.clone();
+    let is_current = config.container_memory == limit.saturating_add(server.host.swap_limit());
+    if !is_current || !server.pressure.are_new_limits(config.memory_limit(), limit) {
         return;
     }
     if maxmemory == 0 {
-        server.host.log(LogLevel::Notice, &log_text::process::cgroup_limit_without_maxmemory(limit));
+        server
+            .host
+            .log(LogLevel::Notice, &log_text::process::cgroup_limit_without_maxmemory(limit, config.memory_limit()));
     } else if maxmemory > limit / 10 * 9 {
         server.host.log(LogLevel::Warning, &log_text::process::maxmemory_near_cgroup_limit(maxmemory, limit));
     }

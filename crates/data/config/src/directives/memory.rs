@@ -51,7 +51,7 @@ section! {
     /// Memory.
     Memory in memory, [shared];
 
-    /// Memory limit at which `maxmemory-policy` applies; 0 means no limit.
+    /// Memory limit at which `maxmemory-policy` applies. With 0, a container's memory limit determines it; otherwise there is none.
     maxmemory: u64 = 0 => "maxmemory", memory(0, u64::MAX);
     /// Eviction policy at the `maxmemory` limit.
     maxmemory_policy: MaxmemoryPolicy = MaxmemoryPolicy::Noeviction => "maxmemory-policy", choice();
@@ -92,4 +92,23 @@ section! {
     active_defrag_ignore_bytes: u64 = 100 * MB => "active-defrag-ignore-bytes", memory(1, super::SIZE_MAX);
     /// Number of allocations above which a value is defragmented in several steps.
     active_defrag_max_scan_fields: u64 = 1000 => "active-defrag-max-scan-fields", int(1, LONG_MAX);
+}
+
+impl crate::Config {
+    /// The memory limit in force, in bytes: `maxmemory`, or else what fits the container. 0 means none.
+    #[inline]
+    pub fn memory_limit(&self) -> u64 {
+        match (self.memory.maxmemory, self.container_memory) {
+            (0, 0) => 0,
+            (0, container) => limit_within(container),
+            (maxmemory, _) => maxmemory,
+        }
+    }
+}
+
+/// The sizing rule of the memory guide and the group chart: a process needs 1.25 times its limit, plus 400 MB of buffers.
+///
+/// A small container still gets 60%. Those buffers are seldom full, and reserving them would refuse data that fit easily.
+fn limit_within(container: u64) -> u64 {
+    (container.saturating_sub(400_000_000) / 5 * 4).max(container / 5 * 3).min(container / 4 * 3)
 }

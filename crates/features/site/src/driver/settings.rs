@@ -36,14 +36,15 @@ fn address(host: &[u8], port: u16) -> Address {
 
 fn settings(config: &Config) -> Settings {
     let (site, memory) = (&config.site, &config.memory);
-    let share = if memory.maxmemory == 0 { u64::MAX } else { memory.maxmemory / 10 };
+    let limit = config.memory_limit();
+    let share = if limit == 0 { u64::MAX } else { limit / 10 };
     let addresses = |all: &[Endpoint]| all.iter().map(|it| address(&it.host, it.port)).collect();
     Settings {
         peers: site.peers.iter().map(|peer| (peer.name.clone(), addresses(&peer.addresses))).collect(),
         login: site.auth.iter().flat_map(|password| site.user.iter().chain([password])).cloned().collect(),
         settle_ms: u64::from(site.settle_time) * 1000,
         backlog_bytes: site.backlog_size.min(share).try_into().unwrap_or(usize::MAX),
-        may_evict: memory.maxmemory > 0 && memory.maxmemory_policy != MaxmemoryPolicy::Noeviction,
+        may_evict: limit > 0 && memory.maxmemory_policy != MaxmemoryPolicy::Noeviction,
         evicts_by_reads: memory.maxmemory_policy.is_lru() || memory.maxmemory_policy.is_lfu(),
         serves_stale_data: site.serve_stale_data,
         unfolds_json: !site.json_folding,

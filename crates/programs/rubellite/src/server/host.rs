@@ -184,7 +184,11 @@ impl Process for ProcessHost {
     }
 
     fn memory_limit(&self) -> Option<u64> {
-        runtime::cgroup::memory_limit()
+        runtime::cgroup::memory_limits().map(|limits| limits.memory)
+    }
+
+    fn swap_limit(&self) -> u64 {
+        runtime::cgroup::memory_limits().map_or(0, |limits| limits.swap)
     }
 
     fn memory(&self) -> MemoryFacts {

@@ -132,7 +132,7 @@ fn doctor(call: &mut Call<'_, '_>) -> Done {
     let figures = Figures::of(server);
     let control = call.executor.control();
     let memory = &control.config.memory;
-    let full = memory.maxmemory > 0 && figures.facts.used >= memory.maxmemory;
+    let full = (1..=figures.facts.used).contains(&control.config.memory_limit());
     let limit = full.then_some(match memory.maxmemory_policy {
         MaxmemoryPolicy::Noeviction => NO_EVICTION,
         _ => EVICTION,

@@ -46,9 +46,11 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.bytes("used_memory_vm_total", vm);
     page.field("used_memory_functions", code);
     page.bytes("used_memory_scripts", cached + code);
-    page.field("maxmemory", config.memory.maxmemory);
-    page.field("maxmemory_human", structures::number::human_bytes(config.memory.maxmemory));
+    page.bytes("maxmemory", config.memory_limit());
     page.field("maxmemory_policy", config.memory.maxmemory_policy.name());
+    if config.memory_limit() != config.memory.maxmemory {
+        page.field("maxmemory_source", "container");
+    }
     page.field("allocator_frag_ratio", format_args!("{:.2}", figures.fragmentation()));
     page.field("allocator_frag_bytes", memory.active.saturating_sub(memory.allocated));
     page.field("allocator_rss_ratio", format_args!("{:.2}", figures.allocator_rss()));

@@ -12,6 +12,7 @@ mod client_memory;
 mod cluster_actions;
 mod cluster_bus;
 mod compare;
+mod container;
 mod cut_aof;
 mod eviction;
 mod expiry;

@@ -38,13 +38,13 @@ impl Allowance {
 
     /// Whether writes may follow the command that was admitted last without being admitted themselves.
     pub fn is_granted(&self, control: &Control) -> bool {
-        control.config.memory.maxmemory == 0 || self.0.is_some()
+        control.env.max_memory == 0 || self.0.is_some()
     }
 
     /// Whether such a write may still start.
     #[inline(always)]
     pub fn lasts(&self, control: &Control, ledger: &Ledger) -> bool {
-        control.config.memory.maxmemory == 0 || self.spent(ledger).is_some_and(|(spent, bytes)| spent <= bytes)
+        control.env.max_memory == 0 || self.spent(ledger).is_some_and(|(spent, bytes)| spent <= bytes)
     }
 
     /// Whether enough is left for a whole group.

@@ -43,7 +43,8 @@ use session::Client;
 use smallvec::SmallVec;
 
 use self::allowance::{Allowance, slack};
-use crate::control::Control;
+use crate::control::{Change, Control};
+use crate::maxmemory::container_memory;
 use crate::run::effects::hooks::NodeHooks;
 use crate::run::{Executor, OwnTask};
 use crate::server::counted_memory::{counted, level};
@@ -148,10 +149,12 @@ impl Candidates {
 /// A command was refused because the data have reached their limit: the log says why, and what helps.
 pub(crate) fn tell_refusal(server: &Server, control: &Control) {
     if server.pressure.may_log_refusal(server.engine.now().0) {
-        let memory = &control.config.memory;
+        let (memory, limit) = (&control.config.memory, control.config.memory_limit());
         let used = counted(server);
         let evicts = memory.maxmemory_policy != MaxmemoryPolicy::Noeviction;
-        server.host.log(LogLevel::Warning, &log_text::process::out_of_memory(used, memory.maxmemory, evicts));
+        server
+            .host
+            .log(LogLevel::Warning, &log_text::process::out_of_memory(used, limit, memory.maxmemory == 0, evicts));
     }
 }
 
@@ -160,30 +163,34 @@ impl Executor<'_> {
     /// it holds.
     #[inline]
     pub(crate) fn make_room(&mut self, control: &Control) -> Room {
-        let has_room = control.config.memory.maxmemory == 0 || self.allowance.is_fresh(&self.server.engine.ledger);
+        let has_room = control.env.max_memory == 0 || self.allowance.is_fresh(&self.server.engine.ledger);
         if has_room { Room::Enough } else { self.enforce_limit(control) }
     }
 
     /// Whether `bytes` of data fit without displacing any key. `None` while compression is making room for them.
     pub(crate) fn has_spare_room(&mut self, control: &Control, bytes: u64) -> Option<bool> {
-        let memory = &control.config.memory;
-        let (limit, evicts) =
-            (self.limit_to_keep(memory.maxmemory), memory.maxmemory_policy != MaxmemoryPolicy::Noeviction);
+        let (memory, enforced) = (&control.config.memory, control.config.memory_limit());
+        let (limit, evicts) = (self.limit_to_keep(enforced), memory.maxmemory_policy != MaxmemoryPolicy::Noeviction);
         let reserve = if evicts { limit / RESERVE_SHARE } else { 0 };
         let most = limit.saturating_sub(reserve + bytes);
         if limit == 0 || level(self.server, most) <= most {
             return Some(true);
         }
-        self.compress(most).map_or(Some(true), |last| (last == Attempt::Nothing).then_some(memory.maxmemory == 0))
+        self.compress(most).map_or(Some(true), |last| (last == Attempt::Nothing).then_some(enforced == 0))
     }
 
     fn enforce_limit(&mut self, control: &Control) -> Room {
         let server = self.server;
         let (memory, pressure) = (&control.config.memory, &server.pressure);
-        let limit = memory.maxmemory;
+        let limit = control.config.memory_limit();
         self.allowance = Allowance::default();
         let note = |exceeds| server.pressure.note_exceeded(exceeds, || server.engine.now().0);
-        let only_copies = || control.config.replication.replica_ignore_maxmemory || server.features.shadows.is_some();
+        // A container's limit never makes a replica differ from its primary.
+        let only_copies = || {
+            control.config.replication.replica_ignore_maxmemory
+                || memory.maxmemory == 0
+                || server.features.shadows.is_some()
+        };
         if limit == 0 || control.loading || control.is_replica() && only_copies() {
             pressure.set_ceiling(u64::MAX);
             note(false);
@@ -238,7 +245,12 @@ impl Executor<'_> {
 
     /// Evicts for one time slice on the control thread, which wakes itself for the next while it makes progress.
     pub fn evict_in_background(&mut self) {
-        let maxmemory = self.control().config.memory.maxmemory;
+        if self.present().config.container_memory != container_memory(&*self.server.host, &self.server.registry) {
+            // Every control value that is published has the container's current limit.
+            self.later(Change::new(|_| {}));
+            self.make_changes();
+        }
+        let maxmemory = self.control().config.memory_limit();
         let limit = self.limit_to_keep(maxmemory);
         if limit == 0 || counted(self.server) <= limit {
             self.server.pressure.set_ceiling(if maxmemory == 0 { u64::MAX } else { limit });
@@ -260,7 +272,7 @@ impl Executor<'_> {
 
     /// Evicts for one time slice. Returns `None` if the data fit, and otherwise the result of the last attempt.
     fn evict(&mut self, control: &Control, mut excess: u64, slack: u64) -> Option<Attempt> {
-        let (server, limit) = (self.server, control.config.memory.maxmemory);
+        let (server, limit) = (self.server, control.config.memory_limit());
         let (ledger, mut mark) = (&server.engine.ledger, server.engine.ledger.mark());
         let budget = patience(control.config.memory.maxmemory_eviction_tenacity);
         let begin = self.server.engine.clock().nanos();

@@ -222,6 +222,10 @@ impl<'s> Executor<'s> {
         let before = self.control();
         let mut control = Control::clone(&before);
         change(&mut control);
+        let container_memory = crate::maxmemory::container_memory(&*self.server.host, &self.server.registry);
+        if crate::maxmemory::follow_container(&mut control, container_memory) {
+            self.server.clients.memory.configure(&control.config);
+        }
         control.update_authority();
         control.update_cursor_mark();
         let eased = control.pause < before.pause || control.authority != before.authority;

@@ -8,7 +8,7 @@ use discovery::Fields;
 use super::Gravity::Advice;
 use super::{Case, Check, Look, access, clients};
 use crate::picture::{Server, order};
-use crate::text::listed;
+use crate::text::{bytes, listed};
 
 pub const CHECKS: &[Check] = &[
     Check {
@@ -20,6 +20,13 @@ pub const CHECKS: &[Check] = &[
         look: Look::Data(unsafe_defaults),
     },
     Check {
+        name: "container-limit",
+        gravity: Advice,
+        title: "The container determines the memory limit",
+        why: "Without maxmemory, maxmemory-policy applies at a share of the container's memory. By default it rejects writes.",
+        look: Look::Data(container_limit),
+    },
+    Check {
         name: "writes-at-own-port",
         gravity: Advice,
         title: "Clients write at a member's own port",
@@ -27,6 +34,12 @@ pub const CHECKS: &[Check] = &[
         look: Look::Data(writes_at_own_port),
     },
 ];
+
+fn container_limit(server: &Server) -> Option<Case> {
+    server.info.get("maxmemory_source")?;
+    let (limit, whole) = (bytes(server.info.int("maxmemory")?), bytes(server.info.int("cgroup_memory_limit")?));
+    Some(Case::new(format!("the limit is {limit}, the container has {whole}")).say("Set maxmemory to choose another."))
+}
 
 fn unsafe_defaults(server: &Server) -> Option<Case> {
     let is_cache = server.info.text("maxmemory_policy").starts_with("allkeys");
@@ -75,6 +88,14 @@ mod tests {
         let all = "user default on nopass ~* +@all; maxmemory:0; appendonly=no; maxmemory_policy:noeviction";
         assert_eq!(fact(all).unwrap(), "no password, no memory limit, no AOF");
         assert_eq!(fact("user default off nopass; maxmemory:0").unwrap(), "no memory limit");
+    }
+
+    #[test]
+    fn a_limit_that_follows_from_the_container_is_shown() {
+        let fact = |example: &str| container_limit(&picture(example).servers[0]).map(|case| case.fact);
+        let limits = "maxmemory:600; cgroup_memory_limit:1000";
+        assert_eq!(fact(limits), None);
+        assert!(fact(&format!("{limits}; maxmemory_source:container")).unwrap().contains(&bytes(600)));
     }
 
     #[test]
