@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use session::Mailbox;
 use session::pubsub::{PubSub, Subscriber, What};
+use structures::hash;
 use structures::hint::unlikely;
 
 /// The clients that one executor has posted to, and the keys whose changes it has not broadcast yet.
@@ -22,8 +23,16 @@ pub struct Owed {
     /// The mailboxes of the I/O threads, if the executor has no event loop and so wakes them at once.
     direct: Option<Box<[Arc<Mailbox>]>>,
     any: AtomicBool,
-    to: Mutex<Vec<Subscriber>>,
+    to: Mutex<Recipients>,
     changed: Mutex<Changed>,
+}
+
+/// Each client once, in the order of their first posts.
+#[derive(Default)]
+struct Recipients {
+    list: Vec<Subscriber>,
+    /// The IDs of all but the first, so that a single recipient needs no table.
+    later: hash::Set<u64>,
 }
 
 /// Keys that have changed, for those who hear of all of them.
@@ -47,8 +56,8 @@ impl Owed {
             return mailboxes[who.thread].post(session::Message::Post { client: who.client });
         }
         let mut to = self.to.lock();
-        if to.last() != Some(who) {
-            to.push(who.clone());
+        if to.list.first() != Some(who) && (to.list.is_empty() || to.later.insert(who.client)) {
+            to.list.push(who.clone());
         }
         self.any.store(true, Ordering::Relaxed);
     }
@@ -81,10 +90,10 @@ impl Owed {
         std::mem::take(&mut *self.changed.lock())
     }
 
-    /// Takes the clients that have new posts.
+    /// Takes the clients that have new posts, each once.
     pub fn take(&self) -> Vec<Subscriber> {
         match unlikely(self.has_any()) && self.any.swap(false, Ordering::Relaxed) {
-            true => std::mem::take(&mut *self.to.lock()),
+            true => std::mem::take(&mut *self.to.lock()).list,
             false => Vec::new(),
         }
     }

@@ -91,6 +91,8 @@ impl What {
 #[derive(Default, Debug)]
 struct State {
     posts: VecDeque<Post>,
+    /// The highest offset that was put since `posts` was last empty.
+    newest: u64,
     /// The protocol that the client speaks, while it rests.
     rests: Option<Proto>,
     socket: Option<i32>,
@@ -135,7 +137,9 @@ impl Line {
 
     /// Puts something in for the client. Somebody has to [deliver](Line::deliver) it, or to tell the client's thread.
     pub fn put(&self, what: What, offset: u64) {
-        self.state.lock().posts.push_back(Post { what, offset });
+        let mut state = self.state.lock();
+        state.newest = if state.posts.is_empty() { offset } else { state.newest.max(offset) };
+        state.posts.push_back(Post { what, offset });
     }
 
     /// How many bytes others have sent.
@@ -163,7 +167,8 @@ impl Line {
 
     /// How far the journal must be durable before all that is there may leave.
     pub fn newest(&self) -> u64 {
-        self.state.lock().posts.iter().map(|post| post.offset).max().unwrap_or(0)
+        let state = self.state.lock();
+        if state.posts.is_empty() { 0 } else { state.newest }
     }
 
     /// The offset of the first post that is not durable at `durable`.
@@ -180,11 +185,11 @@ impl Line {
             MutexGuard::unlocked(&mut state, || drop(self.settling.lock()));
         }
         let State { posts, rests, socket, .. } = &mut *state;
-        let ready = posts.iter().take_while(|post| post.offset <= durable).count();
         if posts.is_empty() {
             return true;
         }
         let (Some(proto), Some(socket)) = (*rests, *socket) else { return false };
+        let ready = posts.iter().take_while(|post| post.offset <= durable).count();
         let (mut pieces, mut total) = (SmallVec::<IoSlice<'_>, 4>::with_capacity(ready), 0);
         for bytes in posts.iter().take(ready).map(|post| post.what.bytes(proto)) {
             total += bytes.len();
@@ -281,6 +286,9 @@ mod tests {
             assert_eq!(text(pieces), "bc");
             Some(2)
         }));
+        assert_eq!(line.newest(), 0);
+        line.put(What::Monitored(Bytes::from_static(b"d")), 4);
+        assert_eq!(line.newest(), 4, "posts that have left do not count");
     }
 
     #[test]

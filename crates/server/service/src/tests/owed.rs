@@ -66,3 +66,28 @@ fn who_is_killed_is_hung_up_at_once() {
     let socket = node.client(listener).map(|client| client.info.fd);
     assert_eq!(node.notes.hung_up.lock().last().copied(), socket);
 }
+
+#[test]
+fn a_burst_lists_each_recipient_once() {
+    for (listens, command) in [
+        ("SUBSCRIBE c", "PUBLISH c m"),
+        ("PSUBSCRIBE c*", "PUBLISH c m"),
+        ("SSUBSCRIBE c", "SPUBLISH c m"),
+        ("PSUBSCRIBE __key*", "SET KEY v"),
+        ("HELLO 3\r\nCLIENT TRACKING ON\r\nMGET k0 k1 k2 k3 k4", "SET KEY v"),
+        ("MONITOR", "GET KEY"),
+    ] {
+        let (mut node, first, actor) = two("notify-keyspace-events KEA");
+        let listeners = [first, node.connect_to(0, "127.0.0.1:3"), node.connect_to(0, "127.0.0.1:4")];
+        for listener in listeners {
+            node.say(listener, listens);
+        }
+        for n in 0..5 {
+            node.feed(actor, format!("{}\r\n", command.replace("KEY", &format!("k{n}"))).as_bytes());
+        }
+        let owed = node.server.stats.counters.iter().flat_map(|by| node.server.clients.owed(by).take());
+        let mut listed = Vec::from_iter(owed.map(|who| who.client));
+        listed.sort_unstable();
+        assert_eq!(listed, listeners.map(|listener| listener.id), "{listens}");
+    }
+}
