@@ -88,7 +88,8 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
             "Memory of cached scripts, of function code, and their sum."),
         ("number_of_cached_scripts number_of_functions number_of_libraries",
             "Cached scripts, functions and function libraries."),
-        ("maxmemory maxmemory_policy", "The directives of the same names."),
+        ("maxmemory maxmemory_policy", "The memory limit in force, or 0, and the policy that applies there."),
+        ("maxmemory_source", "`container` if the directive `maxmemory` is 0, and the limit follows from the container's."),
         ("allocator_frag_ratio allocator_frag_bytes", "External fragmentation: active compared with allocated memory."),
         ("allocator_rss_ratio allocator_rss_bytes", "The allocator's resident memory compared with its active memory."),
         ("rss_overhead_ratio rss_overhead_bytes", "Resident set size compared with the allocator's resident memory."),
@@ -220,6 +221,8 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
             "Replica: progress of the full sync."),
         ("master_sync_refused",
             "Replica: 1 while it refuses a full sync from a primary that lacks its data."),
+        ("master_replid_discarded",
+            "The last replication ID that was given up on purpose, as after `REPLICAOF`. Replicas that have it accept a full sync."),
         ("repl_sync_guard",
             "With `repl-sync-guard`: `refusing` if a full sync would destroy data, `unverified` on a restarted primary \
              until a replica has connected, otherwise `on`."),
