@@ -241,10 +241,11 @@ pub fn standing(server: &Server) -> ::cluster::Replication {
 
 fn fitness(server: &Server, control: &Control) -> Fitness {
     let (memory, replication) = (&control.config.memory, &control.config.replication);
+    let memory_limit = control.config.memory_limit();
     // This runs for every packet, and only a replica that spreads primaries reads the figure.
-    let is_measured = control.config.cluster.spread_primaries && control.is_replica() && memory.maxmemory != 0;
+    let is_measured = control.config.cluster.spread_primaries && control.is_replica() && memory_limit != 0;
     Fitness {
-        memory_limit: memory.maxmemory,
+        memory_limit,
         memory_policy: memory.maxmemory_policy as u8,
         memory_used: if is_measured { counted(server) } else { 0 },
         min_replicas: if replication.min_replicas_max_lag > 0 { replication.min_replicas_to_write as usize } else { 0 },

@@ -190,11 +190,11 @@ impl RecoveryLog {
     }
 
     /// Samples the disk's pace, ten times a second. Returns whether a flush has work.
-    pub fn tick(&self, memory_limit: Option<u64>) -> bool {
+    pub fn tick(&self, memory_limit: u64) -> bool {
         let (now, plan) = (self.platform.clock.nanos(), &mut *self.plan.lock());
         if plan.hold.is_some() {
             let (end, written) = (self.journal.end(), plan.written);
-            let most_lag = memory_limit.map_or(MOST_LAG, |limit| (limit / 16).clamp(1 << 20, MOST_LAG));
+            let most_lag = if memory_limit == 0 { MOST_LAG } else { (memory_limit / 16).clamp(1 << 20, MOST_LAG) };
             let lags = end.0.saturating_sub(written.0) > most_lag;
             let is_slow = lags || (1..now).contains(&self.calls.slow_at.load(Ordering::Relaxed));
             plan.pace.note(Sample { end, written, writes: self.calls.returned.load(Ordering::Relaxed), is_slow });

@@ -45,7 +45,7 @@ impl DiskCron {
         let (server, now) = (executor.server, executor.server.engine.clock().nanos());
         report_slow_call(server, now);
         let recovery = &server.persistence.recovery;
-        if recovery.tick(memory_limit(executor)) {
+        if recovery.tick(executor.control().config.memory_limit()) {
             server.persistence.aof.requests.add(0);
         }
         if !server.persistence.aof.is_on() {
@@ -68,10 +68,6 @@ impl DiskCron {
             *self = DiskCron { pass: sync.thread.request(), next_sync: now + SYNC_NANOS, next_delay: now + SLOW_NANOS };
         }
     }
-}
-
-fn memory_limit(executor: &mut Executor<'_>) -> Option<u64> {
-    Some(executor.control().config.memory.maxmemory).filter(|limit| *limit > 0)
 }
 
 /// Refuses writes from a failed write or fsync of the AOF until one succeeds.

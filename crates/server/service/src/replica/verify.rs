@@ -107,7 +107,8 @@ impl Check {
                     server.watched.with(|monitored| monitored.judge(now, own, &primary)).map_err(refused)?;
                 }
                 guarded.map_err(untrusted)?;
-                if is_monitored && primary.overwrites(&sync_guard::dataset(server)) {
+                let is_overruled = server.replication.with(|state| state.guard.is_overruled());
+                if (is_monitored || is_overruled) && primary.overwrites(&sync_guard::dataset(server)) {
                     keep_files(info)?;
                 }
                 *self = Check::None;
