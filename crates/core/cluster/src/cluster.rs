@@ -238,7 +238,7 @@ impl Cluster {
         self.tell_replication(t);
         let moved = self.slots.moved.take();
         // After a crash, this node must not claim a slot that its replicas know it to have released.
-        if std::mem::take(&mut self.slots.has_shrunk) && self.config.is_named {
+        if std::mem::take(&mut self.slots.has_shrunk) && self.has_roster() {
             self.todo.due = Due::Promise;
         }
         let todo = std::mem::take(&mut self.todo);

@@ -125,10 +125,15 @@ impl Cluster {
         self.durability.read_lease = ORIGIN_MS.saturating_add_unsigned(until);
     }
 
-    /// Whether this is a node of a named cluster that its roster may have replaced. A new config epoch would win back its former slots,
-    /// also those that have moved to other shards since.
+    /// Whether this node's shard has a roster, or is about to. The guards against replaced primaries apply then.
+    pub(crate) fn has_roster(&self) -> bool {
+        self.config.is_named || self.durability.own.is_active || self.durability.own.is_loading
+    }
+
+    /// Whether this node's roster may have replaced it. A new config epoch would win back its former slots, also those that have moved
+    /// to other shards since.
     pub(crate) fn lacks_read_lease(&self, now: i64) -> bool {
-        self.config.is_named && now >= self.durability.read_lease && !is_weak(Rule::EpochLease)
+        self.has_roster() && now >= self.durability.read_lease && !is_weak(Rule::EpochLease)
     }
 
     /// This replica's primary, and how that last said it takes part.

@@ -10,10 +10,10 @@
 //! A migration takes one without asking ([`Cluster::bump`]), which may collide with another's; then the node with the
 //! smaller name takes the next, until all differ.
 //!
-//! In a named cluster a primary with slots takes an epoch of its own accord only under the read lease of its roster.
+//! In a durable shard a primary with slots takes an epoch of its own accord only under the read lease of its roster.
 
 use crate::cluster::Cluster;
-use crate::codec::header::NAMED;
+use crate::codec::header::GUARDED;
 use crate::id::Epoch;
 use crate::node::Key;
 use crate::turn::Turn;
@@ -48,7 +48,7 @@ impl Cluster {
         if node.config_epoch != me.config_epoch || !node.is_primary() || !me.is_primary() {
             return;
         }
-        let cannot_move = self.participation_of(other).is_deposed && node.features.is_some_and(|it| it & NAMED != 0);
+        let cannot_move = self.participation_of(other).is_deposed && node.features.is_some_and(|it| it & GUARDED != 0);
         if node.id <= me.id && !cannot_move || me.owns_slots() && self.lacks_read_lease(t.now) {
             return;
         }

@@ -230,7 +230,7 @@ impl Cluster {
         // A replica gets `SETSLOT NODE` before its primary, whose next packet then lacks the slot. While it counts as released,
         // any outdated claim wins it.
         let claims_again = || {
-            self.config.is_named
+            self.has_roster()
                 && self.slots.unclaimed.iter().any(|slot| header.slots.contains(slot))
                 && !is_weak(Rule::Reclaim)
         };
@@ -241,7 +241,7 @@ impl Cluster {
                 self.send_update(t, sender, owner);
             }
         }
-        if is_answer && claims && self.config.is_named && self.has_settled_primary(sender) {
+        if is_answer && claims && self.has_roster() && self.has_settled_primary(sender) {
             self.forget_handovers_before(self.nodes[sender].reached);
         }
         if header.config_epoch == self.nodes.myself().config_epoch {
@@ -523,7 +523,7 @@ impl Cluster {
     /// slots. If the successor is down, nothing else tells it to step down, so that it can be elected.
     fn is_news(&self, about: Key, epoch: Epoch) -> bool {
         let (me, node) = (self.nodes.myself(), &self.nodes[about]);
-        let is_successor = self.config.is_named
+        let is_successor = self.has_roster()
             && me.is_primary()
             && me.config_epoch < epoch
             && self.nodes.same_shard(about, self.nodes.me);

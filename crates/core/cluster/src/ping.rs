@@ -10,7 +10,7 @@
 //! of three only: a tenth would make each primary's traffic grow with the square of the cluster's size.
 
 use crate::cluster::Cluster;
-use crate::codec::header::{ACCEPTS_LIGHT, ALL_VOTE, DISTRUSTS, HAS_EXTENSIONS, Header, NAMED, PAUSED, STOPPING};
+use crate::codec::header::{ACCEPTS_LIGHT, ALL_VOTE, DISTRUSTS, GUARDED, HAS_EXTENSIONS, Header, PAUSED, STOPPING};
 use crate::codec::{Extensions, Flags, Gossip, Kind, packet};
 use crate::id::LinkId;
 use crate::node::{Key, Node};
@@ -54,7 +54,7 @@ impl Cluster {
             message_flags,
             placement: self.placement_bits(),
             durability: self.durability.own.to_byte() | if self.is_stopping { STOPPING } else { 0 },
-            features: if self.config.is_named { NAMED } else { 0 } | if self.config.all_vote { ALL_VOTE } else { 0 },
+            features: if self.has_roster() { GUARDED } else { 0 } | if self.config.all_vote { ALL_VOTE } else { 0 },
             memory: 0,
             reported_offset: None,
             users: 0,

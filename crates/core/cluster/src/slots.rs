@@ -263,7 +263,7 @@ impl Cluster {
         // A replaced primary of this shard may claim a slot that has left since, and that its present owner is passing on. Its
         // demotion would give that slot to this shard's primary, which has none of its keys.
         let is_former = Some(claimant) != mine && self.nodes.same_shard(claimant, me);
-        if self.config.is_named && is_former && is_outdated && !is_weak(Rule::StaleClaim) {
+        if self.has_roster() && is_former && is_outdated && !is_weak(Rule::StaleClaim) {
             return;
         }
         if is_former && epoch <= self.nodes[me].config_epoch && self.was_elected_importing(slot) {
@@ -333,7 +333,7 @@ impl Cluster {
     /// Ends a key-by-key migration. A replica does so before its primary, which may crash and then claim the slot again. Without
     /// the migration, that replica would serve the slot as empty if it were elected.
     pub(crate) fn end_migration(&mut self, slot: Slot) {
-        if self.slots.migrating.remove(&slot).is_some() && self.config.is_named && self.nodes.myself().is_replica() {
+        if self.slots.migrating.remove(&slot).is_some() && self.has_roster() && self.nodes.myself().is_replica() {
             self.slots.released.insert(slot);
         }
     }
@@ -341,7 +341,7 @@ impl Cluster {
     /// The primary has begun to import these slots, so it no longer migrates them.
     pub(crate) fn confirm_release(&mut self, slots: &SlotSet) {
         self.slots.released.subtract(slots);
-        if self.config.is_named && self.slots.migrating.extract_if(.., |slot, _| slots.contains(*slot)).count() > 0 {
+        if self.has_roster() && self.slots.migrating.extract_if(.., |slot, _| slots.contains(*slot)).count() > 0 {
             self.todo.save_and_judge();
         }
     }
@@ -355,7 +355,7 @@ impl Cluster {
                 || node.config_epoch == former.config_epoch && former.slot_count == 0;
             is_later && node.owns_slots() && self.nodes.same_shard(key, claimant)
         };
-        self.config.is_named
+        self.has_roster()
             && !self.slots.is_free(slot)
             && self.slots.owner(slot).is_some_and(|owner| !self.nodes.same_shard(owner, claimant))
             && !self.slots.migrating.get(&slot).is_some_and(|to| self.nodes.same_shard(*to, claimant))
@@ -441,7 +441,7 @@ impl Cluster {
         let none_left = mine.is_none_or(|mine| self.nodes[mine].slot_count == 0);
         // A roster has one leader. A replica that stayed with the former primary, for a slot that the successor does not claim,
         // would take over with that slot alone, and leave the others to a primary that cannot lead.
-        let is_successor = self.config.is_named
+        let is_successor = self.has_roster()
             && self.nodes.myself().is_replica()
             && same_shard
             && mine != Some(claimant)

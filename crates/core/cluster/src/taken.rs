@@ -87,7 +87,7 @@ impl Cluster {
             }
             // A release is undone if both primaries are replaced by replicas that have not heard the taker's claim.
             let is_in_doubt = || is_left_behind || !self.health.ok || self.has_failing_node([primary, taken.from]);
-            let is_final = || t.now > taken.until && !(self.config.is_named && is_in_doubt());
+            let is_final = || t.now > taken.until && !(self.has_roster() && is_in_doubt());
             let has_let_go =
                 is_giver && itself && !claimed.contains(*slot) || self.nodes.same_shard(taken.from, primary);
             (self.slots.owner(*slot) == Some(primary) || is_left_behind)
@@ -109,7 +109,7 @@ impl Cluster {
     /// Whether the slot belongs to a replaced primary of this shard, whose successor was elected without it.
     fn is_left_behind(&self, slot: Slot) -> bool {
         let (me, primary) = (self.nodes.me, self.nodes.primary_of(self.nodes.me));
-        self.config.is_named && self.slots.owner(slot).is_some_and(|it| it != primary && self.nodes.same_shard(it, me))
+        self.has_roster() && self.slots.owner(slot).is_some_and(|it| it != primary && self.nodes.same_shard(it, me))
     }
 
     /// Whether this primary ignores a giver's claim because its bid only waits for the read lease, which a late replica can delay.
@@ -147,7 +147,7 @@ impl Cluster {
 
     fn is_reopened(&self, slot: Slot) -> bool {
         let is_open = self.slots.importing.contains_key(&slot) && self.slots.reopened.contains(slot);
-        self.config.is_named && is_open && !is_weak(Rule::ReopenedImport)
+        self.has_roster() && is_open && !is_weak(Rule::ReopenedImport)
     }
 
     /// The primary exports these slots, so it does not import them. A lagging replica may have seen the target's claim first.

@@ -1,4 +1,4 @@
-//! A named cluster: every node of a shard votes, and a replaced primary cannot take slots back.
+//! A named cluster: every node of a shard votes, and a replaced primary cannot take slots back. The latter needs only a roster.
 //!
 //! Of `n` shards, shard `s` has the nodes `s`, `n + s` and `2n + s`. So the first `n` nodes are one zone, with all the primaries.
 
@@ -11,15 +11,20 @@ use crate::net::{Data, Net, TIMEOUT};
 const SLOT: u16 = 7;
 
 fn named(shards: usize, seed: u64) -> Net {
+    durable(shards, seed, true)
+}
+
+fn durable(shards: usize, seed: u64, is_named: bool) -> Net {
     let config = Config {
         node_timeout_ms: TIMEOUT as u64,
-        is_named: true,
-        all_vote: true,
+        is_named,
+        all_vote: is_named,
         allow_replica_migration: false,
         require_full_coverage: false,
         ..Config::default()
     };
     let mut net = Net::form_with(3 * shards, shards, seed, config);
+    net.is_durable = true;
     net.run(3 * TIMEOUT);
     assert_eq!(net.write(0, SLOT), Some(1));
     net.run(20);
@@ -78,6 +83,14 @@ fn assert_needs(rule: Rule, is_safe: impl Fn() -> bool) {
     assert!(is_safe(), "it fails with all rules");
     weaken::set(Some(rule));
     assert!(!is_safe(), "it passes without {rule:?}");
+}
+
+/// The same for a durable cluster with a name, and for one without.
+fn assert_both_need(rule: Rule, is_safe: impl Fn(bool) -> bool) {
+    for is_named in [true, false] {
+        weaken::set(None);
+        assert_needs(rule, || is_safe(is_named));
+    }
 }
 
 #[test]
@@ -162,9 +175,9 @@ fn replicas_refuse_a_candidate_that_claims_a_slot_which_has_left() {
 
 #[test]
 fn a_replaced_primary_takes_no_epoch_in_a_collision() {
-    assert_needs(Rule::EpochLease, || {
+    assert_both_need(Rule::EpochLease, |is_named| {
         // In a collision the node with the smaller ID takes the next epoch.
-        let mut net = (1..).map(|seed| named(3, seed)).find(|net| net.id(0) < net.id(1)).unwrap();
+        let mut net = (1..).map(|seed| durable(3, seed, is_named)).find(|net| net.id(0) < net.id(1)).unwrap();
         bump(&mut net, 2);
         net.run(TIMEOUT);
         net.partition(&[0]);
@@ -183,8 +196,8 @@ fn a_replaced_primary_takes_no_epoch_in_a_collision() {
 
 #[test]
 fn a_replaced_primary_does_not_settle_a_migration() {
-    assert_needs(Rule::Inquiry, || {
-        let mut net = named(5, 1);
+    assert_both_need(Rule::Inquiry, |is_named| {
+        let mut net = durable(5, 1, is_named);
         migrate(&mut net, 0, 1, JobState::FailoverGranted);
         // The target misses the grant. Both primaries are replaced, and neither shard hears of the other's failover.
         net.break_connections();
@@ -202,8 +215,8 @@ fn a_replaced_primary_does_not_settle_a_migration() {
 
 #[test]
 fn a_leader_does_not_inherit_a_slot_that_has_left() {
-    assert_needs(Rule::StaleClaim, || {
-        let mut net = named(3, 1);
+    assert_both_need(Rule::StaleClaim, |is_named| {
+        let mut net = durable(3, 1, is_named);
         net.kill(0);
         let leader = successor(&mut net, 0);
         migrate(&mut net, leader, 1, JobState::Success);
@@ -446,8 +459,8 @@ fn a_replica_that_never_saw_a_granted_slot_leave_drops_the_grant() {
 
 #[test]
 fn an_epoch_that_nobody_heard_wins_no_slot_back_for_a_replaced_primary() {
-    assert_needs(Rule::StaleClaim, || {
-        let (mut net, slot) = (named(3, 1), Slot::new(SLOT).unwrap());
+    assert_both_need(Rule::StaleClaim, |is_named| {
+        let (mut net, slot) = (durable(3, 1, is_named), Slot::new(SLOT).unwrap());
         bump(&mut net, 1);
         net.run(TIMEOUT);
         link_only(&mut net, 0, &[]);

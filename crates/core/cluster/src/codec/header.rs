@@ -39,8 +39,9 @@ pub(crate) const UNSETTLED: u8 = 1 << 3;
 /// The receiver may not start one, because it has failed repeatedly.
 pub(crate) const DISTRUSTS: u8 = 1 << 4;
 
-/// A bit of [`Header::features`]: the sender is a node of a named cluster. Releases up to 0.8.0 set none of these bits.
-pub(crate) const NAMED: u8 = 1;
+/// A bit of [`Header::features`]: the sender takes no config epoch without its roster's read lease, and answers `SYNCSLOTS LEADER`.
+/// 0.9.0 sets it only in a named cluster. Earlier releases set none of these bits.
+pub(crate) const GUARDED: u8 = 1;
 /// The sender lets every node of a shard [vote](crate::voters).
 pub(crate) const ALL_VOTE: u8 = 1 << 1;
 /// The sender knows the node at the other end of this link, so durability packets on it may have the light header.
@@ -72,7 +73,7 @@ pub(crate) struct Header {
     pub placement: u8,
     /// A [`crate::Participation`], and [`STOPPING`].
     pub durability: u8,
-    /// [`NAMED`] and the bits after it. Always 0 from Redis and Valkey.
+    /// [`GUARDED`] and the bits after it. Always 0 from Redis and Valkey.
     pub features: u8,
     /// In a primary's ping or pong to its replica, a digest of its memory limit and policy ([`crate::spread`]); otherwise 0.
     pub memory: u32,

@@ -182,7 +182,7 @@ impl Cluster {
 
     /// Whether this replica knows of an imported slot only by its receipt, because it has not heard its primary's claim on the bus.
     pub(crate) fn has_only_receipt(&self, slot: Slot) -> bool {
-        self.config.is_named
+        self.has_roster()
             && self.nodes.myself().is_replica()
             && self.slots.owner(slot).is_some_and(|owner| self.was_received_from(slot, owner))
             && !is_weak(Rule::ReopenedImport)

@@ -3,7 +3,7 @@
 //! The questions are `CLUSTER GETSLOTMIGRATIONS` and then `CLUSTER NODES`, so Valkey can answer too. In that order, a job that
 //! is listed as finished or not at all cannot change the slot table that follows.
 //!
-//! A primary that has been replaced answers those too, and its successor may decide otherwise. So a named cluster goes on with
+//! A primary that has been replaced answers those too, and its successor may decide otherwise. So a durable shard goes on with
 //! `CLUSTER SYNCSLOTS LEADER`, which returns 1 only from a primary with its roster's read lease. It is a form of `SYNCSLOTS` because
 //! every user that can migrate slots has the right to that command.
 
@@ -16,7 +16,7 @@ use super::link::Link;
 use super::{JobName, JobState, Report};
 use crate::Now;
 use crate::cluster::Cluster;
-use crate::codec::header::NAMED;
+use crate::codec::header::GUARDED;
 use crate::id::{Epoch, NodeId};
 use crate::node::Key;
 use crate::turn::Turn;
@@ -105,8 +105,8 @@ impl Cluster {
     fn questions_for(&self, node: Key) -> &'static [&'static [&'static str]] {
         const ALL: &[&[&str]] =
             &[&["CLUSTER", "GETSLOTMIGRATIONS"], &["CLUSTER", "NODES"], &["CLUSTER", "SYNCSLOTS", "LEADER"]];
-        let may_know = self.nodes[node].features.is_none_or(|bits| bits & NAMED != 0);
-        if self.config.is_named && may_know && !is_weak(Rule::Inquiry) { ALL } else { &ALL[..2] }
+        let may_know = self.nodes[node].features.is_none_or(|bits| bits & GUARDED != 0);
+        if self.has_roster() && may_know && !is_weak(Rule::Inquiry) { ALL } else { &ALL[..2] }
     }
 
     /// The primary that now leads the shard of `peer`; `None` if the node was forgotten.

@@ -76,9 +76,9 @@ pub struct Sim {
     pub reports: bool,
     /// False for a replica that accepts any full sync, as Redis does.
     pub compares_offsets: bool,
-    /// In a named cluster: the roster has chosen another node of its shard, so it has no read lease and answers no client.
+    /// In a durable cluster: the roster has chosen another node of its shard, so it has no read lease and answers no client.
     pub is_replaced: bool,
-    /// In a named cluster: its shard has a roster.
+    /// In a durable cluster: its shard has a roster.
     pub has_roster: bool,
     pub follows: Option<IpAddr>,
     /// The node whose stream it receives.
@@ -116,6 +116,8 @@ pub struct Net {
     /// The first node of each pair does not see what the second one offers.
     pub blind: Vec<(usize, usize)>,
     pub config: Config,
+    /// The shards have rosters, as those of a named cluster always do.
+    pub is_durable: bool,
     /// Nodes do not announce the names under which they can be found.
     nameless: bool,
     mail: BTreeMap<(i64, u64), (usize, Mail)>,
@@ -143,6 +145,7 @@ impl Net {
             cut: BTreeSet::new(),
             cut_bus: BTreeSet::new(),
             blind: Vec::new(),
+            is_durable: config.is_named,
             config,
             nameless,
             mail: BTreeMap::new(),
@@ -478,7 +481,7 @@ impl Net {
             if !self.nodes[at].up || self.nodes[at].frozen {
                 continue;
             }
-            if self.config.is_named {
+            if self.is_durable {
                 self.act_as_roster(at);
             }
             let source = self.nodes[at].follows.and_then(|ip| self.at_ip(ip));
