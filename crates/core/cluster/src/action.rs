@@ -124,6 +124,8 @@ pub enum Action {
     /// These slots went to another node by gossip alone. Their keys, if there are any, are set aside: no longer served
     /// or counted, not yet deleted.
     SetAside { slots: SlotSet, owner: Option<NodeId> },
+    /// A durable shard gives up a complete import. Its keys are set aside through the journal, since they may be the only copies.
+    SetImportAside { slots: SlotSet, source: Option<NodeId> },
     /// Every key is deleted, and the history with them: a reset of a replica, or `REPLICATE NO ONE`.
     FlushAll,
     /// Subscriptions to shard channels of these slots end.

@@ -241,8 +241,8 @@ impl Cluster {
                 self.send_update(t, sender, owner);
             }
         }
-        if is_answer && claims && self.has_roster() && self.has_settled_primary(sender) {
-            self.forget_handovers_before(self.nodes[sender].reached);
+        if is_answer && claims && self.has_roster() && self.nodes.myself().replica_of == Some(sender) {
+            self.compare_handovers(t, sender, &header.slots);
         }
         if header.config_epoch == self.nodes.myself().config_epoch {
             self.resolve_collision(t, sender);

@@ -256,7 +256,7 @@ impl Cluster {
         let is_granted = is_ours && self.is_granted_to(slot, claimant, epoch);
         let is_outdated = owner.is_some_and(|owner| self.nodes[owner].config_epoch >= epoch);
         let is_void = || is_ours && (self.was_received_from(slot, claimant) || self.defers_bid(t.now, slot, claimant));
-        if !free && !is_granted && (is_outdated || is_void()) {
+        if !free && !is_granted && (is_outdated || is_void()) || self.claims_exported(slot, claimant, epoch) {
             return;
         }
         let me = self.nodes.me;
@@ -570,7 +570,7 @@ impl Cluster {
         self.slots.migrating.clear();
         self.slots.released = SlotSet::new();
         // The full sync hides whether a slot has returned in between.
-        self.forget_exports(held);
+        self.forget_exports(&if self.has_roster() { SlotSet::full() } else { held.clone() });
         // Imported keys still need protection from a late claim by their source.
         self.slots.importing.retain(|slot, _| held.contains(*slot));
         self.slots.taken.retain(|slot, _| held.contains(*slot));

@@ -6,6 +6,7 @@ mod life;
 mod migration;
 mod named;
 mod net;
+mod ownership;
 mod placement;
 mod resign;
 mod restart;

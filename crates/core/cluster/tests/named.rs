@@ -8,13 +8,13 @@ use roster::weaken::{self, Rule};
 use crate::net::{Data, Net, TIMEOUT};
 
 /// A slot of the first shard.
-const SLOT: u16 = 7;
+pub const SLOT: u16 = 7;
 
 fn named(shards: usize, seed: u64) -> Net {
     durable(shards, seed, true)
 }
 
-fn durable(shards: usize, seed: u64, is_named: bool) -> Net {
+pub fn durable(shards: usize, seed: u64, is_named: bool) -> Net {
     let config = Config {
         node_timeout_ms: TIMEOUT as u64,
         is_named,
@@ -48,7 +48,7 @@ fn link_only(net: &mut Net, at: usize, peers: &[usize]) {
     }
 }
 
-fn successor(net: &mut Net, primary: usize) -> usize {
+pub fn successor(net: &mut Net, primary: usize) -> usize {
     let shards = net.nodes.len() / 3;
     let find = |net: &Net| [primary + shards, primary + 2 * shards].into_iter().find(|at| net.is_primary(*at));
     net.until(10 * TIMEOUT, "a failover", |net| find(net).is_some());
@@ -56,7 +56,7 @@ fn successor(net: &mut Net, primary: usize) -> usize {
     find(net).unwrap()
 }
 
-fn migrate(net: &mut Net, from: usize, to: usize, until: JobState) {
+pub fn migrate(net: &mut Net, from: usize, to: usize, until: JobState) {
     let line = format!("SLOTSRANGE {SLOT} {SLOT} NODE {}", net.id(to));
     let words = Vec::from_iter(line.split(' ').map(str::as_bytes));
     net.ask(from, |cluster, now, out| cluster.migrate_slots(now, &words, out)).unwrap();
@@ -66,12 +66,12 @@ fn migrate(net: &mut Net, from: usize, to: usize, until: JobState) {
     });
 }
 
-fn bump(net: &mut Net, at: usize) {
+pub fn bump(net: &mut Net, at: usize) {
     net.ask(at, |cluster, now, out| cluster.bump_epoch(now, out));
 }
 
 /// Heals the network. Returns whether all nodes agree on the slot's owner, and that has this write, or a later one.
-fn keeps(net: &mut Net, written: u64) -> bool {
+pub fn keeps(net: &mut Net, written: u64) -> bool {
     net.heal();
     net.run(10 * TIMEOUT);
     let owner = net.owner(net.nodes.len() - 1, SLOT).unwrap();
@@ -219,7 +219,11 @@ fn a_leader_does_not_inherit_a_slot_that_has_left() {
         let mut net = durable(3, 1, is_named);
         net.kill(0);
         let leader = successor(&mut net, 0);
-        migrate(&mut net, leader, 1, JobState::Success);
+        // Key by key, so that the leader remembers no export.
+        let (slot, from, to) = (Slot::new(SLOT).unwrap(), SetSlot::Importing(net.id(leader)), SetSlot::Node(net.id(1)));
+        for (at, what) in [(1, from), (1, to), (leader, to)] {
+            net.ask(at, |cluster, now, out| cluster.set_slot(now, slot, what, &Data::default(), false, out)).unwrap();
+        }
         net.run(5 * TIMEOUT);
         // The leader hears that node 1 has released the slot, but not that node 2 has it.
         net.cut.insert((2, leader));
@@ -230,9 +234,10 @@ fn a_leader_does_not_inherit_a_slot_that_has_left() {
         link_only(&mut net, 0, &[leader]);
         net.restart(0, None);
         net.run(TIMEOUT);
+        let stays_away = net.owner(leader, SLOT) == Some(1);
         link_only(&mut net, 0, &[leader, 2]);
         net.run(3 * TIMEOUT);
-        keeps(&mut net, written)
+        stays_away && keeps(&mut net, written)
     });
 }
 

@@ -217,7 +217,7 @@ pub(crate) fn leave_shard(executor: &mut Executor<'_>) {
     }
 }
 
-fn set_aside_and_warn(executor: &mut Executor<'_>, slot: Slot, owner: Option<NodeId>) {
+pub(crate) fn set_aside_and_warn(executor: &mut Executor<'_>, slot: Slot, owner: Option<NodeId>) {
     let server = executor.server;
     let (host, keys) = (&server.host, set_aside(executor, slot, owner, true));
     if keys > 0 {

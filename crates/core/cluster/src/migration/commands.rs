@@ -130,7 +130,14 @@ impl Cluster {
                 cluster.close_reopened_imports(grant.ranges.slots());
                 cluster.remember_grant(grant);
             }
-            Record::Revoked(name) => cluster.forget_grants(|grant| grant.name == name),
+            Record::Revoked(name) => {
+                // The target's claim may have turned the grant into an export, which does not have its name.
+                if cluster.has_roster() {
+                    let grant = cluster.migrations.handovers.grant(name);
+                    cluster.forget_exports(&grant.map_or_else(SlotSet::full, |grant| grant.ranges.slots().clone()));
+                }
+                cluster.forget_grants(|grant| grant.name == name);
+            }
         });
     }
 

@@ -4,7 +4,8 @@
 //! *receipt* until the source has stopped claiming the slots and its older packets can no longer arrive.
 //!
 //! A durable source's shard then remembers that the slots were *exported*, until they return. If its primary fails before it has
-//! deleted their keys, that is the next leader's proof that the target has them. A claim alone is none.
+//! deleted their keys, that is the next leader's proof that the target has them. A claim alone is none. Nor does a claim by the
+//! shard's own primary show that the slots have returned: it may be older than the target's, and still have the greater epoch.
 
 use std::fmt;
 
@@ -150,6 +151,17 @@ impl Cluster {
         self.migrations.handovers.exported.as_ref().is_some_and(|ranges| ranges.slots().contains(slot))
     }
 
+    /// Whether a node of this shard claims a slot that the shard has exported, and whose keys it may have deleted. A primary believes
+    /// its successor.
+    pub(crate) fn claims_exported(&self, slot: Slot, claimant: Key, epoch: Epoch) -> bool {
+        let me = self.nodes.me;
+        self.has_roster()
+            && self.has_exported(slot)
+            && self.nodes.same_shard(claimant, me)
+            && self.slots.owner(slot).is_some_and(|owner| !self.nodes.same_shard(owner, me))
+            && (self.nodes[me].is_replica() || epoch <= self.nodes[me].config_epoch)
+    }
+
     /// This shard may have newer keys in these slots.
     pub(crate) fn forget_exports(&mut self, slots: &SlotSet) {
         let exported = &mut self.migrations.handovers.exported;
@@ -201,13 +213,34 @@ impl Cluster {
         self.forget_receipts(slots);
     }
 
-    /// This replica's primary had no migration, grant or receipt when it answered a ping sent at `asked_at`. So older ones are
-    /// over, even if this node has missed what ended them.
-    pub(crate) fn forget_handovers_before(&mut self, asked_at: i64) {
-        let handovers = &mut self.migrations.handovers;
-        if !handovers.is_empty() && handovers.added_at < asked_at {
-            (handovers.grants, handovers.receipts) = Default::default();
-            self.todo.save();
+    /// This replica's primary has answered a ping with these slots. Unlike its other packets, the answer is known to be newer than
+    /// the grants and receipts from before that ping.
+    pub(crate) fn compare_handovers(&mut self, t: &Turn<'_>, primary: Key, claimed: &SlotSet) {
+        if self.migrations.handovers.added_at >= self.nodes[primary].reached {
+            return;
+        }
+        for grant in self.migrations.handovers.grants.clone() {
+            // Without the target's claim, this node would be elected with slots whose keys are deleted.
+            let mut released = common(grant.ranges.slots(), &self.nodes[primary].slots);
+            released.subtract(claimed);
+            let target = self.current_primary(grant.peer).filter(|target| !self.nodes.same_shard(*target, primary));
+            if let Some(target) = target.filter(|_| !released.is_empty()) {
+                for slot in released.iter() {
+                    self.note_owner(t, slot, target);
+                    self.slots.give(&mut self.nodes, slot, target);
+                }
+                self.remember_export(grant.name);
+                self.todo.save_and_judge();
+            }
+        }
+        // The primary has no migration, grant or receipt. So older ones are over, even if this node has missed what ended them.
+        if self.has_settled_primary(primary) {
+            self.forget_exports(claimed);
+            let handovers = &mut self.migrations.handovers;
+            if !handovers.is_empty() {
+                (handovers.grants, handovers.receipts) = Default::default();
+                self.todo.save();
+            }
         }
     }
 

@@ -171,7 +171,12 @@ impl Cluster {
             }
             let mut slots = job.ranges.slots().clone();
             slots.subtract(&self.nodes.myself().slots);
-            t.out.push(Action::DropSlotKeys { slots });
+            // An earlier primary, or this one before a restart, may have claimed the slots.
+            let is_inherited = [import.interrupted_by, NOT_SOURCES].contains(&job.message.as_str());
+            t.out.push(match self.has_roster() && import.is_complete && is_inherited {
+                true => Action::SetImportAside { slots, source: import.source },
+                false => Action::DropSlotKeys { slots },
+            });
             self.forget_receipts(job.ranges.slots());
             let message = std::mem::take(&mut job.message);
             job.finish(t, JobState::Failed, &message);

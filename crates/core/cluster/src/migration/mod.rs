@@ -19,7 +19,7 @@
 //! 2. The source deletes its keys only after the target's shard has claimed the slots, and the target asks for the grant only
 //!    after its replicas and its AOF have every key.
 //! 3. A primary that inherits a complete import, by a failover or a restart, deletes it only after the source's current primary
-//!    has said that it keeps the slots.
+//!    has said that it keeps the slots. A durable shard sets it aside instead.
 //! 4. The target's shard ignores the source's claims to the slots until the source has stopped making them.
 //!
 //! Valkey has only the first half of 2: its source resumes writes on a timer, and its promoted replica deletes the import.

@@ -113,6 +113,8 @@ pub struct Net {
     pub cut: BTreeSet<(usize, usize)>,
     /// Pairs whose bus packets are lost, while replication goes on.
     pub cut_bus: BTreeSet<(usize, usize)>,
+    /// Bus packets from the first node of each pair to the second wait here for [`Net::deliver_delayed`].
+    delayed: BTreeMap<(usize, usize), Vec<Mail>>,
     /// The first node of each pair does not see what the second one offers.
     pub blind: Vec<(usize, usize)>,
     pub config: Config,
@@ -144,6 +146,7 @@ impl Net {
             nodes: Vec::new(),
             cut: BTreeSet::new(),
             cut_bus: BTreeSet::new(),
+            delayed: BTreeMap::new(),
             blind: Vec::new(),
             is_durable: config.is_named,
             config,
@@ -263,6 +266,15 @@ impl Net {
         self.cut.clear();
     }
 
+    /// Holds back the bus packets that `from` sends to `to`.
+    pub fn delay(&mut self, from: usize, to: usize) {
+        self.delayed.entry((from, to)).or_default();
+    }
+
+    pub fn deliver_delayed(&mut self, from: usize, to: usize) {
+        self.delayed.remove(&(from, to)).unwrap().into_iter().for_each(|mail| self.deliver(to, mail));
+    }
+
     fn at_ip(&self, ip: IpAddr) -> Option<usize> {
         self.nodes.iter().position(|node| node.ip == ip)
     }
@@ -305,7 +317,11 @@ impl Net {
                         *placement &= if self.nodes[at].is_foreign { 0 } else { !0 };
                         *placement &= if self.blind.contains(&(to, at)) { !MAY_TAKE_OVER } else { !0 };
                     }
-                    self.mail.insert((self.now + delay, self.sent), (to, Mail::Bytes(other, bytes)));
+                    let mail = Mail::Bytes(other, bytes);
+                    match self.delayed.get_mut(&(at, to)) {
+                        Some(delayed) => delayed.push(mail),
+                        None => _ = self.mail.insert((self.now + delay, self.sent), (to, mail)),
+                    }
                 }
                 self.nodes[at].cluster.handle(now, Event::Sent { link, bytes: count }, out);
             }
@@ -336,7 +352,7 @@ impl Net {
                 node.follows = None;
                 node.cluster.adopt(now, &node.server.keys.keys().copied().filter_map(Slot::new).collect(), out);
             }
-            Action::SetAside { slots, .. } => {
+            Action::SetAside { slots, .. } | Action::SetImportAside { slots, .. } => {
                 self.nodes[at].set_aside.unite(&slots);
                 self.drop_slots(at, &slots);
             }

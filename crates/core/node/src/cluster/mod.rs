@@ -356,6 +356,7 @@ fn needs(action: &Action) -> Needs {
         | Action::Unpause
         | Action::DropSlotKeys { .. }
         | Action::SetAside { .. }
+        | Action::SetImportAside { .. }
         | Action::FlushAll
         | Action::DropShardChannels { .. } => Needs::GlobalLock,
     }

@@ -89,6 +89,9 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {
             slot_keys::propagate_note(executor, &Note::Migration(Box::new(record)))
         }
         Action::SetAside { slots, owner } => slot_keys::lose_slots(executor, &slots, owner),
+        Action::SetImportAside { slots, source } => {
+            slots.iter().for_each(|slot| slot_keys::set_aside_and_warn(executor, slot, source));
+        }
         Action::FlushAll => flush_all(executor),
         Action::DropShardChannels { slots } => {
             let lost = server.pubsub.take_shard_channels(|name| slots.contains(::cluster::Slot::of(name)));
@@ -103,8 +106,11 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {
 
 /// Whether the AOF and replicas must not see the action's effects before `nodes.conf` has its cause.
 fn changes_data(action: &Action) -> bool {
-    use Action::{DropSlotKeys, FlushAll, Follow, Lead, Migration, SetAside};
-    matches!(action, Follow { .. } | Lead | DropSlotKeys { .. } | SetAside { .. } | FlushAll | Migration(_))
+    use Action::{DropSlotKeys, FlushAll, Follow, Lead, Migration, SetAside, SetImportAside};
+    matches!(
+        action,
+        Follow { .. } | Lead | DropSlotKeys { .. } | SetAside { .. } | SetImportAside { .. } | FlushAll | Migration(_)
+    )
 }
 
 /// The slots of `view` that `nodes.conf` may not show as this node's yet.

@@ -1,0 +1,106 @@
+//! A slot that has moved between durable shards stays with its keys, whatever gossip says. The nodes are numbered as in `named.rs`.
+
+use cluster::{JobState, SetSlot, Slot};
+
+use crate::named::{SLOT, bump, durable, keeps, migrate, successor};
+use crate::net::{Data, Net, TIMEOUT};
+
+fn slot() -> Slot {
+    Slot::new(SLOT).unwrap()
+}
+
+/// `CLUSTER SETSLOT`, which a replica gets from its primary.
+fn set(net: &mut Net, at: usize, what: SetSlot) {
+    let from_primary = !net.is_primary(at);
+    net.ask(at, |cluster, now, out| cluster.set_slot(now, slot(), what, &Data::default(), from_primary, out)).unwrap();
+}
+
+#[test]
+fn an_older_packet_of_the_source_does_not_return_an_exported_slot_to_its_replicas() {
+    for is_named in [true, false] {
+        let mut net = durable(5, 1, is_named);
+        let heirs = [5, 10];
+        // The target claims the slot under an epoch that the source has passed. Only the source's replicas receive that claim.
+        net.cut_bus.extend((0..15).filter(|at| !heirs.contains(at)).map(|at| (at.min(1), at.max(1))));
+        for at in heirs {
+            [(0, at), (1, at), (at, 1)].into_iter().for_each(|(from, to)| net.delay(from, to));
+        }
+        for at in [2, 0, 2, 0] {
+            bump(&mut net, at);
+            net.run(20);
+        }
+        migrate(&mut net, 0, 1, JobState::FailoverGranted);
+        net.cut_bus.extend(heirs.map(|at| (0, at)));
+        net.until(TIMEOUT, "the deletion", |net| heirs.iter().all(|at| net.nodes[*at].server.keys.is_empty()));
+        for at in heirs {
+            net.deliver_delayed(1, at);
+            assert_eq!(net.owner(at, SLOT), Some(1));
+            net.deliver_delayed(0, at);
+        }
+        [0, 1].into_iter().for_each(|at| net.kill(at));
+        let [_, target] = [0, 1].map(|at| successor(&mut net, at));
+        assert!(keeps(&mut net, 1), "named: {is_named}");
+        assert_eq!(net.write(target, SLOT), Some(2));
+    }
+}
+
+#[test]
+fn a_replica_that_never_hears_the_target_is_not_elected_with_an_exported_slot() {
+    for is_named in [true, false] {
+        let mut net = durable(5, 1, is_named);
+        net.cut_bus.extend([(1, 5), (1, 10)]);
+        migrate(&mut net, 0, 1, JobState::Success);
+        net.run(100);
+        bump(&mut net, 0);
+        net.run(3 * TIMEOUT);
+        net.kill(0);
+        successor(&mut net, 0);
+        net.cut_bus.clear();
+        assert!(keeps(&mut net, 1), "named: {is_named}");
+    }
+}
+
+#[test]
+fn replicas_accept_an_exported_slot_that_their_primary_has_added_again() {
+    let mut net = durable(3, 1, true);
+    migrate(&mut net, 0, 1, JobState::Success);
+    net.run(5 * TIMEOUT);
+    for at in [0, 1] {
+        net.ask(at, |cluster, now, out| cluster.del_slots(now, &[slot()], out)).unwrap();
+    }
+    net.give(0, SLOT..SLOT + 1);
+    bump(&mut net, 0);
+    net.until(20 * TIMEOUT, "the slot's return", |net| (0..9).all(|at| net.owner(at, SLOT) == Some(0)));
+}
+
+#[test]
+fn replicas_accept_a_slot_whose_grant_is_revoked_after_the_targets_claim() {
+    let mut net = durable(3, 1, true);
+    migrate(&mut net, 0, 1, JobState::FailoverGranted);
+    net.cut_bus.extend([0, 2, 4, 5, 7, 8].map(|at| (at.min(1), at.max(1))));
+    [3, 6].into_iter().for_each(|at| net.delay(at, 0));
+    net.until(TIMEOUT, "the claim", |net| net.owner(3, SLOT) == Some(1));
+    net.kill(1);
+    net.run(100);
+    let source = net.id(0);
+    set(&mut net, 0, SetSlot::Node(source));
+    for at in [2, 0] {
+        net.run(50);
+        bump(&mut net, at);
+    }
+    net.until(TIMEOUT, "the slot's return", |net| net.owner(3, SLOT) == Some(0));
+}
+
+#[test]
+fn an_inherited_complete_import_is_set_aside_if_the_source_keeps_the_slot() {
+    let mut net = durable(3, 1, true);
+    net.nodes[1].cluster.debug_mut().prevent_slot_failover = true;
+    migrate(&mut net, 0, 1, JobState::FailoverGranted);
+    net.kill(1);
+    net.run(100);
+    let source = net.id(0);
+    set(&mut net, 0, SetSlot::Node(source));
+    let target = successor(&mut net, 1);
+    assert!(keeps(&mut net, 1));
+    assert!(net.nodes[target].set_aside.contains(slot()));
+}
