@@ -18,6 +18,7 @@ use crate::node::Key;
 use crate::slots::Inherited;
 use crate::turn::Turn;
 use log_text::cluster as text;
+use newtypes::SlotSet;
 use roster::weaken::{Rule, is_weak};
 
 impl Cluster {
@@ -224,7 +225,7 @@ impl Cluster {
         if claims {
             self.outbid_giver(t, sender, header.config_epoch, &header.slots, true);
             if self.nodes.myself().replica_of == Some(sender) {
-                self.slots.reopened = newtypes::SlotSet::new();
+                self.slots.reopened = SlotSet::new();
             }
         }
         // A replica gets `SETSLOT NODE` before its primary, whose next packet then lacks the slot. While it counts as released,
@@ -381,7 +382,9 @@ impl Cluster {
             return true;
         };
         let primary = self.nodes.find(&name).filter(|primary| *primary != sender);
-        if !self.nodes[sender].is_replica() && !self.hear_demotion(t, sender, primary, header.config_epoch) {
+        if !self.nodes[sender].is_replica()
+            && !self.hear_demotion(t, sender, primary, header.config_epoch, &header.slots)
+        {
             return false;
         }
         if let Some(primary) = primary
@@ -397,8 +400,15 @@ impl Cluster {
         true
     }
 
-    /// A primary says that it is a replica now.
-    fn hear_demotion(&mut self, t: &mut Turn<'_>, sender: Key, primary: Option<Key>, epoch: Epoch) -> bool {
+    /// A primary says that it is a replica now, of a primary with this epoch and these slots.
+    fn hear_demotion(
+        &mut self,
+        t: &mut Turn<'_>,
+        sender: Key,
+        primary: Option<Key>,
+        epoch: Epoch,
+        listed: &SlotSet,
+    ) -> bool {
         match primary.filter(|primary| self.nodes.same_shard(*primary, sender)) {
             Some(primary) => {
                 // A node that has come back empty from a reset keeps its epoch, and follows a primary with a smaller one.
@@ -412,9 +422,20 @@ impl Cluster {
                     });
                     return false;
                 }
+                let mut unlisted = if self.has_roster() { self.nodes[sender].slots.clone() } else { SlotSet::new() };
+                unlisted.subtract(listed);
                 // Also what it had been given after the failover was known, by an order that is older: a replica owns nothing,
                 // and nobody's claim would win over its epoch.
                 let inherited = self.slots.inherit(&mut self.nodes, sender, primary);
+                // These have left the shard. Under the successor's epoch they would make their real owner look outdated. A node of
+                // the shard itself would claim them, at the latest when it is elected.
+                for slot in unlisted.iter() {
+                    if self.nodes.same_shard(primary, self.nodes.me) {
+                        self.slots.release(&mut self.nodes, slot);
+                    } else {
+                        self.slots.unclaimed.insert(slot);
+                    }
+                }
                 if self.nodes[primary].is_replica() {
                     // A failover of which the new primary has not told us yet.
                     self.become_primary(t, primary);
@@ -574,7 +595,7 @@ mod tests {
                 key
             });
             let mut turn = Turn { now: crate::Now::at(2).timer(), out: &mut out, verbosity: LogLevel::Notice };
-            assert_eq!(cluster.hear_demotion(&mut turn, sender, Some(primary), Epoch(1)), believed);
+            assert_eq!(cluster.hear_demotion(&mut turn, sender, Some(primary), Epoch(1), &SlotSet::new()), believed);
             assert_eq!(cluster.nodes[sender].is_replica(), believed);
         }
     }

@@ -1,6 +1,6 @@
 //! A slot that has moved between durable shards stays with its keys, whatever gossip says. The nodes are numbered as in `named.rs`.
 
-use cluster::{JobState, SetSlot, Slot};
+use cluster::{Config, JobState, SetSlot, Slot};
 
 use crate::named::{SLOT, bump, durable, keeps, migrate, successor};
 use crate::net::{Data, Net, TIMEOUT};
@@ -103,4 +103,35 @@ fn an_inherited_complete_import_is_set_aside_if_the_source_keeps_the_slot() {
     let target = successor(&mut net, 1);
     assert!(keeps(&mut net, 1));
     assert!(net.nodes[target].set_aside.contains(slot()));
+}
+
+#[test]
+fn a_returning_zone_votes_for_the_shard_that_has_received_a_slot_meanwhile() {
+    let let_second_zone_stand = |net: &mut Net, stands: bool| {
+        for at in 4..8 {
+            let config = Config { replica_no_failover: !stands, ..net.nodes[at].cluster.config().clone() };
+            net.ask(at, |cluster, now, out| cluster.configure(now, config, out));
+        }
+    };
+    let mut net = durable(4, 1, true);
+    // The first zone fails, and the third takes over.
+    (0..4).for_each(|at| net.kill(at));
+    let_second_zone_stand(&mut net, false);
+    assert_eq!([0, 1, 2, 3].map(|at| successor(&mut net, at)), [8, 9, 10, 11]);
+    let_second_zone_stand(&mut net, true);
+    migrate(&mut net, 8, 9, JobState::Success);
+    net.run(100);
+    bump(&mut net, 8);
+    net.run(5 * TIMEOUT);
+    (8..12).for_each(|at| net.kill(at));
+    net.run(3 * TIMEOUT);
+    // The source's former primary learns of both successors, and steps down.
+    [0, 2, 3].into_iter().for_each(|at| net.restart(at, None));
+    net.until(3 * TIMEOUT, "the demotion", |net| !net.is_primary(0));
+    net.restart(1, None);
+    net.until(30 * TIMEOUT, "a primary for the slot", |net| {
+        [1, 5].into_iter().any(|at| net.owner(at, SLOT) == Some(at))
+    });
+    net.run(10 * TIMEOUT);
+    assert!([1, 5].into_iter().any(|at| net.write(at, SLOT) == Some(2)));
 }
