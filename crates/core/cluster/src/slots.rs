@@ -381,19 +381,27 @@ impl Cluster {
             self.todo.save_and_judge();
         }
         // Until then the slot stays the claimant's, so this comes again with its next packet.
-        let is_current = self.is_current_primary(t);
-        // A packet from before the claimant had the slot does not mean that it has released it.
-        let may_be_older = self.slots.moved_until.get(&slot).is_some_and(|until| t.now <= *until);
-        if self.slots.importing.get(&slot) == Some(&claimant) && is_current && !may_be_older {
-            // The giver has let go and this node missed the last step, or took over from a primary that did.
-            t.notice(|| format!("Slot {slot} was released by node {}: its import is complete.", self.called(claimant)));
-            self.take_imported_slot(t, slot);
+        let is_released = self.is_current_primary(t) && !self.has_just_moved(t, slot);
+        // A durable shard asks the source instead.
+        if self.slots.importing.get(&slot) == Some(&claimant) && is_released && !self.has_roster() {
+            self.complete_released_import(t, slot, claimant);
         }
+    }
+
+    /// Whether packets from before the slot's last move may still arrive. One of its new owner without the slot is no release.
+    pub(crate) fn has_just_moved(&self, t: &Turn<'_>, slot: Slot) -> bool {
+        self.slots.moved_until.get(&slot).is_some_and(|until| t.now <= *until)
+    }
+
+    /// The source has released the slot, and this node missed the last step, or took over from a primary that did.
+    pub(crate) fn complete_released_import(&mut self, t: &mut Turn<'_>, slot: Slot, source: Key) {
+        t.notice(|| format!("Slot {slot} was released by node {}: its import is complete.", self.called(source)));
+        self.take_imported_slot(t, slot);
     }
 
     /// Not before a majority has been heard: a new epoch is for all slots of this node, and one that has just come back may have
     /// been replaced.
-    fn is_current_primary(&self, t: &Turn<'_>) -> bool {
+    pub(crate) fn is_current_primary(&self, t: &Turn<'_>) -> bool {
         self.nodes.myself().is_primary() && self.health.ok && !self.lacks_read_lease(t.now)
     }
 

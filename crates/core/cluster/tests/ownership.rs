@@ -135,3 +135,39 @@ fn a_returning_zone_votes_for_the_shard_that_has_received_a_slot_meanwhile() {
     net.run(10 * TIMEOUT);
     assert!([1, 5].into_iter().any(|at| net.write(at, SLOT) == Some(2)));
 }
+
+fn is_open(net: &Net, at: usize) -> bool {
+    net.nodes[at].cluster.view().has_open_slots()
+}
+
+#[test]
+fn a_leftover_import_does_not_take_a_slot_that_moves_to_a_third_shard() {
+    for is_named in [true, false] {
+        let mut net = durable(3, 1, is_named);
+        let source = net.id(0);
+        set(&mut net, 2, SetSlot::Importing(source));
+        net.run(3 * TIMEOUT);
+        net.cut.insert((1, 2));
+        migrate(&mut net, 0, 1, JobState::Success);
+        let written = net.write(1, SLOT).unwrap();
+        net.run(3 * TIMEOUT);
+        assert!(keeps(&mut net, written), "named: {is_named}");
+        assert!(!is_open(&net, 2));
+    }
+}
+
+#[test]
+fn an_import_ends_when_the_source_or_its_successor_confirms_the_release() {
+    for fails in [None, Some(0), Some(1)] {
+        let mut net = durable(3, 1, true);
+        let (from, to) = (SetSlot::Importing(net.id(0)), SetSlot::Node(net.id(1)));
+        [4, 7, 1].into_iter().for_each(|at| set(&mut net, at, from));
+        net.run(3 * TIMEOUT);
+        // Only the source gets the last step.
+        [3, 6, 0].into_iter().for_each(|at| set(&mut net, at, to));
+        fails.into_iter().for_each(|at| net.kill(at));
+        let target = if fails == Some(1) { successor(&mut net, 1) } else { 1 };
+        let has_ended = |net: &Net, at: usize| net.owner(at, SLOT) == Some(target) && !is_open(net, at);
+        net.until(10 * TIMEOUT, "the end", |net| (0..9).all(|at| fails == Some(at) || has_ended(net, at)));
+    }
+}

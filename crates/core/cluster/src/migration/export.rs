@@ -16,7 +16,7 @@ use super::job::{self, Common, FLUSHED, REPLICAS_LAG, TIMED_OUT, UNEXPECTED, UNK
 use super::link::Link;
 use super::ranges::{common, is_subset, overlap};
 use super::throttle::Throttle;
-use super::{Handover, Hold, JobState, OpenImport, Record, Report, Task};
+use super::{Handover, Hold, JobName, JobState, OpenImport, Record, Report, Task};
 use crate::cluster::Cluster;
 use crate::id::NodeId;
 use crate::node::Key;
@@ -81,8 +81,9 @@ impl Export {
     }
 
     /// An export that an earlier primary of this shard, or this node before a restart, has granted.
-    pub fn inherited(target: NodeId, now: i64, pause_ms: i64) -> Export {
-        let doubt = Doubt { inquiry: Inquiry::new(now), outcome: (JobState::Failed, NOT_CLAIMED.to_owned()) };
+    pub fn inherited(name: JobName, target: NodeId, now: i64, pause_ms: i64) -> Export {
+        let doubt =
+            Doubt { inquiry: Inquiry::new(now, Some(name)), outcome: (JobState::Failed, NOT_CLAIMED.to_owned()) };
         Export { deadline: now + pause_ms, doubt: Some(doubt), ..Export::new(target, None) }
     }
 
@@ -138,7 +139,7 @@ impl Cluster {
         report: Report<'_>,
     ) {
         if let Some(doubt) = &mut export.doubt {
-            if let Some(answer) = self.inquiry_report(t, job, &mut doubt.inquiry, report) {
+            if let Some(answer) = self.inquiry_report(t, &job.description, &mut doubt.inquiry, report) {
                 self.hear_target(t, job, export, &answer);
             }
             return;
@@ -403,7 +404,8 @@ impl Cluster {
     ) {
         export.close(t);
         if job.state == JobState::FailoverGranted {
-            export.doubt = Some(Doubt { inquiry: Inquiry::new(t.now), outcome: (state, reason.to_owned()) });
+            export.doubt =
+                Some(Doubt { inquiry: Inquiry::new(t.now, Some(job.name)), outcome: (state, reason.to_owned()) });
         } else {
             self.revoke(t, job);
             job.finish(t, state, reason);

@@ -315,7 +315,7 @@ impl Cluster {
         let is_mine = |grant: &&Handover| overlap(grant.ranges.slots(), &self.nodes.myself().slots);
         let grants = self.migrations.handovers.grants.iter().filter(is_mine);
         for grant in grants.filter(|grant| !has_job(self, grant)).cloned().collect::<Vec<_>>() {
-            let export = Export::inherited(grant.peer, t.now, self.pause_ms());
+            let export = Export::inherited(grant.name, grant.peer, t.now, self.pause_ms());
             self.add_job(t, grant.name, grant.ranges, JobState::FailoverGranted, Side::Export(export));
         }
         let mine = &self.nodes.myself().slots;

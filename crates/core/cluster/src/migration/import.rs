@@ -90,7 +90,7 @@ impl Cluster {
         report: Report<'_>,
     ) {
         if let Some(inquiry) = &mut import.inquiry
-            && let Some(answer) = self.inquiry_report(t, job, inquiry, report)
+            && let Some(answer) = self.inquiry_report(t, &job.description, inquiry, report)
         {
             return self.hear_source(t, job, import, &answer);
         }
@@ -240,7 +240,9 @@ impl Cluster {
             job.enter(t, JobState::FailoverRequested);
         }
         match source {
-            Some(source) => self.inquire(t, import.inquiry.get_or_insert_with(|| Inquiry::new(t.now)), source),
+            Some(source) => {
+                self.inquire(t, import.inquiry.get_or_insert_with(|| Inquiry::new(t.now, Some(job.name))), source)
+            }
             None if is_released && self.may_claim(t.now) => self.claim_import(t, job, import),
             None => {}
         }

@@ -1,7 +1,8 @@
 //! Asks the other shard of a migration how a job ended, when its connection is gone and the bus has not said.
 //!
 //! The questions are `CLUSTER GETSLOTMIGRATIONS` and then `CLUSTER NODES`, so Valkey can answer too. In that order, a job that
-//! is listed as finished or not at all cannot change the slot table that follows.
+//! is listed as finished or not at all cannot change the slot table that follows. A [key-by-key move](super::release)
+//! has no job, so the first question, which Redis lacks, is left out.
 //!
 //! A primary that has been replaced answers those too, and its successor may decide otherwise. So a durable shard goes on with
 //! `CLUSTER SYNCSLOTS LEADER`, which returns 1 only from a primary with its roster's read lease. It is a form of `SYNCSLOTS` because
@@ -11,7 +12,7 @@ use newtypes::{Slot, SlotSet};
 use resp::value::Value;
 use roster::weaken::{Rule, is_weak};
 
-use super::job::{Common, encode};
+use super::job::encode;
 use super::link::Link;
 use super::{JobName, JobState, Report};
 use crate::Now;
@@ -26,6 +27,7 @@ const FIRST_DELAY_MS: i64 = 50;
 const MAX_DELAY_MS: i64 = 1000;
 
 pub(super) struct Inquiry {
+    job: Option<JobName>,
     attempt: Option<Attempt>,
     next_attempt: i64,
     delay_ms: i64,
@@ -70,8 +72,8 @@ impl Answer {
 }
 
 impl Inquiry {
-    pub fn new(now: i64) -> Inquiry {
-        Inquiry { attempt: None, next_attempt: now + FIRST_DELAY_MS, delay_ms: FIRST_DELAY_MS, has_warned: false }
+    pub fn new(now: i64, job: Option<JobName>) -> Inquiry {
+        Inquiry { job, attempt: None, next_attempt: now + FIRST_DELAY_MS, delay_ms: FIRST_DELAY_MS, has_warned: false }
     }
 
     /// Ends the attempt in progress, if there is one.
@@ -130,6 +132,7 @@ impl Cluster {
             None if t.now >= inquiry.next_attempt => {
                 let deadline = t.now + self.config.handshake_timeout_ms();
                 let (link, questions) = (self.open_link(t, primary), self.questions_for(primary));
+                let questions = &questions[usize::from(inquiry.job.is_none())..];
                 inquiry.attempt = Some(Attempt { link, asked, deadline, questions, replies: Vec::new() });
             }
             _ => {}
@@ -140,7 +143,7 @@ impl Cluster {
     pub(super) fn inquiry_report(
         &mut self,
         t: &mut Turn<'_>,
-        job: &Common,
+        description: &str,
         inquiry: &mut Inquiry,
         report: Report<'_>,
     ) -> Option<Answer> {
@@ -179,23 +182,24 @@ impl Cluster {
             && !std::mem::replace(&mut inquiry.has_warned, true)
         {
             t.warning(|| {
-                format!(
-                    "Cannot ask node {asked} how slot migration {} ended: {}",
-                    job.description,
-                    error.escape_ascii()
-                )
+                format!("Cannot ask node {asked} how slot migration {description} ended: {}", error.escape_ascii())
             });
         }
-        let (jobs, nodes) = match &replies[..] {
-            [jobs, nodes] if count == 2 => (jobs, nodes),
-            [jobs, nodes, leads] if leads.as_int() == Some(1) || is_unknown_form(leads) => (jobs, nodes),
+        let (running, rest) = match (inquiry.job, &replies[..]) {
+            _ if replies.len() != count => return None,
+            (Some(name), [jobs, rest @ ..]) => (running_state(jobs.as_array()?, name), rest),
+            (_, rest) => (None, rest),
+        };
+        let nodes = match rest {
+            [nodes] => nodes,
+            [nodes, leads] if leads.as_int() == Some(1) || is_unknown_form(leads) => nodes,
             _ => return None,
         };
         let primaries: Vec<Primary> = nodes.as_str()?.lines().filter_map(parse_primary).collect();
         let from =
             self.nodes.find(&asked).filter(|_| !is_late && self.current_primary(asked) == self.nodes.find(&asked))?;
         let is_authentic = primaries.iter().any(|node| node.is_myself && node.id == asked);
-        is_authentic.then_some(Answer { from, running: running_state(jobs.as_array()?, job.name), primaries })
+        is_authentic.then_some(Answer { from, running, primaries })
     }
 }
 

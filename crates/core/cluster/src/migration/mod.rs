@@ -33,9 +33,10 @@ mod job;
 mod link;
 mod ranges;
 mod record;
+mod release;
 mod throttle;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use newtypes::{SlotSet, UnixMillis};
@@ -43,13 +44,14 @@ use newtypes::{SlotSet, UnixMillis};
 pub use self::export::{CAPABILITY, TYPES_CAPABILITY};
 pub use self::handover::Handover;
 pub(crate) use self::handover::Handovers;
+use self::inquiry::Inquiry;
 use self::job::{Job, Side};
 pub use self::job::{JobInfo, JobName, JobState};
 pub use self::ranges::SlotRanges;
 pub use self::record::{OpenImport, OpenImports, Record};
 use crate::action::{Action, Outbox};
 use crate::cluster::Cluster;
-use crate::id::LinkId;
+use crate::id::{LinkId, NodeId};
 use crate::turn::{Now, Turn};
 
 /// The directives that migrations read.
@@ -191,6 +193,8 @@ pub(crate) struct Migrations {
     /// Oldest first.
     finished: VecDeque<Job>,
     pub handovers: Handovers,
+    /// The sources that are being asked about key-by-key imports.
+    releases: BTreeMap<NodeId, Inquiry>,
     /// Numbers jobs, links and barriers.
     last_number: u64,
 }
@@ -227,6 +231,7 @@ impl Cluster {
     /// Takes in what the server reports.
     pub fn report_migration(&mut self, now: Now, report: Report<'_>, out: &mut Outbox) {
         self.turn(now, out, |cluster, t| {
+            cluster.release_report(t, report);
             cluster.for_each_job(t, |cluster, t, job, side| match side {
                 Side::Export(export) => cluster.export_report(t, job, export, report),
                 Side::Import(import) => cluster.import_report(t, job, import, report),
@@ -242,6 +247,7 @@ impl Cluster {
     /// Does whatever the time, the role and the slot table now allow. Runs at the end of every call.
     pub(crate) fn advance_migrations(&mut self, t: &mut Turn<'_>) {
         self.expire_exports();
+        self.ask_about_releases(t);
         if self.migrations.is_active() {
             self.resume_handovers(t);
             self.for_each_job(t, |cluster, t, job, side| match side {
