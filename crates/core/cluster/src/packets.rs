@@ -244,6 +244,7 @@ impl Cluster {
         }
         if is_answer && claims && self.has_roster() && self.nodes.myself().replica_of == Some(sender) {
             self.compare_handovers(t, sender, &header.slots);
+            self.close_ended_imports(t, sender, &header.slots);
         }
         if header.config_epoch == self.nodes.myself().config_epoch {
             self.resolve_collision(t, sender);

@@ -260,8 +260,8 @@ impl Cluster {
             return;
         }
         let me = self.nodes.me;
-        // A replaced primary of this shard may claim a slot that has left since, and that its present owner is passing on. Its
-        // demotion would give that slot to this shard's primary, which has none of its keys.
+        // A replaced primary of this shard may claim a slot that has left since, and that its present owner is passing on. This
+        // shard has none of its keys.
         let is_former = Some(claimant) != mine && self.nodes.same_shard(claimant, me);
         if self.has_roster() && is_former && is_outdated && !is_weak(Rule::StaleClaim) {
             return;
@@ -343,6 +343,18 @@ impl Cluster {
         self.slots.released.subtract(slots);
         if self.has_roster() && self.slots.migrating.extract_if(.., |slot, _| slots.contains(*slot)).count() > 0 {
             self.todo.save_and_judge();
+        }
+    }
+
+    /// Closes this replica's imports of slots that its primary has. One that catches up replays an import after the claim that would
+    /// close it, and its last step may name a former primary.
+    pub(crate) fn close_ended_imports(&mut self, t: &mut Turn<'_>, primary: Key, claimed: &SlotSet) {
+        for slot in Vec::from_iter(self.slots.importing.keys().copied()) {
+            if claimed.contains(slot) && self.slots.owner(slot) == Some(primary) && !self.has_just_moved(t, slot) {
+                t.notice(|| format!("Slot {slot} has reached node {}: its import is over.", self.called(primary)));
+                self.slots.importing.remove(&slot);
+                self.todo.save_and_judge();
+            }
         }
     }
 

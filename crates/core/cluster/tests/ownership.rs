@@ -171,3 +171,23 @@ fn an_import_ends_when_the_source_or_its_successor_confirms_the_release() {
         net.until(10 * TIMEOUT, "the end", |net| (0..9).all(|at| fails == Some(at) || has_ended(net, at)));
     }
 }
+
+#[test]
+fn a_replica_that_replays_an_import_after_a_failover_closes_it() {
+    let mut net = durable(3, 1, true);
+    let (from, to) = (SetSlot::Importing(net.id(0)), SetSlot::Node(net.id(1)));
+    for (at, what) in [(4, from), (1, from), (4, to), (1, to), (3, to), (6, to), (0, to)] {
+        set(&mut net, at, what);
+    }
+    net.run(TIMEOUT);
+    net.kill(1);
+    net.nodes[4].offset += 1;
+    assert_eq!(successor(&mut net, 1), 4);
+    net.restart(1, None);
+    net.run(5 * TIMEOUT);
+    // Node 7 catches up. The last step names a node that is a replica by now.
+    set(&mut net, 7, from);
+    net.ask(7, |cluster, now, out| cluster.set_slot(now, slot(), to, &Data::default(), true, out)).unwrap_err();
+    net.until(5 * TIMEOUT, "the end of the import", |net| !is_open(net, 7));
+    assert_eq!(net.owner(7, SLOT), Some(4));
+}
