@@ -517,6 +517,7 @@ impl Cluster {
             Body::AuthAck => self.hear_vote(sender, header),
             Body::MfStart => self.hear_mfstart(t, sender, link),
             Body::Update { epoch, node, slots } => {
+                self.yield_received_slots(node, epoch, &slots);
                 let Some(node) = self.nodes.find(&node).filter(|node| self.is_news(*node, epoch)) else {
                     return;
                 };

@@ -191,3 +191,28 @@ fn a_replica_that_replays_an_import_after_a_failover_closes_it() {
     net.until(5 * TIMEOUT, "the end of the import", |net| !is_open(net, 7));
     assert_eq!(net.owner(7, SLOT), Some(4));
 }
+
+#[test]
+fn the_targets_replica_is_elected_although_most_voters_assign_a_received_slot_to_the_source() {
+    for is_named in [true, false] {
+        let mut net = durable(5, 1, is_named);
+        // The target claims the slot under an epoch that the source has passed, and only the two shards' replicas believe it.
+        for at in (0..15).filter(|at| *at != 1) {
+            net.delay(at, 1);
+        }
+        [6, 11].into_iter().for_each(|at| net.delay(0, at));
+        for at in [2, 0, 2, 0] {
+            bump(&mut net, at);
+            net.run(20);
+        }
+        migrate(&mut net, 0, 1, JobState::FailoverGranted);
+        net.cut_bus.extend((1..15).map(|at| (0, at)));
+        net.until(TIMEOUT, "the receipts", |net| net.owner(6, SLOT) == Some(1) && net.owner(11, SLOT) == Some(1));
+        net.run(20);
+        [6, 11].into_iter().for_each(|at| net.deliver_delayed(0, at));
+        [0, 1].into_iter().for_each(|at| net.kill(at));
+        let target = successor(&mut net, 1);
+        assert!(keeps(&mut net, 1), "named: {is_named}");
+        assert_eq!(net.write(target, SLOT), Some(2));
+    }
+}

@@ -213,6 +213,22 @@ impl Cluster {
         self.forget_receipts(slots);
     }
 
+    /// A voter assigns received slots to their source, under an epoch that this replica's failed primary can no longer outbid. It
+    /// would never vote for a candidate that claims them. So the replica stands without them, and its receipt makes it ask the source.
+    pub(crate) fn yield_received_slots(&mut self, source: NodeId, epoch: Epoch, claimed: &SlotSet) {
+        let is_outbid = |primary: &Key| self.nodes[*primary].has_failed() && self.nodes[*primary].config_epoch < epoch;
+        let primary = self.my_primary().filter(|primary| self.has_roster() && is_outbid(primary));
+        let (Some(primary), Some(source)) = (primary, self.nodes.find(&source)) else { return };
+        let received = common(&self.migrations.handovers.received_slots(), &self.nodes[primary].slots);
+        for slot in common(&received, claimed).iter() {
+            // A primary without slots has no elections.
+            if self.was_received_from(slot, source) && self.nodes[primary].slot_count > 1 {
+                self.slots.give(&mut self.nodes, slot, source);
+                self.todo.save_and_judge();
+            }
+        }
+    }
+
     /// This replica's primary has answered a ping with these slots. Unlike its other packets, the answer is known to be newer than
     /// the grants and receipts from before that ping.
     pub(crate) fn compare_handovers(&mut self, t: &Turn<'_>, primary: Key, claimed: &SlotSet) {
