@@ -256,14 +256,14 @@ impl Cluster {
         let is_granted = is_ours && self.is_granted_to(slot, claimant, epoch);
         let is_outdated = owner.is_some_and(|owner| self.nodes[owner].config_epoch >= epoch);
         let is_void = || is_ours && (self.was_received_from(slot, claimant) || self.defers_bid(t.now, slot, claimant));
-        if !free && !is_granted && (is_outdated || is_void()) {
+        if !free && !is_granted && (is_outdated || is_void()) || self.claims_exported(slot, claimant, epoch) {
             return;
         }
         let me = self.nodes.me;
-        // A replaced primary of this shard may claim a slot that has left since, and that its present owner is passing on. Its
-        // demotion would give that slot to this shard's primary, which has none of its keys.
+        // A replaced primary of this shard may claim a slot that has left since, and that its present owner is passing on. This
+        // shard has none of its keys.
         let is_former = Some(claimant) != mine && self.nodes.same_shard(claimant, me);
-        if self.config.is_named && is_former && is_outdated && !is_weak(Rule::StaleClaim) {
+        if self.has_roster() && is_former && is_outdated && !is_weak(Rule::StaleClaim) {
             return;
         }
         if is_former && epoch <= self.nodes[me].config_epoch && self.was_elected_importing(slot) {
@@ -333,7 +333,7 @@ impl Cluster {
     /// Ends a key-by-key migration. A replica does so before its primary, which may crash and then claim the slot again. Without
     /// the migration, that replica would serve the slot as empty if it were elected.
     pub(crate) fn end_migration(&mut self, slot: Slot) {
-        if self.slots.migrating.remove(&slot).is_some() && self.config.is_named && self.nodes.myself().is_replica() {
+        if self.slots.migrating.remove(&slot).is_some() && self.has_roster() && self.nodes.myself().is_replica() {
             self.slots.released.insert(slot);
         }
     }
@@ -341,8 +341,20 @@ impl Cluster {
     /// The primary has begun to import these slots, so it no longer migrates them.
     pub(crate) fn confirm_release(&mut self, slots: &SlotSet) {
         self.slots.released.subtract(slots);
-        if self.config.is_named && self.slots.migrating.extract_if(.., |slot, _| slots.contains(*slot)).count() > 0 {
+        if self.has_roster() && self.slots.migrating.extract_if(.., |slot, _| slots.contains(*slot)).count() > 0 {
             self.todo.save_and_judge();
+        }
+    }
+
+    /// Closes this replica's imports of slots that its primary has. One that catches up replays an import after the claim that would
+    /// close it, and its last step may name a former primary.
+    pub(crate) fn close_ended_imports(&mut self, t: &mut Turn<'_>, primary: Key, claimed: &SlotSet) {
+        for slot in Vec::from_iter(self.slots.importing.keys().copied()) {
+            if claimed.contains(slot) && self.slots.owner(slot) == Some(primary) && !self.has_just_moved(t, slot) {
+                t.notice(|| format!("Slot {slot} has reached node {}: its import is over.", self.called(primary)));
+                self.slots.importing.remove(&slot);
+                self.todo.save_and_judge();
+            }
         }
     }
 
@@ -355,7 +367,7 @@ impl Cluster {
                 || node.config_epoch == former.config_epoch && former.slot_count == 0;
             is_later && node.owns_slots() && self.nodes.same_shard(key, claimant)
         };
-        self.config.is_named
+        self.has_roster()
             && !self.slots.is_free(slot)
             && self.slots.owner(slot).is_some_and(|owner| !self.nodes.same_shard(owner, claimant))
             && !self.slots.migrating.get(&slot).is_some_and(|to| self.nodes.same_shard(*to, claimant))
@@ -381,19 +393,27 @@ impl Cluster {
             self.todo.save_and_judge();
         }
         // Until then the slot stays the claimant's, so this comes again with its next packet.
-        let is_current = self.is_current_primary(t);
-        // A packet from before the claimant had the slot does not mean that it has released it.
-        let may_be_older = self.slots.moved_until.get(&slot).is_some_and(|until| t.now <= *until);
-        if self.slots.importing.get(&slot) == Some(&claimant) && is_current && !may_be_older {
-            // The giver has let go and this node missed the last step, or took over from a primary that did.
-            t.notice(|| format!("Slot {slot} was released by node {}: its import is complete.", self.called(claimant)));
-            self.take_imported_slot(t, slot);
+        let is_released = self.is_current_primary(t) && !self.has_just_moved(t, slot);
+        // A durable shard asks the source instead.
+        if self.slots.importing.get(&slot) == Some(&claimant) && is_released && !self.has_roster() {
+            self.complete_released_import(t, slot, claimant);
         }
+    }
+
+    /// Whether packets from before the slot's last move may still arrive. One of its new owner without the slot is no release.
+    pub(crate) fn has_just_moved(&self, t: &Turn<'_>, slot: Slot) -> bool {
+        self.slots.moved_until.get(&slot).is_some_and(|until| t.now <= *until)
+    }
+
+    /// The source has released the slot, and this node missed the last step, or took over from a primary that did.
+    pub(crate) fn complete_released_import(&mut self, t: &mut Turn<'_>, slot: Slot, source: Key) {
+        t.notice(|| format!("Slot {slot} was released by node {}: its import is complete.", self.called(source)));
+        self.take_imported_slot(t, slot);
     }
 
     /// Not before a majority has been heard: a new epoch is for all slots of this node, and one that has just come back may have
     /// been replaced.
-    fn is_current_primary(&self, t: &Turn<'_>) -> bool {
+    pub(crate) fn is_current_primary(&self, t: &Turn<'_>) -> bool {
         self.nodes.myself().is_primary() && self.health.ok && !self.lacks_read_lease(t.now)
     }
 
@@ -441,7 +461,7 @@ impl Cluster {
         let none_left = mine.is_none_or(|mine| self.nodes[mine].slot_count == 0);
         // A roster has one leader. A replica that stayed with the former primary, for a slot that the successor does not claim,
         // would take over with that slot alone, and leave the others to a primary that cannot lead.
-        let is_successor = self.config.is_named
+        let is_successor = self.has_roster()
             && self.nodes.myself().is_replica()
             && same_shard
             && mine != Some(claimant)
@@ -570,7 +590,7 @@ impl Cluster {
         self.slots.migrating.clear();
         self.slots.released = SlotSet::new();
         // The full sync hides whether a slot has returned in between.
-        self.forget_exports(held);
+        self.forget_exports(&if self.has_roster() { SlotSet::full() } else { held.clone() });
         // Imported keys still need protection from a late claim by their source.
         self.slots.importing.retain(|slot, _| held.contains(*slot));
         self.slots.taken.retain(|slot, _| held.contains(*slot));

@@ -90,7 +90,7 @@ impl Cluster {
         report: Report<'_>,
     ) {
         if let Some(inquiry) = &mut import.inquiry
-            && let Some(answer) = self.inquiry_report(t, job, inquiry, report)
+            && let Some(answer) = self.inquiry_report(t, &job.description, inquiry, report)
         {
             return self.hear_source(t, job, import, &answer);
         }
@@ -171,7 +171,12 @@ impl Cluster {
             }
             let mut slots = job.ranges.slots().clone();
             slots.subtract(&self.nodes.myself().slots);
-            t.out.push(Action::DropSlotKeys { slots });
+            // An earlier primary, or this one before a restart, may have claimed the slots.
+            let is_inherited = [import.interrupted_by, NOT_SOURCES].contains(&job.message.as_str());
+            t.out.push(match self.has_roster() && import.is_complete && is_inherited {
+                true => Action::SetImportAside { slots, source: import.source },
+                false => Action::DropSlotKeys { slots },
+            });
             self.forget_receipts(job.ranges.slots());
             let message = std::mem::take(&mut job.message);
             job.finish(t, JobState::Failed, &message);
@@ -235,7 +240,9 @@ impl Cluster {
             job.enter(t, JobState::FailoverRequested);
         }
         match source {
-            Some(source) => self.inquire(t, import.inquiry.get_or_insert_with(|| Inquiry::new(t.now)), source),
+            Some(source) => {
+                self.inquire(t, import.inquiry.get_or_insert_with(|| Inquiry::new(t.now, Some(job.name))), source)
+            }
             None if is_released && self.may_claim(t.now) => self.claim_import(t, job, import),
             None => {}
         }

@@ -76,9 +76,9 @@ pub struct Sim {
     pub reports: bool,
     /// False for a replica that accepts any full sync, as Redis does.
     pub compares_offsets: bool,
-    /// In a named cluster: the roster has chosen another node of its shard, so it has no read lease and answers no client.
+    /// In a durable cluster: the roster has chosen another node of its shard, so it has no read lease and answers no client.
     pub is_replaced: bool,
-    /// In a named cluster: its shard has a roster.
+    /// In a durable cluster: its shard has a roster.
     pub has_roster: bool,
     pub follows: Option<IpAddr>,
     /// The node whose stream it receives.
@@ -113,9 +113,13 @@ pub struct Net {
     pub cut: BTreeSet<(usize, usize)>,
     /// Pairs whose bus packets are lost, while replication goes on.
     pub cut_bus: BTreeSet<(usize, usize)>,
+    /// Bus packets from the first node of each pair to the second wait here for [`Net::deliver_delayed`].
+    delayed: BTreeMap<(usize, usize), Vec<Mail>>,
     /// The first node of each pair does not see what the second one offers.
     pub blind: Vec<(usize, usize)>,
     pub config: Config,
+    /// The shards have rosters, as those of a named cluster always do.
+    pub is_durable: bool,
     /// Nodes do not announce the names under which they can be found.
     nameless: bool,
     mail: BTreeMap<(i64, u64), (usize, Mail)>,
@@ -142,7 +146,9 @@ impl Net {
             nodes: Vec::new(),
             cut: BTreeSet::new(),
             cut_bus: BTreeSet::new(),
+            delayed: BTreeMap::new(),
             blind: Vec::new(),
+            is_durable: config.is_named,
             config,
             nameless,
             mail: BTreeMap::new(),
@@ -260,6 +266,15 @@ impl Net {
         self.cut.clear();
     }
 
+    /// Holds back the bus packets that `from` sends to `to`.
+    pub fn delay(&mut self, from: usize, to: usize) {
+        self.delayed.entry((from, to)).or_default();
+    }
+
+    pub fn deliver_delayed(&mut self, from: usize, to: usize) {
+        self.delayed.remove(&(from, to)).unwrap().into_iter().for_each(|mail| self.deliver(to, mail));
+    }
+
     fn at_ip(&self, ip: IpAddr) -> Option<usize> {
         self.nodes.iter().position(|node| node.ip == ip)
     }
@@ -302,7 +317,11 @@ impl Net {
                         *placement &= if self.nodes[at].is_foreign { 0 } else { !0 };
                         *placement &= if self.blind.contains(&(to, at)) { !MAY_TAKE_OVER } else { !0 };
                     }
-                    self.mail.insert((self.now + delay, self.sent), (to, Mail::Bytes(other, bytes)));
+                    let mail = Mail::Bytes(other, bytes);
+                    match self.delayed.get_mut(&(at, to)) {
+                        Some(delayed) => delayed.push(mail),
+                        None => _ = self.mail.insert((self.now + delay, self.sent), (to, mail)),
+                    }
                 }
                 self.nodes[at].cluster.handle(now, Event::Sent { link, bytes: count }, out);
             }
@@ -333,7 +352,7 @@ impl Net {
                 node.follows = None;
                 node.cluster.adopt(now, &node.server.keys.keys().copied().filter_map(Slot::new).collect(), out);
             }
-            Action::SetAside { slots, .. } => {
+            Action::SetAside { slots, .. } | Action::SetImportAside { slots, .. } => {
                 self.nodes[at].set_aside.unite(&slots);
                 self.drop_slots(at, &slots);
             }
@@ -478,7 +497,7 @@ impl Net {
             if !self.nodes[at].up || self.nodes[at].frozen {
                 continue;
             }
-            if self.config.is_named {
+            if self.is_durable {
                 self.act_as_roster(at);
             }
             let source = self.nodes[at].follows.and_then(|ip| self.at_ip(ip));
