@@ -179,13 +179,13 @@ def prepared(options: Options, row: Row, program: Program, is_ours: bool) -> Ite
         yield run
 
 
-def measure(options: Options) -> Table:
+def measure(options: Options, rows: dict[str, Row] = ROWS) -> Table:
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     table, programs = Table("Workload", RATE, CPU), options.all_programs()
-    for name in filter(options.wants, ROWS):
+    for name in filter(options.wants, rows):
         with contextlib.ExitStack() as stack:
-            runs = [stack.enter_context(prepared(options, ROWS[name], it, it is programs[0])) for it in programs]
+            runs = [stack.enter_context(prepared(options, rows[name], it, it is programs[0])) for it in programs]
             table.add(name, take_turns(options.rounds, runs))
     table.add_medians()
     return table

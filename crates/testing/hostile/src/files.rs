@@ -63,6 +63,29 @@ fn rdb_keys(file: &[u8], options: Options, chunk: usize, in_slices: bool) -> (Ve
     }
 }
 
+/// A recovery log, which must never stop a start. It is the input itself, or after an even first byte the records that the input
+/// lists by kind, length and payload. Those get their checksums here, which a fuzzer could not guess.
+pub fn recovery_log(bytes: &[u8]) {
+    use xxhash_rust::xxh3::xxh3_64;
+
+    let Some((&choice, mut rest)) = bytes.split_first() else { return };
+    let (mut file, mut sum) = (b"RUBLOG01".to_vec(), 0u64);
+    while choice % 2 == 0
+        && let [kind, len, after @ ..] = rest
+        && let Some((payload, after)) = after.split_at_checked(usize::from(*len))
+    {
+        sum = xxh3_64(&[&sum.to_le_bytes(), payload].concat());
+        let head = [&[*kind][..], &u64::from(*len).to_le_bytes(), &sum.to_le_bytes()].concat();
+        file.extend([&head, &xxh3_64(&head).to_le_bytes()[..4], payload].concat());
+        rest = after;
+    }
+    file.extend_from_slice(rest);
+    service::testing::Node::lend("proto-max-bulk-len 1mb\nrepl-backlog-size 64kb", 1, 1, |node| {
+        node.disk.put(".dump.rdb.log-1.rdb", &file);
+        service::drive::assemble::recover(node.server, 1).expect("the server starts");
+    });
+}
+
 /// A payload of RESTORE, whatever its seal says; what is accepted must survive being written and read again.
 pub fn restore(payload: &[u8]) {
     let limits = Limits::default();

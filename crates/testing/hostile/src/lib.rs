@@ -72,6 +72,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "primary", run: wire::primary },
     Target { name: "private_key", run: tls::hostile::key },
     Target { name: "rdb", run: files::rdb },
+    Target { name: "recovery_log", run: files::recovery_log },
     Target { name: "regex", run: data::regex },
     Target { name: "relay_header", run: texts::relay_header },
     Target { name: "reply", run: wire::reply },

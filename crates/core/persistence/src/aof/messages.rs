@@ -22,8 +22,6 @@ use journal::{Chunk, RecordKind};
 const GAP: &str = "GAP:";
 /// The length of `PUBLISH "" ""` under a name of one letter.
 const SHORTEST: u64 = 23;
-/// No message is longer than this. Files that say otherwise are damaged.
-pub(crate) const LONGEST_GAP: u64 = 1 << 30;
 /// Shorter parts between two messages are copied together, to save system calls.
 const COPIED: usize = 16 * 1024;
 

@@ -32,6 +32,8 @@ use platform::disk::{Disk, DiskError};
 const READ: usize = 1 << 20;
 /// The backlog is collected in pieces of about this size.
 const PIECE: usize = 64 * 1024;
+/// No checkpoint bounds the length of a message in the surplus.
+const LONGEST_GAP: u64 = 1 << 30;
 
 /// What a writer needs to continue the files.
 pub struct Files {
@@ -197,9 +199,7 @@ fn recover<E: From<DiskError>>(
                     Ok(Some(Item::Annotation(annotation))) => {
                         match (messages::gap(annotation), Line::parse(scanner.bytes_since(at))) {
                             // Servers compare offsets to find the newest data, so the surplus keeps its length.
-                            (Some(len @ ..=messages::LONGEST_GAP), _) if is_surplus => {
-                                backlog.fill(len, in_transaction)
-                            }
+                            (Some(len @ ..=LONGEST_GAP), _) if is_surplus => backlog.fill(len, in_transaction),
                             _ if is_surplus || at < stream_start => {}
                             (Some(len), _) if len > end.offset.saturating_sub(backlog.end()) => is_sound = false,
                             (Some(len), _) => {

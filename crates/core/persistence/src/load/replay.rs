@@ -168,8 +168,12 @@ impl Backlog {
 
     fn push(&mut self, commands: &[u8], end: Point) {
         let len = end.offset.0 - self.end().offset.0;
-        let is_whole = commands.len() as u64 == len;
-        match if is_whole { Some(commands.to_vec()) } else { fill_gaps(commands, len) } {
+        let bytes = match len.checked_sub(commands.len() as u64) {
+            Some(0) => Some(commands.to_vec()),
+            // Longer messages than the backlog holds are not worth their memory.
+            gaps => gaps.filter(|gaps| *gaps <= self.size).and_then(|_| fill_gaps(commands, len)),
+        };
+        match bytes {
             Some(bytes) if bytes.is_empty() => {}
             Some(bytes) => self.flushes.push_back((bytes.into(), end)),
             None => self.restart(end),
@@ -189,8 +193,7 @@ fn fill_gaps(commands: &[u8], len: u64) -> Option<Vec<u8>> {
         match scanner.next().ok()? {
             Some(Item::Command(..)) => bytes.extend_from_slice(scanner.bytes_since(at)),
             Some(Item::Annotation(annotation)) => {
-                let fits = |gap: &u64| bytes.len() as u64 + gap <= len.min(messages::LONGEST_GAP);
-                let gap = messages::gap(annotation).filter(|gap| *gap <= len).filter(fits)?;
+                let gap = messages::gap(annotation).filter(|gap| *gap <= len.saturating_sub(bytes.len() as u64))?;
                 messages::write_filler(&mut bytes, gap as usize);
             }
             None => return (bytes.len() as u64 == len).then_some(bytes),
