@@ -55,7 +55,7 @@ pub struct Dataset {
     /// Its process has received data from a primary.
     pub was_replica: bool,
     /// `master_replid_discarded`.
-    pub discarded: Option<Vec<u8>>,
+    pub discarded: Vec<Vec<u8>>,
     /// The offset at which a Redis or Valkey has last freed its backlog and changed its ID, or 0.
     pub backlog_freed_at: u64,
     /// It is known to have no AOF, snapshot, save points or archive. Redis and Valkey do not report their save points.
@@ -81,6 +81,9 @@ pub struct Dataset {
 const MOST_WATCHERS: usize = 256;
 
 impl Dataset {
+    /// How many discarded replication IDs a server remembers.
+    pub const MOST_DISCARDED: usize = 8;
+
     /// Reads the reply to INFO.
     pub fn parse(info: &[u8]) -> Dataset {
         let mut it = Dataset::default();
@@ -94,7 +97,10 @@ impl Dataset {
                 b"master_replid" | b"master_replid2" if value.len() == 40 && value != [b'0'; 40] => {
                     it.history.extend((it.history.len() < 2).then(|| value.to_vec()));
                 }
-                b"master_replid_discarded" => it.discarded = value.get(..40).map(<[u8]>::to_vec),
+                b"master_replid_discarded" => {
+                    let ids = value.split(|byte| *byte == b',').take(Self::MOST_DISCARDED);
+                    it.discarded = ids.filter_map(|id| Some(id.get(..40)?.to_vec())).collect();
+                }
                 b"total_net_repl_input_bytes" => it.was_replica = value != b"0",
                 b"second_repl_offset" => it.fork = number(value).and_then(|next| next.checked_sub(1)),
                 b"master_repl_offset" => it.end = number(value).unwrap_or(0),

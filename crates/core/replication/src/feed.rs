@@ -268,7 +268,7 @@ impl Feed {
     /// How much of the journal up to `to` may be sent now: no replica gets ahead of the AOF or the recovery log. If not all, a wakeup follows.
     fn written(&mut self, source: &Source<'_>, to: ReplOffset) -> ReplOffset {
         let written = source.persistence.sendable(to);
-        if written == to || !source.persistence.aof.is_on() && !source.persistence.recovery.is_written() {
+        if written == to {
             return written;
         }
         let next = ReplOffset(written.0 + 1);

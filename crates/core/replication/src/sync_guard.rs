@@ -41,15 +41,17 @@ pub struct SyncGuard {
     is_ordered: bool,
     /// This replica's ID, if a full sync on the current connection needs an order or the default rule's consent.
     vetted: Option<ReplId>,
-    /// The last ID that this server has given up on purpose: for such a sync, or with an unused backlog. Replicas that have it follow.
-    pub discarded: Option<ReplId>,
+    /// The last IDs that this server has given up on purpose: for such a sync, or with an unused backlog. Replicas that have one follow.
+    pub(crate) discarded: Vec<ReplId>,
+    /// A backup has created the backlog, and no replica has synced since.
+    pub is_backup_only: bool,
     /// The history that a Rubellite primary has sent on this connection before its reply to `PSYNC`.
     pub(crate) offered: Option<History>,
 }
 
 impl SyncGuard {
     pub(crate) fn link_up(&mut self) {
-        *self = SyncGuard { has_synced: true, discarded: self.discarded, ..SyncGuard::default() };
+        *self = SyncGuard { has_synced: true, discarded: std::mem::take(&mut self.discarded), ..SyncGuard::default() };
     }
 
     pub(crate) fn role_changed(&mut self) {
@@ -57,7 +59,17 @@ impl SyncGuard {
     }
 
     pub(crate) fn full_sync_begins(&mut self) {
-        self.discarded = self.vetted.or(self.discarded);
+        if let Some(id) = self.vetted {
+            self.discard(id);
+        }
+    }
+
+    /// This server gives up its replication ID on purpose.
+    pub fn discard(&mut self, id: ReplId) {
+        if !std::mem::take(&mut self.is_backup_only) && !self.discarded.contains(&id) {
+            self.discarded.insert(0, id);
+            self.discarded.truncate(Dataset::MOST_DISCARDED);
+        }
     }
 
     /// Lifts the default rule until a link is up.
@@ -250,7 +262,7 @@ mod tests {
             ("from an old backup", started(false, "ba", Some(400), 1), true),
             ("from an unrelated backup", started(false, "c", None, 1), true),
             ("promoted", Dataset { was_replica: true, ..started(true, "ba", Some(400), 5) }, true),
-            ("sent elsewhere", Dataset { discarded: own.history.first().cloned(), ..wiped.clone() }, true),
+            ("sent elsewhere", Dataset { discarded: own.history.clone(), ..wiped.clone() }, true),
             ("with a freed backlog", Dataset { backlog_freed_at: 900, ..wiped.clone() }, true),
         ] {
             let mut guard = SyncGuard::default();

@@ -51,7 +51,7 @@ pub struct Journal {
     leaving: Padded<AtomicU64>,
     /// Offsets that are in the log. Also the end of the log, and what a reader that has read everything waits for.
     pub appended: Watermark,
-    /// Offsets that the AOF's file has been given; moved by its writer.
+    /// Offsets that have been written to the AOF or the recovery log, or that no longer wait for the latter.
     pub written: Watermark,
     /// Offsets that are on disk; moved by the AOF's writer.
     pub fsynced: Watermark,

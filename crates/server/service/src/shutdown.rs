@@ -297,7 +297,9 @@ fn leave(server: &Server, discards_log: bool) {
     }
     let _blocking = platform::event_loop::exempt(platform::event_loop::Exemption::Exit);
     server.write_files();
-    server.persistence.recovery.close(discards_log);
+    if discards_log {
+        server.persistence.recovery.discard();
+    }
     node::replication::watched::shut_down(server, &server.control.load());
     server.durability.shut_down(|end| {
         let (aof, control) = (&server.persistence.aof, server.control.load());

@@ -334,7 +334,7 @@ impl ReplicationCron {
         }
         if forget && !server.durability.is_on() && server.replication.with(|state| state.free_backlog()) {
             let id = server.journal.history().id;
-            server.replication.with(|state| state.guard.discarded = Some(id));
+            server.replication.with(|state| state.guard.discard(id));
             server.journal.sleep();
         }
         executor.lease.release();

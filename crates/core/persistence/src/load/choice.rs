@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | missing, or not later | AOF | AOF |
 //! | later | snapshot | snapshot |
+//! | level, with a recovery log | snapshot; a refusal if the AOF's file is newer | the same |
 //! | of another lineage | refusal | refusal |
 //! | without a lineage, or the AOF is | AOF; a refusal if it was off, and the snapshot's file is newer | the newer file |
 //!
@@ -33,7 +34,7 @@ pub(super) struct Candidates {
     /// By the times of the files, which prove nothing.
     is_snapshot_newer: bool,
     is_aof_newer: bool,
-    /// The snapshot has a recovery log.
+    /// The snapshot was written beside the AOF's last generation, and a run without the AOF has given it a recovery log.
     has_log: bool,
     /// Another server in the directory is writing the AOF. With `appendonly yes`, that has stopped the start.
     is_in_use: bool,
@@ -51,16 +52,20 @@ impl Candidates {
         let base = manifest.as_ref().map(|it| it.base().map_or(0, |base| base.seq));
         let field = snapshot_fields(disk, config, [Lineage::FIELD])
             .filter(|_| snapshot_fields(disk, config, [FULL_SYNC]).is_none());
-        let (home, snapshot) = (disk::path(&config.general.dir), disk::path(&config.snapshot.dbfilename));
+        let snapshot = field.and_then(|[text]| Lineage::parse(str::from_utf8(&text).ok()?));
+        let aof = read(&names.lineage()).and_then(|file| AofLineage::parse(&file)).filter(|it| Some(it.base) == base);
+        let is_level =
+            snapshot.zip(aof).is_some_and(|(it, aof)| it.is_aof_on && it.generation == aof.lineage.generation);
+        let (home, dump) = (disk::path(&config.general.dir), disk::path(&config.snapshot.dbfilename));
         Candidates {
-            is_aof_newer: !disk.written_after(&last, snapshot).is_zero(),
-            has_log: base.is_some() && crate::recovery::has_files(disk, config),
+            is_aof_newer: !disk.written_after(&last, dump).is_zero(),
+            has_log: is_level && crate::recovery::position(disk, config).is_some(),
             is_in_use: base.is_some() && !config.aof.appendonly && disk.check_aof(home, &in_dir(names.stem())).is_err(),
-            snapshot: field.and_then(|[text]| Lineage::parse(str::from_utf8(&text).ok()?)),
-            aof: read(&names.lineage()).and_then(|file| AofLineage::parse(&file)).filter(|it| Some(it.base) == base),
+            snapshot,
+            aof,
             aof_path: if manifest.is_some() { dir.into() } else { last.clone() },
             has_aof: disk.len(&in_dir(&names.manifest())).or_else(|| disk.len(&last)).is_some(),
-            is_snapshot_newer: !disk.written_after(snapshot, &last).is_zero(),
+            is_snapshot_newer: !disk.written_after(dump, &last).is_zero(),
         }
     }
 
@@ -81,9 +86,12 @@ impl Candidates {
             _ if !self.has_aof || !is_on && !self.aof.is_some_and(is_wanted) => Ok(false),
             (Some(snapshot), Some(aof)) if snapshot.id != aof.id => Err(conflict(true)),
             (Some(snapshot), Some(aof)) if snapshot.is_after(aof) => Ok(false),
-            // Only a start without the AOF gives this snapshot a log.
-            (Some(snapshot), Some(aof)) if self.has_log && snapshot.generation == aof.generation => {
-                if self.is_aof_newer { Err(conflict(false)) } else { Ok(false) }
+            (Some(_), Some(_)) if self.has_log => {
+                if self.is_aof_newer {
+                    Err(conflict(false))
+                } else {
+                    Ok(false)
+                }
             }
             (Some(_), Some(_)) => Ok(true),
             _ if !is_on => Ok(!self.is_snapshot_newer),

@@ -45,7 +45,7 @@ pub(super) fn recover_snapshot(
     let history = replayed.identity.history.map(|history| history.up_to(replayed.end.offset));
     let is_as_logged = !reader.importer.was_flushed() && replayed.files > 0;
     found.loaded_at = chain.base.loaded_at;
-    found.end = Some(replayed.end).filter(|_| replayed.files > 0);
+    found.end = (replayed.files > 0).then_some(replayed.end);
     found.position = history.map(|history| (history.id, replayed.end.offset));
     recovery.loaded(found, Some((&chain, replayed.files.max(1), replayed.commands)));
     summary.history = history.map(Box::new);

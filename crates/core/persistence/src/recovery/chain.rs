@@ -7,11 +7,13 @@
 //!   (stale)       └────── the chain ──────┘
 //! ```
 
+use std::path::Path;
+
 use journal::{ReplId, ReplOffset};
 use platform::disk::{Disk, Stamp};
 use roster::weaken::{Rule, is_weak};
 
-use super::directory::Directory;
+use super::directory::log_files;
 use super::fingerprint::Fingerprint;
 use super::format::{Base, Identity, Link, Record, Records};
 
@@ -63,20 +65,22 @@ impl Mismatch {
     }
 }
 
-/// Checks all files of the log. `snapshot` is the snapshot file, if there is one.
+/// Checks all files of the log of the snapshot file at `path`. `snapshot` is that file, if there is one.
 pub(super) fn find<E>(
     disk: &dyn Disk,
-    directory: &Directory,
+    path: &Path,
     snapshot: Option<(Fingerprint, Stamp)>,
     pause: &mut dyn FnMut() -> Result<(), E>,
 ) -> Result<Result<Chain, Mismatch>, E> {
-    let mut files = Vec::new();
-    for number in directory.logs.keys() {
-        files.extend(scan(disk, directory, *number, pause)?);
+    let (mut files, mut last_foreign) = (Vec::new(), None);
+    for (number, path) in log_files(disk, path) {
+        match scan(disk, &path, number, pause)? {
+            Some(file) => files.push(file),
+            // A power failure can leave a new file without its first record.
+            None if disk.len(&path) > Some(512) => last_foreign = Some(number),
+            None => {}
+        }
     }
-    // A power failure can leave a new file without its first record.
-    let is_foreign = |(number, len): (&u64, &u64)| *len > 512 && !files.iter().any(|file| file.number == *number);
-    let last_foreign = directory.logs.iter().rfind(|file| is_foreign(*file)).map(|(number, _)| *number);
     Ok(link(&files, snapshot).map(|chain| {
         let has_rest = chain.has_rest || last_foreign > chain.files.last().map(|(number, _)| *number);
         Chain { has_rest, ..chain }
@@ -123,12 +127,11 @@ fn link(files: &[Scanned], snapshot: Option<(Fingerprint, Stamp)>) -> Result<Cha
 /// `None` for a file without a first record.
 fn scan<E>(
     disk: &dyn Disk,
-    directory: &Directory,
+    path: &Path,
     number: u64,
     pause: &mut dyn FnMut() -> Result<(), E>,
 ) -> Result<Option<Scanned>, E> {
-    let path = directory.log(number);
-    let Some(mut records) = disk.open(&path).ok().flatten().and_then(|file| Records::new(file).ok()) else {
+    let Some(mut records) = disk.open(path).ok().flatten().and_then(|file| Records::new(file).ok()) else {
         return Ok(None);
     };
     let Ok(Some(Record::Start { id, at, previous, file })) = records.next() else { return Ok(None) };
@@ -136,7 +139,7 @@ fn scan<E>(
         number,
         end: Link { id, offset: at.offset },
         previous,
-        is_original: disk.stamp(&path).is_some_and(|stamp| stamp.identity() == file),
+        is_original: disk.stamp(path).is_some_and(|stamp| stamp.identity() == file),
         bases: Vec::new(),
         placed: Vec::new(),
         identity: Identity::NONE,

@@ -21,6 +21,7 @@ use platform::disk::{self, Disk, Lock};
 
 const LOG: &str = "log-";
 const ASIDE: &str = "aside-";
+const REPLAYS: &str = "replays";
 
 /// The snapshot file of this configuration, whatever the working directory is later.
 pub(super) fn snapshot_path(config: &Config) -> PathBuf {
@@ -41,11 +42,20 @@ fn number(snapshot: &Path, kind: &str, path: &Path) -> Option<u64> {
     (number < 1 << 62 && beside(snapshot, &format!("{kind}{number}")) == path).then_some(number)
 }
 
-/// Whether a start would find files of a log.
-pub(crate) fn has_files(disk: &dyn Disk, config: &Config) -> bool {
-    let snapshot = snapshot_path(config);
+/// The numbers of the files of this kind.
+fn list(disk: &dyn Disk, snapshot: &Path, kind: &str) -> BTreeSet<u64> {
     let paths = disk.list(snapshot.parent().unwrap_or(Path::new(""))).unwrap_or_default();
-    config.snapshot.recovery_log && paths.iter().any(|path| number(&snapshot, LOG, path).is_some())
+    paths.iter().filter_map(|path| number(snapshot, kind, path)).collect()
+}
+
+/// The numbers and paths of the log's files, oldest first.
+pub(super) fn log_files(disk: &dyn Disk, snapshot: &Path) -> Vec<(u64, PathBuf)> {
+    list(disk, snapshot, LOG).into_iter().map(|number| (number, beside(snapshot, &format!("{LOG}{number}")))).collect()
+}
+
+/// How many replays have begun and not ended.
+pub(super) fn unfinished_replays(disk: &dyn Disk, snapshot: &Path) -> u64 {
+    disk.len(&beside(snapshot, REPLAYS)).unwrap_or(0)
 }
 
 pub(super) struct Directory {
@@ -55,20 +65,24 @@ pub(super) struct Directory {
     /// The numbers and lengths of the log's files.
     pub(super) logs: BTreeMap<u64, u64>,
     aside: BTreeSet<u64>,
+    /// The start could not read the log, because another process had it.
+    pub(super) is_unread: bool,
+    /// The numbers of the files that this process has created begin here.
+    pub(super) first_own: Option<u64>,
 }
 
 impl Directory {
     pub(super) fn new(disk: Arc<dyn Disk>, snapshot: PathBuf) -> Self {
-        let mut directory = Directory { disk, snapshot, lock: None, logs: BTreeMap::new(), aside: BTreeSet::new() };
+        let (logs, aside) = Default::default();
+        let mut directory = Directory { disk, snapshot, lock: None, logs, aside, is_unread: false, first_own: None };
         directory.list();
         directory
     }
 
     fn list(&mut self) {
-        let paths = self.disk.list(self.parent()).unwrap_or_default();
-        let numbers = |kind| BTreeSet::from_iter(paths.iter().filter_map(|path| number(&self.snapshot, kind, path)));
-        let logs = numbers(LOG).into_iter().map(|number| (number, self.disk.len(&self.log(number)).unwrap_or(0)));
-        (self.logs, self.aside) = (logs.collect(), numbers(ASIDE));
+        let logs = log_files(&*self.disk, &self.snapshot).into_iter();
+        self.logs = logs.map(|(number, path)| (number, self.disk.len(&path).unwrap_or(0))).collect();
+        self.aside = list(&*self.disk, &self.snapshot, ASIDE);
     }
 
     pub(super) fn parent(&self) -> &Path {
@@ -99,7 +113,7 @@ impl Directory {
 
     /// A number above those of all files.
     pub(super) fn next_number(&self) -> u64 {
-        self.logs.keys().chain(&self.aside).max().map_or(1, |last| last + 1)
+        self.logs.keys().chain(&self.aside).chain(&self.first_own).max().map_or(1, |last| last + 1)
     }
 
     /// Takes the lock, unless another server has it. A read-only directory, or one without locks, has no other writer to exclude.
@@ -108,6 +122,9 @@ impl Directory {
             let Some(lock) = self.disk.lock(&self.path("lock")).transpose() else { return false };
             self.lock = Some(lock.unwrap_or_else(|_| Box::new(())));
             self.list();
+            if std::mem::take(&mut self.is_unread) {
+                self.set_aside(&[]);
+            }
         }
         true
     }
@@ -126,6 +143,14 @@ impl Directory {
                 self.disk.remove(&self.log(number));
             }
         }
+    }
+
+    /// Removes the files that this process has written, and gives up the lock.
+    pub(super) fn discard(&mut self) {
+        if let Some(first) = self.first_own.take() {
+            self.remove_logs(first..);
+        }
+        self.release();
     }
 
     pub(super) fn remove_aside(&mut self) {
@@ -152,17 +177,12 @@ impl Directory {
         let _ = self.disk.sync_folder(self.parent());
     }
 
-    /// How many replays have begun and not ended.
-    pub(super) fn unfinished_replays(&self) -> u64 {
-        self.disk.len(&self.path("replays")).unwrap_or(0)
-    }
-
     pub(super) fn begin_replay(&self) {
         // A replay is worth more than its count.
-        let _ = self.disk.append(&self.path("replays")).and_then(|mut file| file.append(b"."));
+        let _ = self.disk.append(&self.path(REPLAYS)).and_then(|mut file| file.append(b"."));
     }
 
     pub(super) fn end_replay(&self) {
-        self.disk.remove(&self.path("replays"));
+        self.disk.remove(&self.path(REPLAYS));
     }
 }

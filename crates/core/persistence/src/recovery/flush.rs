@@ -1,16 +1,21 @@
 //! Carries out the orders, writes the journal, and syncs it. All of this waits for the disk.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use journal::ReplOffset;
 use platform::disk::Making;
 
+use super::directory::Directory;
 use super::fingerprint::{Fingerprint, empty_snapshot};
 use super::format::{Point, Record};
 use super::plan::Order;
 use super::writer::{Unsynced, Writer};
 use super::{Cause, RecoveryLog};
 use crate::aof::{QUICK_BYTES, messages, unfenced};
+
+/// How long a shutdown waits for a running write before it goes on.
+const EXIT_WAIT: Duration = Duration::from_secs(1);
 
 impl RecoveryLog {
     /// Whether a flush now would only append a little.
@@ -51,7 +56,10 @@ impl RecoveryLog {
             }
             if let Some(part) = writer.open() {
                 (plan.written, plan.history, plan.limit) = (part.at, part.identity.history, writer.limits.0);
-                if plan.hold.as_ref().is_some_and(|hold| hold.advance(part.at)) && plan.open.is_some() {
+                if plan.hold.as_ref().is_some_and(|hold| hold.advance(part.at))
+                    && plan.open.is_some()
+                    && !plan.is_bridging
+                {
                     self.journal.written.advance(part.at);
                 }
             } else if plan.orders.is_empty() {
@@ -65,7 +73,7 @@ impl RecoveryLog {
                 Order::Stop(_) => writer.is_open = false,
                 Order::Discard => writer.discard(),
                 Order::Abandon(chain) => writer.abandon(chain),
-                Order::RemoveAside => writer.present_directory().into_iter().for_each(|it| it.remove_aside()),
+                Order::RemoveAside => _ = writer.present_directory().map(Directory::remove_aside),
             }
         }
     }
@@ -148,11 +156,9 @@ impl RecoveryLog {
 
     /// Gives the first writes of a server their snapshot file, so that deleting that file resets the server as it does Redis.
     fn create_empty_snapshot(&self) -> Result<(), Cause> {
-        let lacks = |writer: &Writer| self.lacks_snapshot.load(Ordering::Relaxed) && writer.only_appends();
-        let Some(segment) =
-            Some(self.writer.lock()).filter(|it| lacks(it)).and_then(|it| Some(it.open()?.segment.clone()))
-        else {
-            return Ok(());
+        let segment = match self.writer.lock().open() {
+            Some(part) if part.has_file() && self.lacks_snapshot.load(Ordering::Relaxed) => part.segment.clone(),
+            _ => return Ok(()),
         };
         self.lacks_snapshot.store(false, Ordering::Relaxed);
         let (disk, path) = (&*self.platform.disk, &segment.snapshot);
@@ -172,19 +178,25 @@ impl RecoveryLog {
         }
     }
 
-    /// The server exits. What it has logged is `discarded` if it has saved, or was told not to.
-    pub fn close(&self, is_discarded: bool) {
-        let _placing = self.placing.lock();
-        if is_discarded {
+    /// The server exits, and has saved or was told not to. Removes what it has logged, unless the disk has stopped responding.
+    pub fn discard(&self) {
+        {
             let plan = &mut *self.plan.lock();
             self.abort(plan);
             plan.orders.push_back(Order::Discard);
             plan.is_wanted = false;
         }
-        self.flush();
-        self.fsync();
-        if is_discarded {
-            self.writer.lock().present_directory().into_iter().for_each(|directory| directory.release());
+        if let Some(mut writer) = self.writer.try_lock_for(EXIT_WAIT) {
+            self.catch_up(&mut writer, ReplOffset(0));
         }
+    }
+
+    /// The server's threads have ended. Writes the rest, and leaves the log to the next server.
+    pub fn close(&self) {
+        self.flush();
+        if self.is_written() {
+            self.fsync();
+        }
+        self.writer.lock().release();
     }
 }

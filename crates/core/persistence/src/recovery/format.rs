@@ -1,7 +1,7 @@
 //! The bytes of one file of the recovery log. `docs/reference/formats.md` specifies them.
 //!
 //! ```text
-//!   magic │ Start │ Snapshot │ Placed │ History │ Flush │ Flush │ … │ Snapshot │ Placed │ Flush │ …
+//!   magic │ Start │ Snapshot │ Placed │ Identity │ Flush │ Flush │ … │ Snapshot │ Placed │ Flush │ …
 //!
 //!   record:  kind · length · checksum · check of these three │ payload
 //! ```

@@ -9,7 +9,7 @@
 //! Invariants
 //! 1. A snapshot file and the valid records of the files that name it give data that the server has had.
 //! 2. While the state is [`State::Ok`], they give every acknowledged write: replies and replicas wait for the `write`, through
-//!    the journal's `written` watermark. The AOF uses the same watermark, and is never on at the same time.
+//!    the journal's `written` watermark. While the AOF is on, that watermark is the AOF's.
 //! 3. The log stops no write and no start. When it would be wrong, fails or lags, it *ends*: its valid part stays, and the
 //!    next snapshot resumes it.
 //! 4. Event loops only post orders (`plan.rs`), which take effect at the journal's end of that moment.
@@ -44,7 +44,6 @@ use platform::{DiskThread, Platform};
 use roster::weaken::{Rule, is_weak};
 
 pub(crate) use self::chain::Chain;
-pub(crate) use self::directory::has_files;
 use self::directory::snapshot_path;
 pub(crate) use self::fingerprint::{Ends, Fingerprint};
 use self::format::{Identity, Point};
@@ -127,7 +126,8 @@ impl RecoveryLog {
     pub fn status(&self) -> (State, u64) {
         let (now, plan) = (self.platform.clock.nanos(), self.plan.lock());
         let state = match &plan.ended {
-            _ if !plan.is_wanted => State::Off,
+            None if plan.is_bridging => State::Behind,
+            _ if !plan.is_wanted && !plan.is_bridging => State::Off,
             Some(cause) => State::Ended(cause.clone()),
             None if plan.pace.is_behind || plan.sync_began.is_some_and(|at| now > at + SLOW_SYNC_NANOS) => {
                 State::Behind
@@ -160,7 +160,16 @@ impl RecoveryLog {
     pub fn configure(&self, old: &Config, new: &Config) -> bool {
         let (plan, wanted) = (&mut *self.plan.lock(), is_wanted(new));
         let is_moved = wanted && snapshot_path(old) != snapshot_path(new);
-        if !plan.is_enabled || plan.is_wanted == wanted && !is_moved {
+        let ends_bridge = plan.is_bridging && !new.aof.appendonly;
+        if !plan.is_enabled || plan.is_wanted == wanted && !is_moved && !ends_bridge {
+            return false;
+        }
+        let is_whole = plan.ended.is_none() && snapshot_path(old) == snapshot_path(new);
+        let bridges = !old.aof.appendonly && new.aof.appendonly && new.snapshot.recovery_log;
+        if is_whole && (bridges || wanted && plan.is_bridging) {
+            // It may lag behind the AOF's watermark.
+            (plan.is_wanted, plan.is_bridging, plan.pace.is_behind) = (wanted, bridges, true);
+            self.publish(plan);
             return false;
         }
         let discards = !wanted && !new.aof.appendonly;
@@ -174,6 +183,7 @@ impl RecoveryLog {
         self.stop(plan);
         // A server that turns its AOF off has had the guarantee so far.
         let is_urgent = old.aof.appendonly && !old.snapshot.save.is_empty() && !is_moved;
+        plan.is_bridging = false;
         (plan.is_wanted, plan.wants_snapshot, plan.ended) = (wanted, is_urgent, Some(Cause::NoSnapshot));
         if wanted && !is_urgent {
             self.platform.notice(BEGINS_LATER);
@@ -190,8 +200,11 @@ impl RecoveryLog {
     }
 
     /// Samples the disk's pace, ten times a second. Returns whether a flush has work.
-    pub fn tick(&self, memory_limit: u64) -> bool {
+    pub fn tick(&self, memory_limit: u64, has_whole_aof: bool) -> bool {
         let (now, plan) = (self.platform.clock.nanos(), &mut *self.plan.lock());
+        if has_whole_aof {
+            self.end_bridge(plan);
+        }
         if plan.hold.is_some() {
             let (end, written) = (self.journal.end(), plan.written);
             let most_lag = if memory_limit == 0 { MOST_LAG } else { (memory_limit / 16).clamp(1 << 20, MOST_LAG) };
@@ -201,7 +214,7 @@ impl RecoveryLog {
             self.publish(plan);
             if plan.pace.is_behind && lags {
                 self.fail(plan, Cause::Failed("the disk cannot keep up with the writes".to_owned()));
-            } else if plan.pace.is_behind && plan.slow_disk.is_due((now / 1_000_000) as i64) {
+            } else if plan.pace.is_behind && !plan.is_bridging && plan.slow_disk.is_due((now / 1_000_000) as i64) {
                 self.platform.warning(
                     "The disk is too slow for the recovery log. Until it has caught up, a crash can lose acknowledged writes",
                 );
@@ -259,6 +272,13 @@ impl RecoveryLog {
         }
     }
 
+    fn end_bridge(&self, plan: &mut Plan) {
+        if plan.is_bridging {
+            self.stop(plan);
+            (plan.is_bridging, plan.ended) = (false, Some(Cause::NoSnapshot));
+        }
+    }
+
     /// Nothing more is written, and the journal may drop it.
     fn abort(&self, plan: &mut Plan) {
         plan.orders.retain(|order| order.offset().is_none());
@@ -278,15 +298,16 @@ impl RecoveryLog {
         // A full sync usually brings its own snapshot.
         if plan.is_wanted && plan.ended.is_none() && cause != Cause::Replaced {
             self.platform.warning(format!(
-                "The recovery log has ended, because {cause}. Until the next snapshot, a crash loses the writes from now on"
+                "The recovery log has ended, because {cause}. Until the next snapshot, a crash loses acknowledged writes"
             ));
         }
         plan.ended = Some(cause);
+        self.lacks_snapshot.store(false, Ordering::Relaxed);
     }
 
     /// Updates the mirrors, and releases the replies that no longer wait.
     fn publish(&self, plan: &Plan) {
-        let is_awaited = plan.open.is_some() && !plan.pace.is_behind;
+        let is_awaited = plan.open.is_some() && !plan.pace.is_behind && !plan.is_bridging;
         self.is_written.store(plan.open.is_some(), Ordering::Release);
         // A thread that has still seen the flag waits for an offset before the end that is read after it.
         if self.is_awaited.swap(is_awaited, Ordering::SeqCst) && !is_awaited {

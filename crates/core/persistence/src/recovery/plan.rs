@@ -48,9 +48,9 @@ pub enum State {
     Off,
     /// It would not.
     Ok,
-    /// The disk is too slow, so it would lose the latest.
+    /// It would lose the latest, because replies do not wait for the log.
     Behind,
-    /// It would lose all writes since this happened. The next snapshot resumes the log.
+    /// It would lose the writes since this happened, or since the snapshot if that has cost the log its files. The next snapshot resumes the log.
     Ended(Cause),
 }
 
@@ -106,6 +106,8 @@ pub(super) struct Plan {
     /// This is a server that has looked for its log. The offline server of a restore leaves all logs alone.
     pub(super) is_enabled: bool,
     pub(super) is_wanted: bool,
+    /// The AOF has been turned on, and has no base yet. Until then the log goes on, but replies wait only for the AOF.
+    pub(super) is_bridging: bool,
     /// `None` while the snapshot file and the log have all data.
     pub(super) ended: Option<Cause>,
     /// The segment that takes the next writes. After an end, it counts only when its snapshot is in place.

@@ -49,6 +49,7 @@ impl RecoveryLog {
     pub(crate) fn cut(&self, config: &Config, is_early: bool) -> Cut {
         let plan = &mut *self.plan.lock();
         plan.cuts += 1;
+        self.end_bridge(plan);
         let path = (plan.is_enabled && config.snapshot.recovery_log).then(|| snapshot_path(config));
         Cut { number: plan.cuts, path, segment: plan.is_wanted.then(|| self.begin_segment(plan, config)), is_early }
     }
@@ -62,7 +63,10 @@ impl RecoveryLog {
         commit: impl FnOnce() -> Result<(), E>,
     ) -> Option<Result<(), E>> {
         let Some(path) = &cut.path else { return Some(commit()) };
-        let mut last = Some(self.placing.lock()).filter(|last| **last < cut.number)?;
+        let mut last = self.placing.lock();
+        if *last > cut.number {
+            return None;
+        }
         let (mut writer, disk) = (self.writer.lock(), &*self.platform.disk);
         self.catch_up(&mut writer, cut.segment.as_ref().map_or(ReplOffset(0), |segment| segment.start.offset));
         if cut.is_early && disk.stamp(path) != writer.snapshot.map(|(stamp, _)| stamp) {
@@ -125,7 +129,7 @@ impl RecoveryLog {
                 self.platform.notice("The recovery log continues from this snapshot");
             }
         } else if !plan.is_wanted {
-            writer.present_directory().into_iter().for_each(|directory| directory.release());
+            writer.release();
         }
     }
 
@@ -141,14 +145,17 @@ impl RecoveryLog {
         }
     }
 
-    /// A save has found the disk full. Removes the log, and returns whether that has freed anything.
+    /// A save has found the disk full. Removes the log if that may help, and returns whether it has.
     pub(crate) fn make_room(&self) -> bool {
-        let had_files = self.plan.lock().is_wanted && self.writer.lock().size() > 0;
-        if had_files {
+        // The files of a log that has begun only for the failed save go first, and do not count.
+        self.flush();
+        let is_wanted = self.plan.lock().is_wanted;
+        let is_in_the_way = is_wanted && self.writer.lock().is_in_the_way();
+        if is_in_the_way {
             self.remove(Cause::Failed("a save has needed its disk space".to_owned()));
             self.plan.lock().wants_snapshot = true;
         }
-        had_files
+        is_in_the_way
     }
 
     /// The data are about to be those of the snapshot file again. Removes every log, and waits for the disk.

@@ -2,22 +2,26 @@
 
 use std::convert::Infallible;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use config::Config;
 use journal::{ReplId, ReplOffset};
 use keyspace::UnixMillis;
 use platform::disk::{Disk, Stamp};
 
-use super::chain::{self, Chain, Mismatch};
-use super::directory::{Directory, snapshot_path};
+use super::chain::{self, Chain};
+use super::directory::{Directory, snapshot_path, unfinished_replays};
 use super::fingerprint::{Fingerprint, empty_snapshot};
 use super::format::{Base, Link, Record};
 use super::{Cause, DataOffsetSource, RecoveryLog, is_wanted};
 
 /// After so many replays that were killed, the next would probably be killed too, as by a memory limit.
 const MOST_REPLAYS: u64 = 2;
+
+/// How long a server that will write the log waits for its lock. A predecessor may be exiting, or a server without save points
+/// loading the same files.
+const LOCK_WAIT_MICROS: u64 = 60_000_000;
 
 /// The files from which a server has started.
 pub(crate) struct Found {
@@ -35,11 +39,10 @@ pub(crate) struct Found {
 
 /// Where the log of the snapshot file ends: `None` without such a log, and `Some(None)` if it has no replication ID. It reads
 /// the whole log.
-pub fn position(disk: &Arc<dyn Disk>, config: &Config) -> Option<Option<(ReplId, ReplOffset)>> {
-    let directory = config.snapshot.recovery_log.then(|| Directory::new(disk.clone(), snapshot_path(config)))?;
-    let snapshot = Fingerprint::of_file(&**disk, &directory.snapshot);
-    let Ok(chain) = chain::find::<Infallible>(&**disk, &directory, snapshot, &mut || Ok(()));
-    chain.ok().filter(|_| directory.unfinished_replays() < MOST_REPLAYS).map(|chain| chain.position)
+pub fn position(disk: &dyn Disk, config: &Config) -> Option<Option<(ReplId, ReplOffset)>> {
+    let path = config.snapshot.recovery_log.then(|| snapshot_path(config))?;
+    let Ok(chain) = chain::find::<Infallible>(disk, &path, Fingerprint::of_file(disk, &path), &mut || Ok(()));
+    chain.ok().filter(|_| unfinished_replays(disk, &path) < MOST_REPLAYS).map(|chain| chain.position)
 }
 
 impl RecoveryLog {
@@ -56,24 +59,37 @@ impl RecoveryLog {
         if !config.snapshot.recovery_log || snapshot.is_none() && disk.len(&path).is_some() {
             return Ok((found, None));
         }
-        let mut directory = Directory::new(self.platform.disk.clone(), path);
-        if directory.logs.is_empty() {
-            return Ok((found, None));
-        }
-        if !directory.own() {
-            self.platform.notice("Another server is writing the recovery log, so only the snapshot is loaded");
-            return Ok((found, None));
-        }
-        let reason = match chain::find(disk, &directory, snapshot, pause)? {
-            Ok(_) if directory.unfinished_replays() >= MOST_REPLAYS => "the server was killed twice while replaying it",
-            Ok(chain) => {
+        let (mut directory, began) = (Directory::new(self.platform.disk.clone(), path.clone()), self.platform.micros());
+        let mut has_waited = false;
+        while !directory.logs.is_empty() && !directory.own() {
+            if !is_wanted(config) || self.platform.micros() - began > LOCK_WAIT_MICROS {
+                self.platform.warning("Another process is using the recovery log, so only the snapshot is loaded");
+                directory.is_unread = true;
                 self.writer.lock().adopt(directory);
-                return Ok((found, Some(chain)));
+                return Ok((found, None));
             }
-            Err(mismatch) => Mismatch::text(mismatch),
-        };
+            if !std::mem::replace(&mut has_waited, true) {
+                self.platform.notice("Waiting for another process that is using the recovery log");
+            }
+            disk.pause(Duration::from_millis(10));
+            pause()?;
+        }
+        let (has_files, replays) = (!directory.logs.is_empty(), unfinished_replays(disk, &path));
+        if !has_files && replays > 0 {
+            directory.end_replay();
+        }
         self.writer.lock().adopt(directory);
-        Ok((Found { unused: Some(reason), ..found }, None))
+        // The log's last writer may have saved while this start was waiting.
+        let snapshot = Fingerprint::of_file(disk, &path);
+        if !has_files {
+            return Ok((Found { snapshot, ..found }, None));
+        }
+        let reason = match chain::find(disk, &path, snapshot, pause)? {
+            Ok(_) if replays >= MOST_REPLAYS => "the server was killed twice while replaying it",
+            Ok(chain) => return Ok((Found { snapshot, ..found }, Some(chain))),
+            Err(mismatch) => mismatch.text(),
+        };
+        Ok((Found { snapshot, unused: Some(reason), ..found }, None))
     }
 
     /// The path of a file of the chain.
@@ -132,24 +148,26 @@ impl RecoveryLog {
         let _ = self.data_offset.set(data_offset);
         let (found, mut writer) = (self.found.lock(), self.writer.lock());
         let found = found.as_ref().filter(|found| is_as_loaded && found.path == snapshot_path(config));
+        let (disk, path) = (&self.platform.disk, snapshot_path(config));
         if config.snapshot.recovery_log {
-            let (disk, path) = (&self.platform.disk, snapshot_path(config));
             writer.directory(&path);
-            writer.snapshot = disk.stamp(&path).zip(disk.len(&path));
+            writer.snapshot = match found {
+                Some(found) => found.snapshot.map(|(fingerprint, stamp)| (stamp, fingerprint.len)),
+                None => disk.stamp(&path).zip(disk.len(&path)),
+            };
         }
         let mut plan = self.plan.lock();
         (plan.is_enabled, plan.is_wanted, plan.size) = (true, is_wanted(config), writer.size());
         let Some(found) = found.filter(|_| plan.is_wanted) else {
             plan.ended = Some(Cause::NoSnapshot);
             drop(plan);
-            return writer.present_directory().into_iter().for_each(Directory::release);
+            return writer.release();
         };
         let segment = self.begin_segment(&mut plan, config);
         (writer.aborts, plan.ended) = (plan.aborts, None);
         plan.orders.retain(|order| order.offset().is_none());
         drop(plan);
         writer.begin(segment, found.end);
-        writer.snapshot = found.snapshot.map(|(fingerprint, stamp)| (stamp, fingerprint.len));
         self.lacks_snapshot.store(found.snapshot.is_none(), Ordering::Relaxed);
         let fingerprint = found.snapshot.map_or_else(|| Fingerprint::of_bytes(&empty_snapshot()), |it| it.0);
         let base = Base { fingerprint, loaded_at: found.loaded_at, is_pending: found.snapshot.is_none() };

@@ -24,6 +24,10 @@ const FAST_NANOS: u64 = 1_000_000;
 const LIMIT: u64 = 512 << 20;
 const LIMIT_IN_MEMORY: u64 = 64 << 20;
 
+/// Each start and each failed snapshot add a file. A log asks for a snapshot at the first number, and ends at the second.
+const MANY_FILES: usize = 64;
+const MOST_FILES: usize = 1024;
+
 /// What the control thread samples of the `write` calls.
 #[derive(Default)]
 pub(super) struct Calls {
@@ -83,8 +87,8 @@ pub(super) struct Writer {
     pub(super) is_open: bool,
     /// [`Plan::aborts`](super::plan::Plan::aborts), as far as it has been followed.
     pub(super) aborts: u64,
-    /// The numbers of the files that this process has created begin here.
-    first_own: Option<u64>,
+    /// The directories of other snapshot files beside which this process has written a log.
+    former: Vec<Directory>,
     /// The last chain that has a file, and the number of its first.
     last_chain: (u64, u64),
     /// Files of an earlier process, which may not have synced them.
@@ -106,7 +110,7 @@ impl Writer {
             parts: Vec::new(),
             is_open: false,
             aborts: 0,
-            first_own: None,
+            former: Vec::new(),
             last_chain: (0, 0),
             inherited: Vec::new(),
             has_new_name: false,
@@ -121,8 +125,10 @@ impl Writer {
         if let Some(mut former) = self.directory.take_if(|it| it.snapshot != snapshot) {
             former.release();
             self.close();
-            (self.first_own, self.snapshot) = (None, None);
+            self.snapshot = None;
             self.inherited.clear();
+            self.former.extend(former.first_own.is_some().then_some(former));
+            self.directory = self.former.extract_if(.., |it| it.snapshot == snapshot).next();
         }
         self.directory.get_or_insert_with(|| Directory::new(self.platform.disk.clone(), snapshot.to_owned()))
     }
@@ -169,9 +175,12 @@ impl Writer {
     /// Removes the files that this process has written.
     pub(super) fn discard(&mut self) {
         self.close();
-        if let (Some(directory), Some(first)) = (&mut self.directory, self.first_own.take()) {
-            directory.remove_logs(first..);
-        }
+        self.directory.iter_mut().chain(&mut self.former).for_each(Directory::discard);
+    }
+
+    /// Lets another process use the log.
+    pub(super) fn release(&mut self) {
+        self.directory.iter_mut().for_each(Directory::release);
     }
 
     /// Removes the files of a chain, if it is the last.
@@ -225,18 +234,21 @@ impl Writer {
     /// Creates the file of a part, and returns its first records.
     fn create(&mut self, index: usize) -> Result<Vec<Record<'static>>, Cause> {
         let (disk, segment) = (self.platform.disk.clone(), self.parts[index].segment.clone());
-        let first_own = self.first_own;
         let directory = self.directory(&segment.snapshot);
         if !directory.own() {
             return Err(Cause::Failed("another server uses the same dir and dbfilename".to_owned()));
         }
-        let number = directory.next_number().max(first_own.unwrap_or(0));
+        if directory.logs.len() >= MOST_FILES {
+            return Err(Cause::Failed("too many snapshots have failed".to_owned()));
+        }
+        let number = directory.next_number();
         let path = directory.log(number);
         let mut file = disk.create(&path, Making { is_private: true, ..Making::default() })?;
         file.write(MAGIC)?;
         file.commit_soon()?;
         directory.logs.insert(number, MAGIC.len() as u64);
-        (self.first_own, self.has_new_name) = (first_own.or(Some(number)), true);
+        directory.first_own.get_or_insert(number);
+        self.has_new_name = true;
         if self.last_chain.0 != segment.chain {
             self.last_chain = (segment.chain, number);
         }
@@ -286,7 +298,15 @@ impl Writer {
         let room = disk.space(directory.parent()).map_or(u64::MAX, |space| space.free.saturating_add(self.size()));
         let limit = if disk.is_in_memory(directory.parent()) { LIMIT_IN_MEMORY } else { LIMIT };
         let limit = limit.min(room / 4).max(self.snapshot.map_or(0, |(_, len)| len));
-        self.limits = (limit, limit.saturating_mul(4).min(room / 2));
+        self.limits =
+            (if directory.logs.len() > MANY_FILES { 0 } else { limit }, limit.saturating_mul(4).min(room / 2));
+    }
+
+    /// Whether a snapshot that has found the disk full might fit without the log.
+    pub(super) fn is_in_the_way(&self) -> bool {
+        let space = self.directory.as_ref().and_then(|directory| self.platform.disk.space(directory.parent()));
+        let (size, free) = (self.size(), space.map_or(0, |space| space.free));
+        size > free / 16 && free.saturating_add(size) >= self.snapshot.map_or(0, |(_, len)| len)
     }
 
     /// Whether a file that a start would need has been removed or replaced.

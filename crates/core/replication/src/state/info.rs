@@ -28,8 +28,11 @@ impl State {
                 put("replica_announced", u8::from(config.replication.replica_announced).to_string());
             }
         }
-        if let Some(id) = self.guard.discarded {
-            put("master_replid_discarded", id.to_string());
+        if !self.guard.discarded.is_empty() {
+            put(
+                "master_replid_discarded",
+                Vec::from_iter(self.guard.discarded.iter().map(ToString::to_string)).join(","),
+            );
         }
         if !self.full_syncs().is_empty() {
             let counts = self.full_syncs().iter().map(|(reason, count)| format!("{}={count}", reason.name()));

@@ -38,7 +38,7 @@ pub fn restore_if_behind(server: &Server, config: &Config, store: &dyn Store) ->
         return Ok(());
     }
     let ticket = server.disk.read(Path::new(TICKET_FILE)).map_err(local)?;
-    let logged = persistence::recovery::position(&server.disk, config);
+    let logged = persistence::recovery::position(&*server.disk, config);
     let position = logged.unwrap_or_else(|| peek::snapshot_position(&*server.disk, config));
     let files = Files {
         ticket: ticket.and_then(|bytes| Ticket::parse(&bytes)).unwrap_or_default(),

@@ -7,6 +7,7 @@
 //!
 //! A server without save points does not claim the configured snapshot, so that a cache never displaces a server that persists.
 
+use std::net::IpAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -30,7 +31,7 @@ static OWNED: Mutex<Option<(Vec<u8>, Claims)>> = Mutex::new(None);
 enum Conflict {
     Aof(String),
     Snapshot(Vec<u8>),
-    /// The other server has the same port and `bind`, so no later start could tell the two apart.
+    /// The other server has the same port, so no later start could tell the two apart.
     Address(Vec<u8>),
 }
 
@@ -163,9 +164,11 @@ fn claims_snapshot(config: &Config) -> bool {
 
 /// What distinguishes this server in a file name: its port or Unix socket, and a longer form for servers that share that.
 fn addresses(config: &Config) -> [String; 2] {
+    let is_loopback = |bind: &&Vec<u8>| String::from_utf8_lossy(bind).parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
     let (short, place) = match (config.main_port(), &config.network.unixsocket) {
         (0, Some(socket)) => (path(socket).file_stem().unwrap_or_default().to_string_lossy().into(), &socket[..]),
-        (port, _) => (port.to_string(), config.network.bind.first().map_or(&[][..], Vec::as_slice)),
+        // Any other address may be that of a pod, whose successor has a new one and must not start empty beside it.
+        (port, _) => (port.to_string(), config.network.bind.first().filter(is_loopback).map_or(&[][..], Vec::as_slice)),
     };
     let long = format!("{}-{short}", String::from_utf8_lossy(place));
     [short, long].map(|text| text.replace(|c: char| !c.is_ascii_alphanumeric(), "-"))

@@ -431,12 +431,14 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     if !server.journal.has_backlog() {
         let id = replication_id(&*server.host);
         server.journal.wake(id);
+        server.replication.with(|state| state.guard.is_backup_only = true);
         server.host.log_step(
             LogLevel::Notice,
             &log_text::primary::backlog_created(&id.to_string(), &ReplId::NONE.to_string()),
         );
     }
     if !announced.is_backup() {
+        server.replication.with(|state| state.guard.is_backup_only = false);
         server.persistence.aof.record_position();
     }
     if let Some((_, from)) = wish.filter(|_| resync.is_some()) {

@@ -45,7 +45,8 @@ impl DiskCron {
         let (server, now) = (executor.server, executor.server.engine.clock().nanos());
         report_slow_call(server, now);
         let recovery = &server.persistence.recovery;
-        if recovery.tick(executor.control().config.memory_limit()) {
+        let has_whole_aof = server.persistence.aof.durable_offset().is_some();
+        if recovery.tick(executor.control().config.memory_limit(), has_whole_aof) {
             server.persistence.aof.requests.add(0);
         }
         if !server.persistence.aof.is_on() {

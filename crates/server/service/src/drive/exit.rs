@@ -7,7 +7,7 @@ use node::server::{LogLevel, Server};
 pub fn save(server: &Server) {
     let aof = &server.persistence.aof;
     server.write_files();
-    server.persistence.recovery.close(false);
+    server.persistence.recovery.close();
     aof.catch_up();
     if aof.is_on() {
         server.host.log(LogLevel::Notice, log_text::shutdown::FSYNC);

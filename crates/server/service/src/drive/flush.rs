@@ -64,8 +64,11 @@ pub fn step(server: &Server) -> usize {
     let aof = &server.persistence.aof;
     let Some(clients) = aof.requests.take().filter(|_| !server.is_mute()) else { return 0 };
     aof.catch_up();
+    let recovery = &server.persistence.recovery;
+    if (!aof.is_on() || recovery.is_written()) && recovery.flush() {
+        server.aof_sync.thread.request();
+    }
     if !aof.is_on() {
-        flush_recovery_log(server);
         return clients;
     }
     let config = server.control.load().config.clone();
@@ -75,10 +78,4 @@ pub fn step(server: &Server) -> usize {
         Ok(()) => server.clients.acknowledged(),
     }
     clients
-}
-
-fn flush_recovery_log(server: &Server) {
-    if server.persistence.recovery.flush() {
-        server.aof_sync.thread.request();
-    }
 }

@@ -36,16 +36,15 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         server.persistence.schedule_rewrite();
     }
     let offset = server.journal.end().0;
+    let (source, journal) = (server.data_offset.clone(), server.journal.clone());
+    let current_data_offset = move || source.get(journal.history().id);
     if !executor.control().is_replica() {
         let data_offset = ReplOffset(server.persistence.loading.figures().data_offset.unwrap_or(offset));
         server.data_offset.loaded(&server.journal.history(), data_offset, &server.stats);
-        let (source, journal) = (server.data_offset.clone(), server.journal.clone());
-        server.persistence.aof.record_data_offset(Box::new(move || source.get(journal.history().id)));
+        server.persistence.aof.record_data_offset(Box::new(current_data_offset.clone()));
     }
-    let (source, journal) = (server.data_offset.clone(), server.journal.clone());
     let is_as_loaded = !server.replication.with(|state| state.is_hollow()) && !server.is_sentinel();
-    let data_offset = Box::new(move || source.get(journal.history().id));
-    server.persistence.recovery.start(&executor.control().config, is_as_loaded, data_offset);
+    server.persistence.recovery.start(&executor.control().config, is_as_loaded, Box::new(current_data_offset));
     server.notify(Event::Loaded { from_aof });
     match recovery {
         Recovery::Clean => {}

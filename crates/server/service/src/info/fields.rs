@@ -139,7 +139,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
             "Bytes copied on write during the last snapshot and the last AOF rewrite."),
         ("rdb_last_load_keys_loaded rdb_last_load_keys_expired",
             "Keys loaded, and skipped as expired, by the last load."),
-        ("recovery_log_state", "`ok` if a crash would lose no acknowledged write, `behind` while the disk is too slow for that, `ended` until the next snapshot, or `off`."),
+        ("recovery_log_state", "`ok` if a crash of a primary would lose no acknowledged write, `behind` while replies do not wait for the log, `ended` until the next snapshot, or `off`."),
         ("recovery_log_reason", "While it is `ended`: why."),
         ("recovery_log_size", "Bytes in the files of the recovery log."),
         ("aof_enabled", "1 if the AOF is enabled."),
@@ -222,7 +222,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("master_sync_refused",
             "Replica: 1 while it refuses a full sync from a primary that lacks its data."),
         ("master_replid_discarded",
-            "The last replication ID that was given up on purpose, as after `REPLICAOF`. Replicas that have it accept a full sync."),
+            "The last eight replication IDs that were given up on purpose, as after `REPLICAOF`. Replicas that have one accept a full sync."),
         ("repl_sync_guard",
             "With `repl-sync-guard`: `refusing` if a full sync would destroy data, `unverified` on a restarted primary \
              until a replica has connected, otherwise `on`."),

@@ -13,9 +13,13 @@ fn files(server: &Server) -> Vec<String> {
     names
 }
 
+fn log_name(server: &Server) -> String {
+    files(server).into_iter().find(|name| name.contains(".log-")).unwrap()
+}
+
 /// Its snapshot has `saved`, and only its log has `logged`.
 fn server_with_log() -> Server {
-    let server = Server::start(&SAVE);
+    let server = Server::start(&[&SAVE[..], &["--enable-protected-configs", "yes"]].concat());
     for command in ["SET key saved", "SAVE", "SET key logged"] {
         server.connect().expect(command, "OK");
     }
@@ -75,7 +79,17 @@ fn a_key_that_had_expired_at_a_start_does_not_take_later_writes_with_it() {
 
 #[test]
 fn what_discards_writes_in_redis_discards_the_log() {
-    let ways: [(fn(&mut Server), &str); 5] = [
+    type Way = (fn(&mut Server), &'static str);
+    let ways: [Way; 6] = [
+        (
+            |server| {
+                let commands = ["CONFIG SET dbfilename other.rdb", "SAVE", "CONFIG SET dbfilename dump.rdb"];
+                commands.iter().for_each(|command| server.connect().expect(command, "OK"));
+                server.shut_down("NOSAVE");
+                server.boot();
+            },
+            "\"saved\"",
+        ),
         (
             |server| {
                 server.shut_down("NOSAVE");
@@ -124,7 +138,7 @@ fn a_damaged_or_foreign_log_is_kept_and_stops_no_start() {
         let mut server = server_with_log();
         server.connect().expect("SET key damaged", "OK");
         server.kill();
-        let name = files(&server).into_iter().find(|name| name.contains(".log-")).unwrap();
+        let name = log_name(&server);
         let mut bytes = std::fs::read(server.file(&name)).unwrap();
         let at = bytes.len().saturating_sub(from_end);
         bytes[at] ^= 1;
@@ -211,4 +225,61 @@ fn a_killed_primary_or_replica_needs_no_full_sync() {
     let mut client = primary.connect();
     client.expect("SELECT 3", "OK");
     client.expect("LLEN list", "(integer) 3");
+}
+
+#[test]
+fn a_start_waits_for_another_process_that_has_the_log() {
+    e2e::rubellite_only!("the recovery log");
+    let mut server = server_with_log();
+    server.kill();
+    let lock = std::fs::File::open(server.file(".dump.rdb.lock.rdb")).unwrap();
+    lock.lock().unwrap();
+    server.spawn();
+    server.wait_for_log("Waiting for another process");
+    drop(lock);
+    server.wait_for_log("Recovered 1 commands");
+}
+
+#[test]
+fn two_killed_replays_set_only_their_own_log_aside() {
+    e2e::rubellite_only!("the recovery log");
+    for is_deleted in [false, true] {
+        let mut server = server_with_log();
+        server.kill();
+        std::fs::write(server.file(".dump.rdb.replays.rdb"), "..").unwrap();
+        let name = log_name(&server);
+        if is_deleted {
+            std::fs::remove_file(server.file(&name)).unwrap();
+        }
+        server.boot();
+        assert_eq!(server.run("GET key").text(), "saved");
+        assert_eq!(server.file(&name.replace(".log-", ".aside-")).exists(), !is_deleted);
+        server.connect().expect("SET key later", "OK");
+        server.kill_and_restart();
+        assert_eq!(server.run("GET key").text(), "later");
+    }
+}
+
+#[test]
+fn a_snapshot_within_a_transaction_doubles_none_of_its_writes() {
+    e2e::rubellite_only!("the recovery log");
+    let mut server = server_with_log();
+    server.connect().run_all(&["MULTI", "INCR n", "DEBUG RELOAD", "EXEC"]).unwrap();
+    server.kill_and_restart();
+    assert_eq!(server.run("GET n").text(), "1");
+}
+
+#[test]
+fn the_log_goes_on_until_a_new_aof_has_its_base() {
+    e2e::rubellite_only!("the recovery log");
+    let mut server = server_with_log();
+    let commands = ["CONFIG SET rdb-key-save-delay 600000000", "CONFIG SET appendonly yes", "SET key later"];
+    commands.iter().for_each(|command| server.connect().expect(command, "OK"));
+    assert_eq!(server.info("recovery_log_state"), "behind");
+    let log = || std::fs::read(server.file(&log_name(&server))).unwrap();
+    wait::until("the write", || log().windows(5).any(|bytes| bytes == b"later"));
+    server.kill_and_restart();
+    assert_eq!(server.run("GET key").text(), "later");
+    server.connect().expect("CONFIG SET appendonly yes", "OK");
+    server.wait_for_info("recovery_log_state", "off");
 }

@@ -65,7 +65,12 @@ impl Executor<'_> {
                 .write(&*server.disk, &self.control(), Some(node.aside.times_put_back()))
                 .map_err(SaveError::SetAside)?;
         }
-        server.persistence.save_now(&mut self.dataset())
+        let result = server.persistence.save_now(&mut self.dataset());
+        if !self.scratch.is_empty() {
+            // The snapshot has this transaction's writes, which the journal gets only after it.
+            server.persistence.recovery.end(persistence::recovery::Cause::Unjournaled);
+        }
+        result
     }
 
     /// The same for a data set that has just been emptied. The disk thread writes the file, and the reply waits for it.

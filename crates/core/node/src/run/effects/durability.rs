@@ -207,6 +207,7 @@ impl Executor<'_> {
         let server = self.server;
         self.pending.turn_hold != 0
             && server.persistence.recovery.is_written()
+            && !server.persistence.aof.is_on()
             && std::mem::take(&mut self.pending.turn_hold) > server.journal.written.get().0
     }
 

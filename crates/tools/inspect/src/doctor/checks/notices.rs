@@ -15,8 +15,8 @@ pub const CHECKS: &[Check] = &[
         name: "unsafe-defaults",
         gravity: Advice,
         title: "A server has defaults that do not suit production",
-        why: "Without a password, anyone who can connect has all rights. Without maxmemory, the data grow until the OOM \
-              killer ends the server. Without an AOF, a crash loses the writes since the last snapshot.",
+        why: "Without a password, anyone who can connect has all rights. Without a memory limit, the data grow until the OOM \
+              killer ends the server. Without an AOF or a recovery log, a crash loses the writes since the last snapshot.",
         look: Look::Data(unsafe_defaults),
     },
     Check {
@@ -43,10 +43,11 @@ fn container_limit(server: &Server) -> Option<Case> {
 
 fn unsafe_defaults(server: &Server) -> Option<Case> {
     let is_cache = server.info.text("maxmemory_policy").starts_with("allkeys");
+    let has_log = server.info.get("recovery_log_state").is_some_and(|state| state != "off");
     let settings = [
         (access::has_open_default(server) == Some(true), "no password", "requirepass <password>"),
         (server.info.is("maxmemory", "0"), "no memory limit", "maxmemory <bytes>"),
-        (server.config.is("appendonly", "no") && !is_cache, "no AOF", "appendonly yes"),
+        (server.config.is("appendonly", "no") && !is_cache && !has_log, "no AOF", "appendonly yes"),
     ];
     let missing = Vec::from_iter(settings.iter().filter(|(is_missing, ..)| *is_missing));
     let fact = Vec::from_iter(missing.iter().map(|(_, lack, _)| *lack)).join(", ");

@@ -118,7 +118,9 @@ pub const CHECKS: &[Check] = &[
         title: "The recovery log lacks the latest writes",
         why: "A crash loses them, although they were acknowledged.",
         look: Look::Data(|server| match server.info.get("recovery_log_state")? {
-            "behind" => Some(Case::new("the disk is too slow").say("Move dir to a faster or dedicated disk.")),
+            "behind" if !server.info.is("aof_enabled", "1") => {
+                Some(Case::new("the disk is too slow").say("Move dir to a faster or dedicated disk."))
+            }
             "ended" => {
                 let case =
                     Case::new(format!("it has ended, because {}", shown(server.info.text("recovery_log_reason"))));
