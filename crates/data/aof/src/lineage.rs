@@ -43,6 +43,11 @@ impl Lineage {
         Some(Lineage { id: u64::from_str_radix(id, 16).ok()?, generation, is_aof_on: aof == "on" })
     }
 
+    /// Whether both are of one generation of one server.
+    pub fn is_level_with(self, other: Lineage) -> bool {
+        (self.id, self.generation) == (other.id, other.generation)
+    }
+
     /// Whether this snapshot can have writes that an AOF with the same ID lacks.
     pub fn is_after(self, aof: Lineage) -> bool {
         self.generation > aof.generation || self.generation == aof.generation && !self.is_aof_on

@@ -18,7 +18,7 @@ pub(crate) fn publish(executor: &mut Executor<'_>, update: Update) {
     executor.publish_control(|control| *control = control.with_config(config.clone()));
     crate::durability::takeover::apply(executor);
     if server.persistence.recovery.configure(&control.config, &config) {
-        executor.await_files(server.files.submit(|server| _ = server.persistence.recovery.flush()));
+        executor.await_files(server.files.submit(|server| server.persistence.recovery.flush_unless_stalled()));
     }
     for directive in update.changed {
         take(executor, directive.effect, &config);

@@ -299,6 +299,9 @@ fn leave(server: &Server, discards_log: bool) {
     server.write_files();
     if discards_log {
         server.persistence.recovery.discard();
+        if server.persistence.aof.is_on() {
+            server.persistence.aof.retire_command(&server.control.load().config);
+        }
     }
     node::replication::watched::shut_down(server, &server.control.load());
     server.durability.shut_down(|end| {

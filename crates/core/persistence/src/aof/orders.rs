@@ -50,6 +50,7 @@ impl Aof {
     pub fn begin(&self, config: &Config) {
         self.journal.wake(replication_id(&*self.platform.host));
         self.health.lock().home.clone_from(&config.general.dir);
+        self.lineage.lock().unchanged = None;
         self.lineage.lock().commanded_by = Some(::aof::lineage::AofLineage::owner(&config.snapshot.dbfilename));
         self.post(Order::Begin(Start::at_end(&self.journal), Arc::new(config.clone())));
         self.on.store(true, Ordering::Release);

@@ -1,14 +1,15 @@
 //! Whether a start loads the snapshot or the AOF, by their [`Lineage`].
-//!
-//! | The snapshot is | `appendonly yes` | `appendonly no`, after `CONFIG SET appendonly yes` |
+//! | The snapshot is | `appendonly yes` | `appendonly no`, and a commanded AOF |
 //! |---|---|---|
-//! | missing, or not later | AOF | AOF |
-//! | later | snapshot | snapshot |
-//! | level, with a recovery log | snapshot; a refusal if the AOF's file is newer | the same |
-//! | of another lineage | refusal | refusal |
-//! | without a lineage, or the AOF is | AOF; a refusal if it was off, and the snapshot's file is newer | the newer file |
+//! | missing, or not later | AOF | AOF; the snapshot if it is of an earlier generation and its file is newer |
+//! | later, also by its recovery log | snapshot | snapshot |
+//! | level, with a recovery log, and the AOF's file is newer | refusal | refusal |
+//! | of another lineage | refusal | the snapshot if its file is newer, and otherwise a refusal |
+//! | without a lineage | AOF; the snapshot if the AOF was off and is the older file | the newer file |
+//! | written without an AOF, and the AOF has no lineage | AOF; a refusal if it is the older file | snapshot |
 //!
-//! Any other start with `appendonly no` loads the snapshot, because that is how users restore one.
+//! An AOF is *commanded* from `CONFIG SET appendonly yes` until a snapshot has all its writes, or `SHUTDOWN NOSAVE`. Any other
+//! start with `appendonly no` loads the snapshot, because that is how users restore one.
 
 use std::path::PathBuf;
 
@@ -34,6 +35,8 @@ pub(super) struct Candidates {
     /// By the times of the files, which prove nothing.
     is_snapshot_newer: bool,
     is_aof_newer: bool,
+    /// The AOF was off, and the snapshot's recovery log has been written since.
+    is_log_newer: bool,
     /// The snapshot was written beside the AOF's last generation, and a run without the AOF has given it a recovery log.
     has_log: bool,
     /// Another server in the directory is writing the AOF. With `appendonly yes`, that has stopped the start.
@@ -54,11 +57,12 @@ impl Candidates {
             .filter(|_| snapshot_fields(disk, config, [FULL_SYNC]).is_none());
         let snapshot = field.and_then(|[text]| Lineage::parse(str::from_utf8(&text).ok()?));
         let aof = read(&names.lineage()).and_then(|file| AofLineage::parse(&file)).filter(|it| Some(it.base) == base);
-        let is_level =
-            snapshot.zip(aof).is_some_and(|(it, aof)| it.is_aof_on && it.generation == aof.lineage.generation);
+        let is_level = snapshot.zip(aof).is_some_and(|(it, aof)| it.is_aof_on && it.is_level_with(aof.lineage));
+        let was_off = aof.is_some_and(|it| !it.lineage.is_aof_on);
         let (home, dump) = (disk::path(&config.general.dir), disk::path(&config.snapshot.dbfilename));
         Candidates {
             is_aof_newer: !disk.written_after(&last, dump).is_zero(),
+            is_log_newer: was_off && crate::recovery::is_written_after(disk, config, &last),
             has_log: is_level && crate::recovery::position(disk, config).is_some(),
             is_in_use: base.is_some() && !config.aof.appendonly && disk.check_aof(home, &in_dir(names.stem())).is_err(),
             snapshot,
@@ -84,7 +88,13 @@ impl Candidates {
         };
         match (self.snapshot, self.aof.map(|it| it.lineage)) {
             _ if !self.has_aof || !is_on && !self.aof.is_some_and(is_wanted) => Ok(false),
+            // The server has not written this file after the AOF, so it has been restored.
+            (Some(snapshot), Some(aof)) if !is_on && self.is_snapshot_newer && !snapshot.is_level_with(aof) => {
+                Ok(false)
+            }
             (Some(snapshot), Some(aof)) if snapshot.id != aof.id => Err(conflict(true)),
+            (_, Some(aof)) if !aof.is_aof_on && self.is_log_newer => Ok(false),
+            (None, Some(aof)) if !aof.is_aof_on && self.is_snapshot_newer => Ok(false),
             (Some(snapshot), Some(aof)) if snapshot.is_after(aof) => Ok(false),
             (Some(_), Some(_)) if self.has_log => {
                 if self.is_aof_newer {
@@ -95,9 +105,7 @@ impl Candidates {
             }
             (Some(_), Some(_)) => Ok(true),
             _ if !is_on => Ok(!self.is_snapshot_newer),
-            (Some(known), None) | (None, Some(known)) if !known.is_aof_on && self.is_snapshot_newer => {
-                Err(conflict(false))
-            }
+            (Some(snapshot), None) if !snapshot.is_aof_on && self.is_snapshot_newer => Err(conflict(false)),
             _ => Ok(true),
         }
     }

@@ -36,7 +36,8 @@ impl Reader<'_> {
         let id = loaded.map_or_else(|| self.platform.host.entropy(), |it| it.id);
         // New snapshots must also be later than an AOF that is not loaded.
         let generation = loaded.into_iter().chain(aof).map(|it| it.generation).max().unwrap_or(0);
-        self.persistence.aof.inherit_lineage(Lineage { id, generation, is_aof_on: false });
+        let unchanged = (found.has_aof && !loads_aof && !config.aof.appendonly).then_some(found.snapshot);
+        self.persistence.aof.inherit_lineage(Lineage { id, generation, is_aof_on: false }, unchanged);
         match config.aof.appendonly {
             false if !loads_aof => return recover_dump(self, &config, began),
             false => self.platform.warning(log_text::aof::LATER_THAN_SNAPSHOT),

@@ -52,6 +52,7 @@ pub(super) enum Mismatch {
     NoSnapshot,
     OtherSnapshot,
     Restored,
+    KilledReplays,
 }
 
 impl Mismatch {
@@ -61,7 +62,13 @@ impl Mismatch {
             Mismatch::NoSnapshot => "its snapshot has been deleted",
             Mismatch::OtherSnapshot => "it continues another snapshot",
             Mismatch::Restored => "its snapshot has been written again, as in a restore",
+            Mismatch::KilledReplays => "the server was killed twice while replaying it",
         }
+    }
+
+    /// Whether writes are missing that the operator has not discarded.
+    pub(super) fn is_loss(self) -> bool {
+        matches!(self, Mismatch::Unreadable | Mismatch::KilledReplays)
     }
 }
 

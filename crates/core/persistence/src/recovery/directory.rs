@@ -123,7 +123,7 @@ impl Directory {
             self.lock = Some(lock.unwrap_or_else(|_| Box::new(())));
             self.list();
             if std::mem::take(&mut self.is_unread) {
-                self.set_aside(&[]);
+                self.set_aside(&[], false);
             }
         }
         true
@@ -160,12 +160,16 @@ impl Directory {
     }
 
     /// Keeps the log in place of the last one that was set aside. The files in `used` also remain part of the log.
-    pub(super) fn set_aside(&mut self, used: &[u64]) {
+    /// `with_snapshot` keeps the snapshot file too, under the number 0, so that the log can be loaded after later saves.
+    pub(super) fn set_aside(&mut self, used: &[u64], with_snapshot: bool) {
         if self.logs.keys().all(|number| used.contains(number) && self.aside.contains(number)) {
             // An earlier start has set these aside, with the files that followed them.
             return;
         }
         self.remove_aside();
+        if with_snapshot && self.disk.keep(&self.snapshot, &self.numbered(ASIDE, 0)).is_ok() {
+            self.aside.insert(0);
+        }
         for number in Vec::from_iter(self.logs.keys().copied()) {
             let (log, aside) = (self.log(number), self.numbered(ASIDE, number));
             let kept =

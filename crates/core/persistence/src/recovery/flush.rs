@@ -14,8 +14,8 @@ use super::writer::{Unsynced, Writer};
 use super::{Cause, RecoveryLog};
 use crate::aof::{QUICK_BYTES, messages, unfenced};
 
-/// How long a shutdown waits for a running write before it goes on.
-const EXIT_WAIT: Duration = Duration::from_secs(1);
+/// How long a command waits for a running write before it goes on.
+const STALL_WAIT: Duration = Duration::from_secs(1);
 
 impl RecoveryLog {
     /// Whether a flush now would only append a little.
@@ -83,11 +83,11 @@ impl RecoveryLog {
         let chunk = self.journal.read(part.at, (to.0 - part.at.0) as usize);
         // Read after the chunk: a newer ID also names everything before it.
         let (identity, boundary) = (self.identity(to), self.journal.boundary_at_or_before(to));
-        let is_held = {
-            let plan = self.plan.lock();
-            plan.aborts == writer.aborts && plan.hold.as_ref().is_some_and(|hold| hold.advance(part.at))
-        };
+        let mut plan = self.plan.lock();
+        let is_held = plan.aborts == writer.aborts && plan.hold.as_ref().is_some_and(|hold| hold.advance(part.at));
         let chunk = chunk.ok().filter(|_| is_held).ok_or(Cause::Replaced)?;
+        plan.taken = to;
+        drop(plan);
         if to == part.at && identity == part.identity {
             return Ok(());
         }
@@ -186,7 +186,12 @@ impl RecoveryLog {
             plan.orders.push_back(Order::Discard);
             plan.is_wanted = false;
         }
-        if let Some(mut writer) = self.writer.try_lock_for(EXIT_WAIT) {
+        self.flush_unless_stalled();
+    }
+
+    /// A flush for a client that waits. It is left to the flush thread if a running write does not end.
+    pub fn flush_unless_stalled(&self) {
+        if let Some(mut writer) = self.writer.try_lock_for(STALL_WAIT) {
             self.catch_up(&mut writer, ReplOffset(0));
         }
     }

@@ -78,13 +78,12 @@ pub(crate) enum Record<'a> {
 impl<'a> Record<'a> {
     /// Appends it to `out`. The payload continues with `rest`, which the caller writes after `out`. `sum` is the checksum of
     /// the previous record, and becomes this one's.
-    pub(super) fn write(&self, out: &mut Vec<u8>, rest: &[bytes::Bytes], sum: &mut u64) {
+    pub(super) fn write<'r>(&self, out: &mut Vec<u8>, rest: impl Iterator<Item = &'r [u8]>, sum: &mut u64) {
         let start = out.len();
         out.resize(start + HEAD, 0);
         let kind = self.write_payload(out);
-        let parts = || [&out[start + HEAD..]].into_iter().chain(rest.iter().map(|piece| &piece[..]));
-        let len: usize = parts().map(<[u8]>::len).sum();
-        *sum = checksum(*sum, parts());
+        let mut len = out.len() - start - HEAD;
+        *sum = checksum(*sum, &out[start + HEAD..], rest.inspect(|piece| len += piece.len()));
         let head = &mut out[start..start + HEAD];
         let mut fields = &mut *head;
         fields.put_u8(kind);
@@ -162,10 +161,11 @@ impl<'a> Record<'a> {
     }
 }
 
-fn checksum<'p>(previous: u64, parts: impl Iterator<Item = &'p [u8]>) -> u64 {
+fn checksum<'p>(previous: u64, first: &[u8], rest: impl Iterator<Item = &'p [u8]>) -> u64 {
     let mut sum = Xxh3Default::new();
     sum.update(&previous.to_le_bytes());
-    parts.for_each(|part| sum.update(part));
+    sum.update(first);
+    rest.for_each(|part| sum.update(part));
     sum.digest()
 }
 
@@ -207,7 +207,7 @@ impl Records {
         }
         let previous = self.sum;
         let Some(record) = self.peek(len.saturating_add(HEAD as u64))? else { return Ok(None) };
-        let (len, is_intact) = (record.len(), checksum(previous, [&record[HEAD..]].into_iter()) == sum);
+        let (len, is_intact) = (record.len(), checksum(previous, &record[HEAD..], std::iter::empty()) == sum);
         let start = (self.at - self.buffered_at) as usize;
         let record = Record::parse(kind, &self.buffer[start + HEAD..start + len]).filter(|_| is_intact);
         match record {

@@ -51,8 +51,8 @@ use self::pace::{Pace, Sample};
 pub use self::plan::{Cause, State};
 use self::plan::{Order, Plan, Segment};
 pub(crate) use self::snapshots::Cut;
-pub(crate) use self::startup::Found;
 pub use self::startup::position;
+pub(crate) use self::startup::{Found, is_written_after};
 use self::writer::{Calls, Writer};
 
 /// The most bytes of the journal that are kept for a slow disk.
@@ -82,7 +82,7 @@ pub struct RecoveryLog {
     writer: FairMutex<Writer>,
     plan: Mutex<Plan>,
     calls: Arc<Calls>,
-    found: Mutex<Option<Found>>,
+    found: OnceLock<Found>,
     data_offset: OnceLock<DataOffsetSource>,
 }
 
@@ -105,7 +105,7 @@ impl RecoveryLog {
             syncing: Mutex::new(()),
             plan: Mutex::new(Plan { limit: u64::MAX, ..Plan::default() }),
             calls,
-            found: Mutex::new(None),
+            found: OnceLock::new(),
             data_offset: OnceLock::new(),
         }
     }
@@ -208,9 +208,9 @@ impl RecoveryLog {
         if plan.hold.is_some() {
             let (end, written) = (self.journal.end(), plan.written);
             let most_lag = if memory_limit == 0 { MOST_LAG } else { (memory_limit / 16).clamp(1 << 20, MOST_LAG) };
-            let lags = end.0.saturating_sub(written.0) > most_lag;
+            let lags = end.0.saturating_sub(plan.taken.0) > most_lag;
             let is_slow = lags || (1..now).contains(&self.calls.slow_at.load(Ordering::Relaxed));
-            plan.pace.note(Sample { end, written, writes: self.calls.returned.load(Ordering::Relaxed), is_slow });
+            plan.pace.note(Sample { end, written, writes: self.calls.steps.load(Ordering::Relaxed), is_slow });
             self.publish(plan);
             if plan.pace.is_behind && lags {
                 self.fail(plan, Cause::Failed("the disk cannot keep up with the writes".to_owned()));
@@ -245,7 +245,8 @@ impl RecoveryLog {
             return open.clone();
         }
         if plan.hold.is_none() {
-            (plan.hold, plan.written, plan.pace) = (Some(self.journal.hold_locally()), end, Pace::default());
+            (plan.hold, plan.pace) = (Some(self.journal.hold_locally()), Pace::default());
+            (plan.written, plan.taken) = (end, end);
         }
         if plan.open.is_none() {
             plan.chains += 1;

@@ -22,7 +22,7 @@ pub(super) struct Sample {
     pub(super) end: ReplOffset,
     /// The log has the journal up to here.
     pub(super) written: ReplOffset,
-    /// The number of `write` calls that have returned.
+    /// It grows with each piece that is hashed or written.
     pub(super) writes: u64,
     /// One takes longer than a write to the page cache does, or the log lags by more than its limit.
     pub(super) is_slow: bool,

@@ -106,6 +106,7 @@ pub(super) struct Plan {
     /// This is a server that has looked for its log. The offline server of a restore leaves all logs alone.
     pub(super) is_enabled: bool,
     pub(super) is_wanted: bool,
+    pub(super) is_load_incomplete: bool,
     /// The AOF has been turned on, and has no base yet. Until then the log goes on, but replies wait only for the AOF.
     pub(super) is_bridging: bool,
     /// `None` while the snapshot file and the log have all data.
@@ -117,7 +118,9 @@ pub(super) struct Plan {
     /// Keeps what has not been written.
     pub(super) hold: Option<Hold>,
     pub(super) written: ReplOffset,
-    /// The replication IDs as the log has them there.
+    /// The running flush ends here. One large value in it is no lag.
+    pub(super) taken: ReplOffset,
+    /// The replication IDs as the log has them at `written`.
     pub(super) history: Option<History>,
     /// Counts the times that the unwritten part was given up.
     pub(super) aborts: u64,

@@ -26,6 +26,10 @@ pub(crate) struct Cut {
     /// The snapshot file, unless the logs beside it are to be left alone.
     path: Option<PathBuf>,
     segment: Option<Arc<Segment>>,
+    /// The last chain that had begun by then.
+    chain: u64,
+    /// The AOF was off, so the snapshot has all its writes.
+    pub(crate) supersedes_aof: bool,
     /// Only the log has asked for this snapshot.
     pub(crate) is_early: bool,
 }
@@ -51,7 +55,16 @@ impl RecoveryLog {
         plan.cuts += 1;
         self.end_bridge(plan);
         let path = (plan.is_enabled && config.snapshot.recovery_log).then(|| snapshot_path(config));
-        Cut { number: plan.cuts, path, segment: plan.is_wanted.then(|| self.begin_segment(plan, config)), is_early }
+        let (segment, supersedes_aof) =
+            (plan.is_wanted.then(|| self.begin_segment(plan, config)), !config.aof.appendonly);
+        Cut {
+            number: plan.cuts,
+            path,
+            segment,
+            chain: plan.chains,
+            supersedes_aof: supersedes_aof && plan.is_enabled,
+            is_early,
+        }
     }
 
     /// Calls `commit`, which gives the snapshot its name. `fingerprint` is `None` if it lacks keys. Returns `None`, without that
@@ -117,7 +130,7 @@ impl RecoveryLog {
             self.give_up(writer, cause);
             self.plan.lock().wants_snapshot = false;
         }
-        let chain = cut.segment.as_ref().map_or(0, |segment| segment.chain);
+        let chain = cut.chain;
         // Without its own segment, only a log that has begun since is of use.
         let later = || writer.parts.iter().take_while(|part| part.segment.chain <= chain).count();
         writer.remove_before(cut.part(writer).unwrap_or_else(later));

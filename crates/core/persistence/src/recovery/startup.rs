@@ -1,7 +1,7 @@
 //! What a start does with the log that it finds, and how it continues that log.
 
 use std::convert::Infallible;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -10,8 +10,8 @@ use journal::{ReplId, ReplOffset};
 use keyspace::UnixMillis;
 use platform::disk::{Disk, Stamp};
 
-use super::chain::{self, Chain};
-use super::directory::{Directory, snapshot_path, unfinished_replays};
+use super::chain::{self, Chain, Mismatch};
+use super::directory::{Directory, log_files, snapshot_path, unfinished_replays};
 use super::fingerprint::{Fingerprint, empty_snapshot};
 use super::format::{Base, Link, Record};
 use super::{Cause, DataOffsetSource, RecoveryLog, is_wanted};
@@ -28,7 +28,7 @@ pub(crate) struct Found {
     path: PathBuf,
     snapshot: Option<(Fingerprint, Stamp)>,
     /// Why the log that lies beside it is of no use.
-    unused: Option<&'static str>,
+    unused: Option<Mismatch>,
     /// The keys that had expired by this time were left out of the snapshot.
     pub(crate) loaded_at: Option<UnixMillis>,
     /// Where the replay of a log has ended.
@@ -40,9 +40,21 @@ pub(crate) struct Found {
 /// Where the log of the snapshot file ends: `None` without such a log, and `Some(None)` if it has no replication ID. It reads
 /// the whole log.
 pub fn position(disk: &dyn Disk, config: &Config) -> Option<Option<(ReplId, ReplOffset)>> {
+    find_chain(disk, config).map(|chain| chain.position)
+}
+
+/// Whether the snapshot file has a log that was written later than this file.
+pub(crate) fn is_written_after(disk: &dyn Disk, config: &Config, other: &Path) -> bool {
+    let mut later = log_files(disk, &snapshot_path(config));
+    later.retain(|(_, path)| !disk.written_after(path, other).is_zero());
+    let is_used = |chain: Chain| later.iter().any(|(number, _)| chain.files.iter().any(|file| file.0 == *number));
+    !later.is_empty() && find_chain(disk, config).is_some_and(is_used)
+}
+
+fn find_chain(disk: &dyn Disk, config: &Config) -> Option<Chain> {
     let path = config.snapshot.recovery_log.then(|| snapshot_path(config))?;
     let Ok(chain) = chain::find::<Infallible>(disk, &path, Fingerprint::of_file(disk, &path), &mut || Ok(()));
-    chain.ok().filter(|_| unfinished_replays(disk, &path) < MOST_REPLAYS).map(|chain| chain.position)
+    chain.ok().filter(|_| unfinished_replays(disk, &path) < MOST_REPLAYS)
 }
 
 impl RecoveryLog {
@@ -85,9 +97,9 @@ impl RecoveryLog {
             return Ok((Found { snapshot, ..found }, None));
         }
         let reason = match chain::find(disk, &path, snapshot, pause)? {
-            Ok(_) if replays >= MOST_REPLAYS => "the server was killed twice while replaying it",
+            Ok(_) if replays >= MOST_REPLAYS => Mismatch::KilledReplays,
             Ok(chain) => return Ok((Found { snapshot, ..found }, Some(chain))),
-            Err(mismatch) => mismatch.text(),
+            Err(mismatch) => mismatch,
         };
         Ok((Found { snapshot, unused: Some(reason), ..found }, None))
     }
@@ -107,10 +119,12 @@ impl RecoveryLog {
 
     /// The start has loaded the snapshot, and so many `commands` from these files of the chain. What it has left is set aside.
     pub(crate) fn loaded(&self, found: Found, replayed: Option<(&Chain, usize, u64)>) {
-        let mut writer = self.writer.lock();
+        let (mut writer, mut is_incomplete) = (self.writer.lock(), false);
         if let (Some(directory), Some(reason)) = (writer.present_directory(), found.unused) {
-            directory.set_aside(&[]);
+            is_incomplete = reason.is_loss();
+            directory.set_aside(&[], is_incomplete);
             directory.end_replay();
+            let reason = reason.text();
             self.platform.warning(format!(
                 "The recovery log was not loaded, because {reason}. It is kept as {}",
                 directory.aside_pattern()
@@ -125,7 +139,8 @@ impl RecoveryLog {
                 directory.log_pattern()
             ));
             if chain.has_rest || found.end != chain.files.last().map(|(_, end)| *end) {
-                directory.set_aside(&used);
+                is_incomplete = true;
+                directory.set_aside(&used, true);
                 self.platform.warning(format!(
                     "The rest of the recovery log could not be loaded, so later writes are missing. The log is kept as {}",
                     directory.aside_pattern()
@@ -133,21 +148,27 @@ impl RecoveryLog {
             }
             writer.inherited = used;
         }
-        self.plan.lock().is_enabled = true;
-        *self.found.lock() = Some(found);
+        let plan = &mut *self.plan.lock();
+        (plan.is_enabled, plan.is_load_incomplete) = (true, is_incomplete);
+        let _ = self.found.set(found);
+    }
+
+    /// Whether this start has left out writes of the log that the operator had not discarded.
+    pub fn is_load_incomplete(&self) -> bool {
+        self.plan.lock().is_load_incomplete
     }
 
     /// Where the log ends that this start has replayed, in the form of [`position`].
     pub fn recovered(&self) -> Option<Option<(ReplId, ReplOffset)>> {
-        self.found.lock().as_ref().filter(|found| found.end.is_some()).map(|found| found.position)
+        self.found.get().filter(|found| found.end.is_some()).map(|found| found.position)
     }
 
     /// The data are loaded, and no client has written yet. `is_as_loaded`: they were not flushed meanwhile. Needs the global lock,
     /// and waits for the disk.
     pub fn start(&self, config: &Config, is_as_loaded: bool, data_offset: DataOffsetSource) {
         let _ = self.data_offset.set(data_offset);
-        let (found, mut writer) = (self.found.lock(), self.writer.lock());
-        let found = found.as_ref().filter(|found| is_as_loaded && found.path == snapshot_path(config));
+        let mut writer = self.writer.lock();
+        let found = self.found.get().filter(|found| is_as_loaded && found.path == snapshot_path(config));
         let (disk, path) = (&self.platform.disk, snapshot_path(config));
         if config.snapshot.recovery_log {
             writer.directory(&path);

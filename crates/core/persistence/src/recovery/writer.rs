@@ -31,7 +31,8 @@ const MOST_FILES: usize = 1024;
 /// What the control thread samples of the `write` calls.
 #[derive(Default)]
 pub(super) struct Calls {
-    pub(super) returned: AtomicU64,
+    /// Counts the pieces that have been hashed or written.
+    pub(super) steps: AtomicU64,
     /// When the running one becomes slow, in ns; 0 if none is running.
     pub(super) slow_at: AtomicU64,
 }
@@ -266,7 +267,10 @@ impl Writer {
         let (buffer, calls, clock) = (&mut self.buffer, &self.calls, &self.platform.clock);
         buffer.clear();
         for (at, record) in records.iter().enumerate() {
-            record.write(buffer, if at + 1 == records.len() { rest } else { &[] }, &mut file.sum);
+            let rest = if at + 1 == records.len() { rest } else { &[] };
+            // Hashing a large value is progress too.
+            let pieces = rest.iter().flat_map(|piece| piece.chunks(WRITE));
+            record.write(buffer, pieces.inspect(|_| _ = calls.steps.fetch_add(1, Ordering::Relaxed)), &mut file.sum);
         }
         file.is_synced = false;
         let mut write = |bytes: &[u8]| {
@@ -274,7 +278,7 @@ impl Writer {
                 calls.slow_at.store(clock.nanos() + FAST_NANOS + 5 * bytes.len() as u64, Ordering::Relaxed);
                 let result = file.handle.append(bytes);
                 calls.slow_at.store(0, Ordering::Relaxed);
-                calls.returned.fetch_add(1, Ordering::Relaxed);
+                calls.steps.fetch_add(1, Ordering::Relaxed);
                 result
             })
         };

@@ -32,8 +32,10 @@ impl Persistence {
             result = result.and_then(|()| self.offer_file(path, keep_as, transfer));
         }
         let is_early = cut.as_ref().is_some_and(|cut| cut.is_early);
-        if let Some(cut) = cut.filter(|_| result.is_err()) {
-            self.recovery.snapshot_failed(&cut);
+        match cut {
+            Some(cut) if result.is_err() => self.recovery.snapshot_failed(&cut),
+            Some(cut) if cut.supersedes_aof && !self.aof.is_on() => self.aof.retire_command(&config),
+            _ => {}
         }
         // Without a recovery log, the file might have had room.
         let has_more_room =

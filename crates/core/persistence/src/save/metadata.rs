@@ -32,7 +32,7 @@ impl Persistence {
             fields.extend(data.node_id.clone().map(|id| (crate::aof::OF_NODE, id)));
         }
         if !is_aof_base {
-            fields.extend(self.aof.snapshot_lineage().map(|it| (Lineage::FIELD, it.to_string())));
+            fields.extend(self.aof.snapshot_lineage(data.changes).map(|it| (Lineage::FIELD, it.to_string())));
         }
         fields.push(("aof-base", u8::from(is_aof_base).to_string()));
         fields.into_iter().map(|(name, value)| (name.into(), value.into())).collect()

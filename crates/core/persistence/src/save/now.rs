@@ -1,5 +1,6 @@
 //! Writing the snapshot file under the global lock, for `DEBUG RELOAD` and `FLUSHALL`. Running exports are not disturbed.
 
+use config::Config;
 use keyspace::shadow::Layer;
 use platform::disk::{self, DiskError, Making};
 use rdb::encode::{Checksum, Form};
@@ -23,7 +24,8 @@ impl Persistence {
             ends.update(bytes);
             file.write(bytes)
         })?;
-        self.place_now(&self.recovery.cut(&data.config, false), ends.fingerprint(), data.changes, || file.commit())
+        let cut = self.recovery.cut(&data.config, false);
+        self.place_now(&cut, &data.config, ends.fingerprint(), data.changes, || file.commit())
     }
 
     /// Encodes the snapshot file of a data set that has just been emptied. Returns the job that writes it.
@@ -37,9 +39,11 @@ impl Persistence {
             Ok(())
         })?;
         let path = disk::path(&data.config.snapshot.dbfilename).to_owned();
-        let cut = self.recovery.cut(&data.config, false);
+        let (cut, config) = (self.recovery.cut(&data.config, false), data.config.clone());
         Ok(move |this: &Self| {
-            this.place_now(&cut, Fingerprint::of_bytes(&file), changes, || this.platform.disk.replace(&path, &file))
+            this.place_now(&cut, &config, Fingerprint::of_bytes(&file), changes, || {
+                this.platform.disk.replace(&path, &file)
+            })
         })
     }
 
@@ -93,12 +97,16 @@ impl Persistence {
     fn place_now(
         &self,
         cut: &Cut,
+        config: &Config,
         fingerprint: Fingerprint,
         changes: u64,
         commit: impl FnOnce() -> disk::Result<()>,
     ) -> Result<(), SaveError> {
         let Some(result) = self.recovery.place(cut, Some(fingerprint), commit) else { return Ok(()) };
         result.inspect_err(|_| self.recovery.snapshot_failed(cut)).map_err(SaveError::Write)?;
+        if cut.supersedes_aof && !self.aof.is_on() {
+            self.aof.retire_command(config);
+        }
         self.count_saved(changes);
         let mut state = self.saves.lock();
         (state.history.last_save, state.history.last_ok, state.history.file_end) = (self.seconds(), true, None);

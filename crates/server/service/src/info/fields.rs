@@ -141,6 +141,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
             "Keys loaded, and skipped as expired, by the last load."),
         ("recovery_log_state", "`ok` if a crash of a primary would lose no acknowledged write, `behind` while replies do not wait for the log, `ended` until the next snapshot, or `off`."),
         ("recovery_log_reason", "While it is `ended`: why."),
+        ("recovery_log_load_status", "`err` if the start has left out writes of the log, and has set it aside; otherwise `ok`."),
         ("recovery_log_size", "Bytes in the files of the recovery log."),
         ("aof_enabled", "1 if the AOF is enabled."),
         ("aof_rewrite_in_progress aof_rewrite_scheduled aof_pending_rewrite",

@@ -126,6 +126,13 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
         Word("ended"),
         "Whether the recovery log waits for the next snapshot.",
     ),
+    (
+        "recovery_log_load_status",
+        "recovery_log_load_status",
+        Gauge,
+        Ok,
+        "Whether the start has loaded the whole recovery log.",
+    ),
     ("recovery_log_size", "recovery_log_size_bytes", Gauge, Same, "Size of the recovery log."),
     ("aof_current_size", "aof_current_size_bytes", Gauge, Same, "Size of the AOF."),
     ("aof_base_size", "aof_base_size_bytes", Gauge, Same, "Size of the AOF after the last rewrite."),

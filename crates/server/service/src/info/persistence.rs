@@ -49,6 +49,7 @@ pub(super) fn write(page: &mut Page<'_>) {
         page.field("recovery_log_reason", format_args!("{cause}"));
     }
     page.field("recovery_log_size", size);
+    page.field("recovery_log_load_status", if server.persistence.recovery.is_load_incomplete() { "err" } else { "ok" });
     let rewrite = current.filter(|current| current.kind == Kind::Rewrite && !current.is_cancelled);
     page.flag("aof_enabled", page.control.config.aof.appendonly);
     page.flag("aof_rewrite_in_progress", rewrite.is_some() || rewrites.promised);

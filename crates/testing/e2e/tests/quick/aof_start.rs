@@ -235,3 +235,62 @@ fn an_aof_that_a_command_turned_on_is_not_that_of_another_server_in_the_director
     first.boot();
     first.connect().expect("DBSIZE", "(integer) 1");
 }
+
+#[test]
+fn a_backup_is_restored_although_a_command_has_once_turned_the_aof_on() {
+    for turns_it_off in [false, true] {
+        let mut server = Server::start(&SAVES);
+        server.connect().expect("SET key good", "OK");
+        turn_aof_on(&server);
+        server.connect().expect("SAVE", "OK");
+        let backup = fs::read(server.file("dump.rdb")).unwrap();
+        server.connect().expect("SET key bad", "OK");
+        if turns_it_off {
+            server.connect().expect("CONFIG SET appendonly no", "OK");
+        }
+        stop(&mut server, true);
+        fs::write(server.file("dump.rdb"), backup).unwrap();
+        server.boot();
+        assert_eq!(server.run("GET key").text(), "good");
+    }
+}
+
+#[test]
+fn a_start_without_the_aof_that_changes_nothing_leaves_it_in_force() {
+    for has_snapshot in [false, true] {
+        let mut server = Server::start(&[&AOF[..], &SAVES].concat());
+        if has_snapshot {
+            server.connect().expect("SAVE", "OK");
+        }
+        server.connect().expect("SET key 1", "OK");
+        server.kill();
+        server.add_arguments(&["--appendonly", "no"]);
+        server.boot();
+        stop(&mut server, true);
+        server.add_arguments(&AOF);
+        server.boot();
+        assert_eq!(server.run("GET key").text(), "1");
+    }
+}
+
+#[test]
+fn a_rewrite_while_the_aof_is_off_hides_no_later_write() {
+    e2e::rubellite_only!("the recovery log");
+    for appendonly in ["no", "yes"] {
+        let mut server = Server::start(&SAVES);
+        turn_aof_on(&server);
+        server.connect().expect("CONFIG SET appendonly no", "OK");
+        server.wait_for_info("recovery_log_state", "ok");
+        server.wait_for_info("rdb_bgsave_in_progress", "0");
+        server.run("BGREWRITEAOF");
+        server.wait_for_log_count("Background AOF rewrite finished successfully", 2);
+        // Two writes within one tick of the kernel's clock get the same time.
+        for file in fs::read_dir(server.file("appendonlydir")).unwrap() {
+            fs::File::open(file.unwrap().path()).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        }
+        server.connect().expect("SET key 1", "OK");
+        server.add_arguments(&["--appendonly", appendonly]);
+        server.kill_and_restart();
+        assert_eq!(server.run("GET key").text(), "1");
+    }
+}

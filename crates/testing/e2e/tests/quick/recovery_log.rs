@@ -164,6 +164,15 @@ fn a_command_that_fails_ends_the_replay_before_it() {
     server.boot();
     server.wait_for_log("later writes are missing");
     assert_eq!((server.run("GET key").text(), server.run("DBSIZE").integer()), ("logged".into(), 1));
+    assert_eq!(server.info("recovery_log_load_status"), "err");
+    assert!(server.shut_down("").success());
+    for name in files(&server).into_iter().filter(|name| name.contains(".aside-")) {
+        let own = if name.contains(".aside-0.") { "dump.rdb".to_owned() } else { name.replace(".aside-", ".log-") };
+        std::fs::rename(server.file(&name), server.file(&own)).unwrap();
+    }
+    server.add_arguments(&["--databases", "16"]);
+    server.boot();
+    assert_eq!((server.run("DBSIZE").integer(), server.info("recovery_log_load_status")), (2, "ok".to_owned()));
 }
 
 #[test]

@@ -130,6 +130,16 @@ pub const CHECKS: &[Check] = &[
         }),
     },
     Check {
+        name: "recovery-incomplete",
+        gravity: Danger,
+        title: "The start has left out writes of the recovery log",
+        why: "They were acknowledged before the server stopped, and are now only in files that it has set aside.",
+        look: Look::Data(|server| {
+            let is_incomplete = server.info.get("recovery_log_load_status")? != "ok";
+            is_incomplete.then(|| with_log(server, Case::new("recovery_log_load_status is not ok")))
+        }),
+    },
+    Check {
         name: "old-snapshot",
         gravity: Warning,
         title: "The last snapshot is old and AOF is disabled",
@@ -257,6 +267,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "old-snapshot",
         "appendonly=no; rdb_changes_since_last_save:5; server_time_usec:900000000000; rdb_last_save_time:100",
     ),
+    ("recovery-incomplete", "recovery_log_load_status:err"),
     ("recovery-log", "recovery_log_state:behind"),
     ("recovery-log", "recovery_log_state:ended; recovery_log_reason:the last snapshot lacks keys"),
     ("stalled-disk", "disk_stall_seconds:9"),
