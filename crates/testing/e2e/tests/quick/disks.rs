@@ -142,8 +142,8 @@ fn the_last_line_of_a_start_that_fails_says_what_could_not_be_done() {
 #[test]
 fn whether_writes_are_refused_after_a_failed_save_changes_with_the_next_command() {
     let server = Server::start(&["--save", "900 1", "--dbfilename", "taken"]);
-    server.run("SET key value");
     std::fs::create_dir_all(server.file("taken/inside")).unwrap();
+    server.run("SET key value");
     server.run("BGSAVE");
     let mut client = server.connect();
     wait::until("writes to be refused", || client.run("SET key value").to_string().contains("MISCONF"));

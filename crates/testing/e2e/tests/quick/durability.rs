@@ -44,8 +44,7 @@ fn a_truncated_tail_is_cut_back() {
     server.kill();
     let increment = increment(&server);
     let length = std::fs::metadata(&increment).unwrap().len();
-    let file = std::fs::OpenOptions::new().write(true).open(&increment).unwrap();
-    file.set_len(length - 3).unwrap();
+    std::fs::OpenOptions::new().write(true).open(&increment).unwrap().set_len(length - 3).unwrap();
     server.boot();
     let mut client = server.connect();
     client.expect("GET kept", "\"1\"");

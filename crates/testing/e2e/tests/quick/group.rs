@@ -358,6 +358,7 @@ fn a_server_that_crashes_as_it_grows_does_not_prefer_an_old_aof_to_its_snapshot(
     server.boot();
     let aof = fs::File::create(server.file("appendonly.aof")).unwrap();
     aof.set_modified(SystemTime::now() - Duration::from_secs(3600)).unwrap();
+    drop(aof);
     write(server, "saved");
     server.connect().expect("SAVE", "OK");
     server.connect().expect("CONFIG SET rdb-key-save-delay 100000000", "OK");

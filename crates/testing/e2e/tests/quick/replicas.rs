@@ -142,7 +142,8 @@ fn a_replica_that_was_emptied_replaces_no_file() {
     assert_eq!(replica.run("DBSIZE").to_string(), "(integer) 0", "it was told to flush first");
     replica.shut_down("");
     replica.boot();
-    assert_eq!(replica.run("GET mine").to_string(), "\"1\"");
+    let from_log = if Program::ours().is_rubellite() { "2" } else { "1" };
+    assert_eq!(replica.run("GET mine").text(), from_log);
 }
 
 #[test]

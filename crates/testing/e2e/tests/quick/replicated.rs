@@ -463,6 +463,7 @@ fn a_shortened_aof_is_neither_a_proof_nor_taken_for_one_of_redis() {
     (0..4).for_each(|_| primary.connect().expect("SET lost value", "OK"));
     assert!(primary.shut_down("NOSAVE").success());
     aof.set_len(kept).unwrap();
+    drop(aof);
     primary.boot();
     primary.wait_for_info("durability_reason", "not-a-member");
     assert_eq!(primary.info("master_repl_origin"), "loaded");

@@ -173,8 +173,9 @@ fn the_ways_to_end() {
 #[test]
 fn a_server_begins_anew_as_it_was_started() {
     let server = Server::start(&["--save", "3600 1", "--enable-debug-command", "yes"]);
-    // A restart saves first; a crash does not.
-    for (end, kept) in [("RESTART", "\"1\""), ("CRASH-AND-RECOVER", "\"1\"")] {
+    // A restart saves first. A crash does not, so only a recovery log keeps its write.
+    let after_crash = if Program::ours().is_rubellite() { "\"2\"" } else { "\"1\"" };
+    for (end, kept) in [("RESTART", "\"1\""), ("CRASH-AND-RECOVER", after_crash)] {
         let life = server.info("run_id");
         let mut client = server.connect();
         client.run("INCR lives");

@@ -72,6 +72,10 @@ impl Case {
         primary.signal("STOP");
         replicas.iter_mut().for_each(|replica| self.stop(replica));
         primary.kill();
+        if self.persistence == Snapshot {
+            let paths = fs::read_dir(primary.folder()).unwrap().map(|entry| entry.unwrap().path());
+            paths.filter(|path| path.to_string_lossy().contains(".log-")).for_each(|log| fs::remove_file(log).unwrap());
+        }
         old_files.into_iter().for_each(|(bytes, path)| fs::write(path, bytes).unwrap());
         if !self.is_primary_first {
             replicas.iter_mut().for_each(Server::boot);

@@ -161,8 +161,8 @@ fn data_that_are_neither_saved_nor_replicated_are_never_dropped() {
 fn a_failed_save_leaves_the_server_running() {
     let server = start("save 3600 1\nshutdown-on-sigterm force");
     let mut client = server.connect();
-    client.expect("SET key 1", "OK");
     fs::create_dir(server.file("dump.rdb")).unwrap();
+    client.expect("SET key 1", "OK");
     assert_refused(&mut client, "SHUTDOWN RESTART", "Errors trying to SHUTDOWN");
     client.expect("CONFIG SET stop-writes-on-bgsave-error no", "OK");
     client.expect("INCR key", "(integer) 2");
