@@ -16,7 +16,20 @@ const SETSLOT_TIMEOUT_MS: i64 = 2000;
 
 pub(super) fn addslots(call: &mut Call<'_, '_>) -> Done {
     let slots = listed(call)?;
-    change(call, |machine, now, _, out| machine.add_slots(now, &slots, out))?;
+    add(call, &slots)
+}
+
+fn add(call: &mut Call<'_, '_>, slots: &[Slot]) -> Done {
+    let node = node(call)?;
+    let exported = node.ask(|machine| Vec::from_iter(slots.iter().filter(|slot| machine.has_exported(**slot))));
+    change(call, |machine, now, _, out| machine.add_slots(now, slots, out))?;
+    // Durable replicas do not take an exported slot back by gossip. They must know of it before its first write.
+    let id = node.view().me().id.to_string();
+    let is_durable = call.executor.server.durability.is_on();
+    for slot in exported.into_iter().filter(|_| is_durable) {
+        let slot = slot.number().to_string();
+        call.executor.log(call.client.db, &[b"CLUSTER", b"SETSLOT", slot.as_bytes(), b"NODE", id.as_bytes()], true);
+    }
     call.client.out.ok();
     Ok(())
 }
@@ -30,9 +43,7 @@ pub(super) fn delslots(call: &mut Call<'_, '_>) -> Done {
 
 pub(super) fn addslotsrange(call: &mut Call<'_, '_>) -> Done {
     let slots = ranged(call)?;
-    change(call, |machine, now, _, out| machine.add_slots(now, &slots, out))?;
-    call.client.out.ok();
-    Ok(())
+    add(call, &slots)
 }
 
 pub(super) fn delslotsrange(call: &mut Call<'_, '_>) -> Done {

@@ -116,6 +116,24 @@ fn a_slot_that_was_taken_just_after_its_import_returns_with_its_keys_after_a_fai
     lose_slot_and_fail_over(&cluster, owner, third);
 }
 
+#[test]
+fn a_migrated_slot_that_addslots_takes_back_stays_with_the_shard_after_a_failover() {
+    let mut cluster = cluster();
+    let [at, other] = ["a", "b"].map(|key| cluster.owner(key));
+    let next = cluster.replica_of(&cluster.nodes[at]);
+    let (owner, target, slot) = (&cluster.nodes[at], &cluster.nodes[other], slot(b"a"));
+    ask(owner, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE {slot} {slot} NODE {}", target.cluster_id()), "OK");
+    assert_eq!(outcome(owner), Ok(()));
+    e2e::cluster::wait_for_agreement(&cluster.nodes);
+    [target, owner].iter().for_each(|node| ask(node, &format!("CLUSTER DELSLOTS {slot}"), "OK"));
+    ask(owner, &format!("CLUSTER ADDSLOTS {slot}"), "OK");
+    owner.run("CLUSTER BUMPEPOCH");
+    ask(owner, "SET a 2", "OK");
+    e2e::cluster::wait_for_agreement(&cluster.nodes);
+    cluster.nodes[at].kill();
+    ask(&cluster.nodes[next], "GET a", "\"2\"");
+}
+
 /// `other` takes the slot of `a` from `owner`, whose replica then succeeds it and takes the slot back.
 fn lose_slot_and_fail_over(cluster: &Cluster, owner: &Server, other: &Server) {
     let replica = &cluster.nodes[cluster.replica_of(owner)];
