@@ -122,7 +122,8 @@ pub const ALTERED: &str =
     "The AOF differs from what this server wrote: it was cut, edited or replaced. It is loaded as it is";
 
 pub fn conflict(snapshot: &str, aof: &str, is_unrelated: bool) -> String {
-    let what = if is_unrelated { "a snapshot of other data" } else { "a later snapshot, which may have other writes" };
+    let what =
+        if is_unrelated { "a snapshot of other data" } else { "a snapshot that may be older or have other writes" };
     format!(
         "The directory has an AOF and {what}. Both are unchanged. To load the snapshot, move {aof} away. To load the \
          AOF, move {snapshot} away"

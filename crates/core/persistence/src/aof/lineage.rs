@@ -15,7 +15,7 @@ pub(super) struct Current {
     /// That of the last file. A server that has not loaded its directory has none.
     lineage: Option<Lineage>,
     pub(super) commanded_by: Option<u64>,
-    /// The start has left an AOF out, and this is the lineage of the snapshot that it has loaded instead. A snapshot of the same data
+    /// The start has left an AOF out, and this is the lineage of what it has loaded instead. A snapshot of the same data
     /// keeps it, so that a start by mistake changes nothing about which file is later.
     pub(super) unchanged: Option<Option<Lineage>>,
 }

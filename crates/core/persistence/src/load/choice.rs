@@ -1,7 +1,7 @@
 //! Whether a start loads the snapshot or the AOF, by their [`Lineage`].
 //! | The snapshot is | `appendonly yes` | `appendonly no`, and a commanded AOF |
 //! |---|---|---|
-//! | missing, or not later | AOF | AOF; the snapshot if it is of an earlier generation and its file is newer |
+//! | missing, or not later | AOF | AOF; a refusal if it is of an earlier generation and its file is newer |
 //! | later, also by its recovery log | snapshot | snapshot |
 //! | level, with a recovery log, and the AOF's file is newer | refusal | refusal |
 //! | of another lineage | refusal | the snapshot if its file is newer, and otherwise a refusal |
@@ -69,7 +69,10 @@ impl Candidates {
             aof,
             aof_path: if manifest.is_some() { dir.into() } else { last.clone() },
             has_aof: disk.len(&in_dir(&names.manifest())).or_else(|| disk.len(&last)).is_some(),
-            is_snapshot_newer: !disk.written_after(dump, &last).is_zero(),
+            is_snapshot_newer: [Some(&last), base.and(Some(&in_dir(&names.manifest())))]
+                .into_iter()
+                .flatten()
+                .all(|file| !disk.written_after(dump, file).is_zero()),
         }
     }
 
@@ -88,9 +91,10 @@ impl Candidates {
         };
         match (self.snapshot, self.aof.map(|it| it.lineage)) {
             _ if !self.has_aof || !is_on && !self.aof.is_some_and(is_wanted) => Ok(false),
-            // The server has not written this file after the AOF, so it has been restored.
-            (Some(snapshot), Some(aof)) if !is_on && self.is_snapshot_newer && !snapshot.is_level_with(aof) => {
-                Ok(false)
+            // The server has not written such a file after the AOF. It has been restored, or the directory has been copied.
+            (Some(snapshot), Some(aof)) if !is_on && self.is_snapshot_newer && snapshot.id != aof.id => Ok(false),
+            (Some(snapshot), Some(aof)) if !is_on && self.is_snapshot_newer && snapshot.generation < aof.generation => {
+                Err(conflict(false))
             }
             (Some(snapshot), Some(aof)) if snapshot.id != aof.id => Err(conflict(true)),
             (_, Some(aof)) if !aof.is_aof_on && self.is_log_newer => Ok(false),

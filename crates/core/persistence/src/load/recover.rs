@@ -36,7 +36,8 @@ impl Reader<'_> {
         let id = loaded.map_or_else(|| self.platform.host.entropy(), |it| it.id);
         // New snapshots must also be later than an AOF that is not loaded.
         let generation = loaded.into_iter().chain(aof).map(|it| it.generation).max().unwrap_or(0);
-        let unchanged = (found.has_aof && !loads_aof && !config.aof.appendonly).then_some(found.snapshot);
+        let earlier = aof.map(|aof| Lineage { generation: 0, ..aof });
+        let unchanged = (found.has_aof && !loads_aof && !config.aof.appendonly).then_some(found.snapshot.or(earlier));
         self.persistence.aof.inherit_lineage(Lineage { id, generation, is_aof_on: false }, unchanged);
         match config.aof.appendonly {
             false if !loads_aof => return recover_dump(self, &config, began),

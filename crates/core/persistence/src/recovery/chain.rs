@@ -48,6 +48,7 @@ pub(crate) struct Chain {
 /// Why a log is of no use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Mismatch {
+    Empty,
     Unreadable,
     NoSnapshot,
     OtherSnapshot,
@@ -58,6 +59,7 @@ pub(super) enum Mismatch {
 impl Mismatch {
     pub(super) fn text(self) -> &'static str {
         match self {
+            Mismatch::Empty => "it has no records",
             Mismatch::Unreadable => "it cannot be read",
             Mismatch::NoSnapshot => "its snapshot has been deleted",
             Mismatch::OtherSnapshot => "it continues another snapshot",
@@ -84,9 +86,12 @@ pub(super) fn find<E>(
         match scan(disk, &path, number, pause)? {
             Some(file) => files.push(file),
             // A power failure can leave a new file without its first record.
-            None if disk.len(&path) > Some(512) => last_foreign = Some(number),
+            None if disk.len(&path) > Some(512) || disk.open(&path).is_err() => last_foreign = Some(number),
             None => {}
         }
+    }
+    if files.is_empty() {
+        return Ok(Err(if last_foreign.is_some() { Mismatch::Unreadable } else { Mismatch::Empty }));
     }
     Ok(link(&files, snapshot).map(|chain| {
         let has_rest = chain.has_rest || last_foreign > chain.files.last().map(|(number, _)| *number);
@@ -103,7 +108,6 @@ fn link(files: &[Scanned], snapshot: Option<(Fingerprint, Stamp)>) -> Result<Cha
     // Two snapshots can have the same ends, if they have no checksum.
     let root = roots.max_by_key(|(file, _)| (snapshot.is_some_and(|it| file.placed.contains(&it)), file.number));
     let (mut last, base) = root.ok_or(match snapshot {
-        _ if files.is_empty() => Mismatch::Unreadable,
         Some(_) => Mismatch::OtherSnapshot,
         None => Mismatch::NoSnapshot,
     })?;

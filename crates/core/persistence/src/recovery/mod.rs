@@ -200,11 +200,8 @@ impl RecoveryLog {
     }
 
     /// Samples the disk's pace, ten times a second. Returns whether a flush has work.
-    pub fn tick(&self, memory_limit: u64, has_whole_aof: bool) -> bool {
+    pub fn tick(&self, memory_limit: u64) -> bool {
         let (now, plan) = (self.platform.clock.nanos(), &mut *self.plan.lock());
-        if has_whole_aof {
-            self.end_bridge(plan);
-        }
         if plan.hold.is_some() {
             let (end, written) = (self.journal.end(), plan.written);
             let most_lag = if memory_limit == 0 { MOST_LAG } else { (memory_limit / 16).clamp(1 << 20, MOST_LAG) };
@@ -267,13 +264,16 @@ impl RecoveryLog {
 
     /// Nothing after the journal's present end is written.
     fn stop(&self, plan: &mut Plan) {
+        self.lacks_snapshot.store(false, Ordering::Relaxed);
         if plan.open.take().is_some() {
             plan.orders.push_back(Order::Stop(self.journal.end()));
             self.publish(plan);
         }
     }
 
-    fn end_bridge(&self, plan: &mut Plan) {
+    /// The AOF has a base, and so takes over from a log that has gone on beside it.
+    pub fn end_bridge(&self) {
+        let plan = &mut *self.plan.lock();
         if plan.is_bridging {
             self.stop(plan);
             (plan.is_bridging, plan.ended) = (false, Some(Cause::NoSnapshot));
@@ -282,6 +282,7 @@ impl RecoveryLog {
 
     /// Nothing more is written, and the journal may drop it.
     fn abort(&self, plan: &mut Plan) {
+        self.lacks_snapshot.store(false, Ordering::Relaxed);
         plan.orders.retain(|order| order.offset().is_none());
         (plan.open, plan.hold, plan.aborts) = (None, None, plan.aborts + 1);
         self.publish(plan);
@@ -303,7 +304,6 @@ impl RecoveryLog {
             ));
         }
         plan.ended = Some(cause);
-        self.lacks_snapshot.store(false, Ordering::Relaxed);
     }
 
     /// Updates the mirrors, and releases the replies that no longer wait.

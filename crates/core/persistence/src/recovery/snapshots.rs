@@ -53,10 +53,9 @@ impl RecoveryLog {
     pub(crate) fn cut(&self, config: &Config, is_early: bool) -> Cut {
         let plan = &mut *self.plan.lock();
         plan.cuts += 1;
-        self.end_bridge(plan);
         let path = (plan.is_enabled && config.snapshot.recovery_log).then(|| snapshot_path(config));
         let (segment, supersedes_aof) =
-            (plan.is_wanted.then(|| self.begin_segment(plan, config)), !config.aof.appendonly);
+            ((plan.is_wanted || plan.is_bridging).then(|| self.begin_segment(plan, config)), !config.aof.appendonly);
         Cut {
             number: plan.cuts,
             path,
@@ -141,7 +140,7 @@ impl RecoveryLog {
             if plan.ended.take().is_some_and(|cause| cause != Cause::Replaced) {
                 self.platform.notice("The recovery log continues from this snapshot");
             }
-        } else if !plan.is_wanted {
+        } else if !plan.is_wanted && !plan.is_bridging {
             writer.release();
         }
     }

@@ -99,6 +99,10 @@ impl RecoveryLog {
         let reason = match chain::find(disk, &path, snapshot, pause)? {
             Ok(_) if replays >= MOST_REPLAYS => Mismatch::KilledReplays,
             Ok(chain) => return Ok((Found { snapshot, ..found }, Some(chain))),
+            Err(Mismatch::Empty) => {
+                self.writer.lock().remove_before(0);
+                return Ok((Found { snapshot, ..found }, None));
+            }
             Err(mismatch) => mismatch,
         };
         Ok((Found { snapshot, unused: Some(reason), ..found }, None))

@@ -259,6 +259,7 @@ impl Persistence {
             self.aof.base_diverges();
         }
         self.aof.finish_rewrite(path, is_rdb, &owner.config()).map_err(SaveError::Aof)?;
+        self.recovery.end_bridge();
         self.platform.notice(log_text::aof::REWRITE_DONE);
         Ok(())
     }

@@ -45,8 +45,7 @@ impl DiskCron {
         let (server, now) = (executor.server, executor.server.engine.clock().nanos());
         report_slow_call(server, now);
         let recovery = &server.persistence.recovery;
-        let has_whole_aof = server.persistence.aof.durable_offset().is_some();
-        if recovery.tick(executor.control().config.memory_limit(), has_whole_aof) {
+        if recovery.tick(executor.control().config.memory_limit()) {
             server.persistence.aof.requests.add(0);
         }
         if !server.persistence.aof.is_on() {

@@ -172,6 +172,7 @@ impl Applier<'_> {
     /// Gives the restarted AOF a base, and returns its name if that is the received snapshot.
     fn restart_log(&mut self, received: Option<(Received, Header)>) -> Option<PathBuf> {
         let (server, control) = (self.server, self.executor.control());
+        server.persistence.recovery.end_bridge();
         server.persistence.aof.record_position();
         server.persistence.aof.catch_up();
         server.persistence.cancel(&[Kind::Rewrite]);

@@ -257,14 +257,11 @@ fn a_backup_is_restored_although_a_command_has_once_turned_the_aof_on() {
 
 #[test]
 fn a_start_without_the_aof_that_changes_nothing_leaves_it_in_force() {
-    for has_snapshot in [false, true] {
-        let mut server = Server::start(&[&AOF[..], &SAVES].concat());
-        if has_snapshot {
-            server.connect().expect("SAVE", "OK");
-        }
-        server.connect().expect("SET key 1", "OK");
+    for commands in [["PING", "SET key 1"], ["SAVE", "SET key 1"], ["SET key 1", "CONFIG SET appendonly no"]] {
+        let mut server = Server::start(&AOF);
+        server.connect().run_all(&commands).unwrap();
         server.kill();
-        server.add_arguments(&["--appendonly", "no"]);
+        server.add_arguments(&[&["--appendonly", "no"], &SAVES[..]].concat());
         server.boot();
         stop(&mut server, true);
         server.add_arguments(&AOF);

@@ -136,7 +136,7 @@ fn a_damaged_or_foreign_log_is_kept_and_stops_no_start() {
     e2e::rubellite_only!("the recovery log");
     for (from_end, value) in [(3, "logged"), (usize::MAX, "saved")] {
         let mut server = server_with_log();
-        server.connect().expect("SET key damaged", "OK");
+        server.connect().expect(&format!("SET key {}", "damaged".repeat(100)), "OK");
         server.kill();
         let name = log_name(&server);
         let mut bytes = std::fs::read(server.file(&name)).unwrap();
