@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use command::registry::{Mode, Registry};
 use node::server::Server;
 use node::worker::{NoTurn, Worker};
-use persistence::recovery::State;
+use persistence::recovery::{Cause, State};
 use roster::weaken::{self, Rule};
 use service::drive::assemble::{Parts, SNAPSHOTS, assemble, recover};
 use service::drive::control::ServerCron;
@@ -234,8 +234,9 @@ impl Machine {
             }
             let size = server.persistence.recovery.status().1;
             process.step();
-            if server.persistence.recovery.status().1 < size && !process.is_ok() && !process.machine.disk.is_dark() {
-                // A save on a full disk has taken the log's space.
+            let (state, size_after) = server.persistence.recovery.status();
+            if size_after < size && matches!(state, State::Ended(Cause::Failed(why)) if why.contains("disk space")) {
+                // A save on a full disk has taken the log's space, or the server has died while it removed the files.
                 (process.machine.written, process.machine.synced) = (0, 0);
             }
             if process.machine.disk.is_dark() {
