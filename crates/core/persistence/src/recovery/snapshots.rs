@@ -185,6 +185,10 @@ impl RecoveryLog {
         }
         writer.close();
         writer.remove_before(0);
+        if let Some(directory) = writer.present_directory() {
+            // After a power failure the files would be back, and outrank a later log.
+            let _ = self.platform.disk.sync_folder(directory.parent());
+        }
         self.catch_up(&mut writer, ReplOffset(0));
     }
 

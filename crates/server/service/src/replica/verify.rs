@@ -108,7 +108,9 @@ impl Check {
                 }
                 guarded.map_err(untrusted)?;
                 let is_overruled = server.replication.with(|state| state.guard.is_overruled());
-                if (is_monitored || is_overruled) && primary.overwrites(&sync_guard::dataset(server)) {
+                let data = || sync_guard::dataset(server);
+                // After a refusal, a similar number of keys does not show that the primary has these data.
+                if is_overruled && !primary.is_related_to(&data()) || is_monitored && primary.overwrites(&data()) {
                     keep_files(info)?;
                 }
                 *self = Check::None;
