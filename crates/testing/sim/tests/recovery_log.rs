@@ -8,6 +8,8 @@
 //! | A reply while the log's state is `ok` | yes | when the state is still `ok` a second later |
 //! | A snapshot that has succeeded | yes | yes |
 //!
+//! A log that cannot be written cannot name a snapshot either. One that was running then replaces the log, and its promises.
+//!
 //! `SIM_SEEDS` is the number of seeds, and `SIM_SEED` the first.
 
 use std::collections::BTreeMap;
@@ -20,6 +22,7 @@ use command::registry::{Mode, Registry};
 use node::server::Server;
 use node::worker::{NoTurn, Worker};
 use persistence::recovery::{Cause, State};
+use platform::disk::Disk;
 use roster::weaken::{self, Rule};
 use service::drive::assemble::{Parts, SNAPSHOTS, assemble, recover};
 use service::drive::control::ServerCron;
@@ -45,11 +48,14 @@ struct Machine {
     micros: Arc<AtomicU64>,
     /// The data after each write since the last start.
     history: Vec<Data>,
+    /// The last longer history that a start has cut short, and where. A power failure can undo the removal of its log.
+    former: Option<(Vec<Data>, usize)>,
     /// The earliest of them that a start may have after a kill, and after a power failure.
     written: usize,
     synced: usize,
     /// A snapshot file, and its data.
     backup: Option<(Vec<u8>, Data)>,
+    is_sick: bool,
     /// How many starts have had writes that no snapshot had.
     recoveries: u32,
 }
@@ -134,8 +140,15 @@ impl Process<'_> {
     fn save(&mut self) {
         let Some(job) = self.server.persistence.jobs.take() else { return };
         let (disk, before) = (self.machine.disk.clone(), self.server.persistence.status());
+        let has_failed = || matches!(self.server.persistence.recovery.status().0, State::Ended(Cause::Failed(_)));
+        let (had_failed, file) = (has_failed(), disk.stamp(Path::new(DUMP)));
         snapshot::work(self.server, 1 + SNAPSHOTS, job);
         let (after, write) = (self.server.persistence.status().history, self.saving.take().unwrap());
+        let fails_now = has_failed() && (!disk.is_dark() || self.machine.is_sick);
+        if (had_failed || fails_now) && disk.stamp(Path::new(DUMP)) != file {
+            let machine = &mut *self.machine;
+            (machine.written, machine.synced) = (machine.written.min(write), machine.synced.min(write));
+        }
         let is_cancelled = before.running.unwrap().is_cancelled;
         if after.saves > before.history.saves && after.last_ok && !is_cancelled && disk.is_writable() && !disk.is_dark()
         {
@@ -195,7 +208,10 @@ impl Process<'_> {
             }
             96 => disk.fill(is_broken),
             97 => disk.fail_writes(is_broken),
-            98 => disk.sicken(is_broken),
+            98 => {
+                disk.sicken(is_broken);
+                self.machine.is_sick = is_broken;
+            }
             _ => disk.crowd(is_broken),
         }
         self.turn();
@@ -221,10 +237,19 @@ impl Machine {
         let mut process = Process { machine: self, server, worker, cron, tokens: 0, waiting: Vec::new(), saving: None };
         let (data, now) = (process.read(), process.now());
         let machine = &mut *process.machine;
-        let found = machine.history.iter().rposition(|past| alive(past, now) == data);
+        let find = |history: &[Data]| history.iter().rposition(|past| alive(past, now) == data);
+        if find(&machine.history).is_none()
+            && let Some((former, _)) = machine.former.take_if(|(_, fork)| earliest <= *fork)
+        {
+            machine.history = former;
+        }
+        let found = find(&machine.history);
         assert!(found.is_some(), "the server has never had {data:?}");
         assert!(found >= Some(earliest), "it has {data:?}, and has promised {:?}", machine.history[earliest]);
         // The files that it has loaded are synced within a second, like its own.
+        if found.unwrap() + 1 < machine.history.len() {
+            machine.former = Some((machine.history.clone(), found.unwrap()));
+        }
         machine.history.truncate(found.unwrap() + 1);
         (machine.written, machine.synced) = (found.unwrap(), machine.synced.min(found.unwrap()));
         let (steps, fuse_at) = (machine.random.between(5, 120), machine.random.below(150));
@@ -248,20 +273,31 @@ impl Machine {
 
 /// Returns how many starts have replayed a log.
 fn run(seed: u64) -> u32 {
-    let (random, disk, history) = (Random::new(seed), SimDisk::default(), vec![Data::new()]);
-    disk.reorder_writes();
-    let mut machine =
-        Machine { random, disk, micros: Arc::default(), history, written: 0, synced: 0, backup: None, recoveries: 0 };
+    let mut machine = Machine {
+        random: Random::new(seed),
+        disk: SimDisk::default(),
+        micros: Arc::default(),
+        history: vec![Data::new()],
+        former: None,
+        written: 0,
+        synced: 0,
+        backup: None,
+        is_sick: false,
+        recoveries: 0,
+    };
+    machine.disk.reorder_writes();
     let mut earliest = 0;
     for _ in 0..12 {
         machine.live(earliest);
         let disk = machine.disk.clone();
+        // No start can know of a failed fsync that the server could not record. Only a power failure shows what it has dropped.
+        let hides_failed_sync = std::mem::take(&mut machine.is_sick) && (disk.is_dark() || !disk.is_writable());
         for repair in [SimDisk::fill, SimDisk::fail_writes, SimDisk::sicken, SimDisk::crowd] {
             repair(&disk, false);
         }
         disk.restart();
         earliest = machine.written;
-        if machine.random.chance(400) {
+        if machine.random.chance(400) || hides_failed_sync {
             disk.lose(&mut machine.random);
             earliest = machine.synced;
         }
@@ -271,7 +307,7 @@ fn run(seed: u64) -> u32 {
             && disk.look(Path::new(DUMP)).is_none_or(|present| present != file)
         {
             disk.place(DUMP, file);
-            (machine.history, machine.synced, earliest) = (vec![data], 0, 0);
+            (machine.history, machine.former, machine.synced, earliest) = (vec![data], None, 0, 0);
         }
     }
     machine.recoveries

@@ -99,7 +99,7 @@ impl Replayed {
                     self.identity = *identity;
                     false
                 }
-                Ok(Some(Record::Snapshot(_) | Record::Placed(..))) => false,
+                Ok(Some(Record::Snapshot(_) | Record::Placed(..) | Record::SyncFailed)) => false,
                 _ => true,
             };
             if is_over || records.position() - reported >= reader.piece as u64 {

@@ -32,6 +32,7 @@ struct Scanned {
     placed: Vec<(Fingerprint, Stamp)>,
     identity: Identity,
     has_damage: bool,
+    has_failed_sync: bool,
 }
 
 /// The files to replay.
@@ -41,6 +42,8 @@ pub(crate) struct Chain {
     pub(crate) files: Vec<(u64, Link)>,
     /// The log has more than these files' valid records.
     pub(super) has_rest: bool,
+    /// It may not survive a power failure, so no new writes should depend on it.
+    pub(super) has_failed_sync: bool,
     /// The replication ID and offset at its end.
     pub(super) position: Option<(ReplId, ReplOffset)>,
 }
@@ -131,6 +134,7 @@ fn link(files: &[Scanned], snapshot: Option<(Fingerprint, Stamp)>) -> Result<Cha
         base,
         files: chain,
         has_rest: last.has_damage || files.iter().any(|file| file.number > last.number),
+        has_failed_sync: files.iter().any(|file| file.has_failed_sync),
         position: last.identity.history.map(|history| (history.up_to(last.end.offset).id, last.end.offset)),
     })
 }
@@ -155,14 +159,20 @@ fn scan<E>(
         placed: Vec::new(),
         identity: Identity::NONE,
         has_damage: true,
+        has_failed_sync: false,
     };
     let mut paused_at = 0;
     loop {
         match records.next() {
             Ok(Some(Record::Flush { end, .. })) if end.offset >= scanned.end.offset => scanned.end.offset = end.offset,
             Ok(Some(Record::Identity(identity))) => scanned.identity = *identity,
-            Ok(Some(Record::Snapshot(base))) => scanned.bases.push(base),
+            Ok(Some(Record::Snapshot(base))) => {
+                // The server itself was about to replace that file with an equal one.
+                scanned.placed.retain(|(fingerprint, _)| *fingerprint != base.fingerprint);
+                scanned.bases.push(base);
+            }
             Ok(Some(Record::Placed(fingerprint, stamp))) => scanned.placed.push((fingerprint, stamp)),
+            Ok(Some(Record::SyncFailed)) => scanned.has_failed_sync = true,
             Ok(None) => return Ok(Some(Scanned { has_damage: records.has_damage().unwrap_or(true), ..scanned })),
             Ok(Some(Record::Start { .. } | Record::Flush { .. })) | Err(_) => return Ok(Some(scanned)),
         }

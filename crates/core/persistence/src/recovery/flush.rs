@@ -127,9 +127,12 @@ impl RecoveryLog {
             files.iter().try_for_each(|file| file.sync())?;
             directory.map_or(Ok(()), |directory| self.platform.disk.sync_folder(&directory))
         });
+        // The kernel may have dropped the pages, and a later fsync would not say so.
+        if result.is_err() {
+            self.writer.lock().note_failed_sync();
+        }
         let plan = &mut *self.plan.lock();
         plan.sync_began = None;
-        // The kernel may have dropped the pages, and a later fsync would not say so.
         if let Some(error) = result.err().filter(|_| plan.aborts == aborts) {
             self.fail(plan, error.into());
         }

@@ -73,6 +73,8 @@ pub(crate) enum Record<'a> {
     Snapshot(Base),
     /// That snapshot has been seen under its name.
     Placed(Fingerprint, Stamp),
+    /// An fsync has failed. Earlier records may be only in the page cache, and no later fsync would write them.
+    SyncFailed,
 }
 
 impl<'a> Record<'a> {
@@ -126,6 +128,7 @@ impl<'a> Record<'a> {
                 numbers(out, &[fingerprint.len, fingerprint.hash, stamp.inode, stamp.modified, stamp.created]);
                 b'P'
             }
+            Record::SyncFailed => b'E',
         }
     }
 
@@ -156,6 +159,7 @@ impl<'a> Record<'a> {
                 fingerprint(bytes)?,
                 Stamp { inode: number(bytes)?, modified: number(bytes)?, created: number(bytes)? },
             ),
+            b'E' => Record::SyncFailed,
             _ => return None,
         })
     }

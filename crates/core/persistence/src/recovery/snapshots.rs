@@ -114,6 +114,11 @@ impl RecoveryLog {
             let lacks = if fingerprint.is_none() { Cause::LacksKeys } else { Cause::SnapshotChanged };
             self.follow_snapshot(&mut writer, cut, placed.is_none().then_some(lacks));
         }
+        drop(writer);
+        if has_writes {
+            // A start needs the `Placed` record to tell this file from a restored copy of it.
+            self.fsync();
+        }
         Some(result)
     }
 
@@ -130,9 +135,11 @@ impl RecoveryLog {
             self.plan.lock().wants_snapshot = false;
         }
         let chain = cut.chain;
-        // Without its own segment, only a log that has begun since is of use.
-        let later = || writer.parts.iter().take_while(|part| part.segment.chain <= chain).count();
-        writer.remove_before(cut.part(writer).unwrap_or_else(later));
+        match cut.part(writer) {
+            Some(index) => writer.remove_before(index),
+            // Without its own segment, only a log that has begun since is of use.
+            None => writer.remove_ended(writer.parts.iter().take_while(|part| part.segment.chain <= chain).count()),
+        }
         let plan = &mut *self.plan.lock();
         (plan.size, plan.limit) = (writer.size(), writer.limits.0);
         if plan.open.as_ref().is_some_and(|open| open.chain == chain) {
@@ -184,11 +191,7 @@ impl RecoveryLog {
             self.set_ended(plan, cause);
         }
         writer.close();
-        writer.remove_before(0);
-        if let Some(directory) = writer.present_directory() {
-            // After a power failure the files would be back, and outrank a later log.
-            let _ = self.platform.disk.sync_folder(directory.parent());
-        }
+        writer.remove_ended(0);
         self.catch_up(&mut writer, ReplOffset(0));
     }
 

@@ -154,6 +154,10 @@ impl RecoveryLog {
         }
         let plan = &mut *self.plan.lock();
         (plan.is_enabled, plan.is_load_incomplete) = (true, is_incomplete);
+        if replayed.is_some_and(|(chain, ..)| chain.has_failed_sync) {
+            let cause = Cause::Failed("an fsync of it has failed before the restart".to_owned());
+            (plan.ended, plan.wants_snapshot) = (Some(cause), true);
+        }
         let _ = self.found.set(found);
     }
 
@@ -183,8 +187,8 @@ impl RecoveryLog {
         }
         let mut plan = self.plan.lock();
         (plan.is_enabled, plan.is_wanted, plan.size) = (true, is_wanted(config), writer.size());
-        let Some(found) = found.filter(|_| plan.is_wanted) else {
-            plan.ended = Some(Cause::NoSnapshot);
+        let Some(found) = found.filter(|_| plan.is_wanted && !plan.wants_snapshot) else {
+            plan.ended.get_or_insert(Cause::NoSnapshot);
             drop(plan);
             return writer.release();
         };

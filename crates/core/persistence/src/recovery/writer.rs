@@ -204,6 +204,15 @@ impl Writer {
         self.measure();
     }
 
+    /// The same for a log that has ended. A power failure must not bring its files back, which would outrank a later log.
+    pub(super) fn remove_ended(&mut self, index: usize) {
+        let size = self.size();
+        self.remove_before(index);
+        if let Some(directory) = self.directory.as_ref().filter(|_| self.size() < size) {
+            let _ = self.platform.disk.sync_folder(directory.parent());
+        }
+    }
+
     /// Adds a record about a snapshot to a part. That creates no file.
     pub(super) fn note(&mut self, index: usize, record: Record<'static>) -> Result<(), Cause> {
         if self.parts[index].file.is_some() {
@@ -211,6 +220,16 @@ impl Writer {
         }
         self.parts[index].notes.push(record);
         Ok(())
+    }
+
+    /// Warns the next start, as far as the disk still takes a write.
+    pub(super) fn note_failed_sync(&mut self) {
+        let Some(last) = self.parts.len().checked_sub(1) else { return };
+        let first = if self.parts[last].has_file() { Ok(Vec::new()) } else { self.create(last) };
+        let _ = first.and_then(|mut records| {
+            records.push(Record::SyncFailed);
+            self.append(last, &records, &[])
+        });
     }
 
     /// Appends the journal's pieces up to `end` to the open segment.
