@@ -118,7 +118,9 @@ impl Persistence {
         state.history.last_start_nanos = self.platform.clock.nanos() - began;
         state.history.started += 1;
         match &target {
-            Target::Dump(_) => (state.last_try, state.scheduled) = (data.seconds(), false),
+            Target::Dump(_) => {
+                (state.last_try, state.scheduled, state.is_save_promised) = (data.seconds(), false, false)
+            }
             Target::AofBase { .. } => state.rewrites.begun += 1,
             Target::SyncFile { transfer, .. } | Target::SyncStream(transfer) => transfer.set_keys(export.keys()),
         }

@@ -50,6 +50,8 @@ impl Persistence {
         let mut saved = None;
         match &current.target {
             Target::Dump(_) if has_more_room => state.scheduled = true,
+            // Even if it has succeeded, a client that polls `LASTSAVE` must not take it for its own.
+            Target::Dump(_) if state.is_save_promised => {}
             // It is no failure of a save that the configuration or a client has asked for, so it refuses no writes.
             Target::Dump(_)
                 if is_early

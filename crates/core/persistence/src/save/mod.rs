@@ -116,6 +116,8 @@ pub struct Running {
 pub struct Status {
     /// The running save.
     pub running: Option<Running>,
+    /// A client's save replaces an early snapshot that has not ended yet. Clients see it as running.
+    pub is_save_promised: bool,
     /// Past saves.
     pub history: History,
     /// AOF rewrites.
@@ -127,6 +129,8 @@ pub(crate) struct State {
     current: Option<Current>,
     /// A snapshot file is written as soon as nothing else runs.
     scheduled: bool,
+    /// See [`Status::is_save_promised`].
+    is_save_promised: bool,
     /// When the last snapshot file was started, in Unix seconds.
     last_try: i64,
     /// Limits the log lines of save points that keep failing.
@@ -240,8 +244,21 @@ impl State {
 
     fn schedule_rewrite(&mut self) -> bool {
         self.rewrites.ask();
-        self.rewrites.promised = self.has_rewrite(true);
+        self.rewrites.promised = self.has_rewrite(true) || self.cancel_early();
         self.rewrites.promised
+    }
+
+    /// A snapshot that only the recovery log wants gives way to any that was asked for. Returns whether one is running.
+    fn cancel_early(&self) -> bool {
+        let early = self.current.as_ref().filter(|current| current.cut.as_ref().is_some_and(|cut| cut.is_early));
+        early.inspect(|current| current.cancelled.set()).is_some()
+    }
+
+    fn replace_early(&mut self) -> bool {
+        let replaces = self.cancel_early();
+        self.scheduled |= replaces;
+        self.is_save_promised |= replaces;
+        replaces
     }
 }
 
@@ -267,7 +284,8 @@ impl Persistence {
             copied: current.spool.copied(),
             is_cancelled: current.cancelled.get(),
         });
-        Status { running, history: state.history.clone(), rewrites: state.rewrites.clone() }
+        let (history, rewrites) = (state.history.clone(), state.rewrites.clone());
+        Status { running, is_save_promised: state.is_save_promised, history, rewrites }
     }
 
     /// Whether the last snapshot file has failed, which may refuse writes with `MISCONF`.
@@ -292,9 +310,15 @@ impl Persistence {
         self.saves.lock().scheduled = true;
     }
 
-    /// Withdraws that. Returns whether a save was scheduled, and the clients that must get an error.
+    /// Replaces a running early snapshot by a new one, which has the latest writes. Returns whether one was running.
+    pub fn replace_early_save(&self) -> bool {
+        self.saves.lock().replace_early()
+    }
+
+    /// Withdraws a scheduled save. Returns whether a save was scheduled, and the clients that must get an error.
     pub fn unschedule_save(&self) -> (bool, Vec<Waiter>) {
         let mut state = self.saves.lock();
+        state.is_save_promised = false;
         (std::mem::take(&mut state.scheduled), std::mem::take(&mut state.waiters))
     }
 
@@ -302,6 +326,7 @@ impl Persistence {
     /// lacks the latest writes.
     pub fn wait_for_save(&self, waiter: Waiter) -> Result<(), BeginError> {
         let mut state = self.saves.lock();
+        state.replace_early();
         if state.current.as_ref().is_some_and(|it| it.target.kind() == Kind::Dump && !it.cancelled.get()) {
             return Err(BeginError::Busy);
         }

@@ -43,6 +43,7 @@ fn bgsave(call: &mut Call<'_, '_>) -> Done {
     }
     let busy = server.persistence.running().map(|kind| matches!(kind, Kind::Dump | Kind::Sync));
     match busy {
+        Some(true) if server.persistence.replace_early_save() => call.client.out.status("Background saving started"),
         Some(true) => return Err(error::persistence::SAVE_IN_PROGRESS),
         // What a transaction has done so far is not in the journal yet, so its middle is no place for a cut.
         _ if schedule && busy.is_some() || call.executor.in_exec() => {

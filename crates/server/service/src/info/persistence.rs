@@ -15,7 +15,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     let loading = page.control.loading;
     let now = server.engine.now().0 / 1000;
     let aof_ok = page.control.aof_fault().is_none();
-    let Status { running: current, history: saving, rewrites } = server.persistence.status();
+    let Status { running: current, is_save_promised, history: saving, rewrites } = server.persistence.status();
     let progress = server.persistence.loading.figures();
     let (copied, done, keys) = current.map_or((0, 0, 0), |current| (current.copied, current.keys_done, current.keys));
     page.flag("loading", loading);
@@ -28,7 +28,10 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("current_save_keys_total", keys);
     page.field("rdb_changes_since_last_save", server.persistence.unsaved_changes(server.stats.changes()));
     let snapshot = current.filter(|current| current.kind != Kind::Rewrite);
-    page.flag("rdb_bgsave_in_progress", snapshot.is_some() || server.persistence.transfers.is_streaming());
+    page.flag(
+        "rdb_bgsave_in_progress",
+        snapshot.is_some() || is_save_promised || server.persistence.transfers.is_streaming(),
+    );
     page.field("rdb_last_save_time", saving.last_save);
     page.field("rdb_last_bgsave_status", if saving.last_ok { "ok" } else { "err" });
     // Keys that the last snapshot or rewrite could not hold.

@@ -292,3 +292,32 @@ fn the_log_goes_on_until_a_new_aof_has_its_base() {
     server.connect().expect("CONFIG SET appendonly yes", "OK");
     server.wait_for_info("recovery_log_state", "off");
 }
+
+#[test]
+fn an_early_snapshot_gives_way_to_the_commands_that_save() {
+    e2e::rubellite_only!("the recovery log");
+    for (command, reply, flag) in [
+        ("SAVE", "OK", "rdb_bgsave_in_progress"),
+        ("BGSAVE", "Background saving started", "rdb_bgsave_in_progress"),
+        ("BGREWRITEAOF", "Background append only file rewriting started", "aof_rewrite_in_progress"),
+    ] {
+        let mut server = Server::start(&[&SAVE[..], &["--appendonly", "yes"]].concat());
+        let mut client = server.connect();
+        for line in ["SET key old", "CONFIG SET rdb-key-save-delay 100000000", "CONFIG SET appendonly no"] {
+            client.expect(line, "OK");
+        }
+        server.wait_for_info("rdb_bgsave_in_progress", "1");
+        client.expect("SET key new", "OK");
+        client.expect("CONFIG SET rdb-key-save-delay 0", "OK");
+        client.expect(command, reply);
+        server.wait_for_info(flag, "0");
+        if command == "BGREWRITEAOF" {
+            assert_eq!([server.info("aof_rewrite_scheduled"), server.info("aof_last_bgrewrite_status")], ["0", "ok"]);
+        } else {
+            server.kill();
+            server.add_arguments(&["--appendonly", "no", "--recovery-log", "no"]);
+            server.boot();
+            server.connect().expect("GET key", "\"new\"");
+        }
+    }
+}
