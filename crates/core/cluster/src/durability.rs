@@ -127,7 +127,8 @@ impl Cluster {
 
     /// Whether this node's shard has a roster, or is about to. The guards against replaced primaries apply then.
     pub(crate) fn has_roster(&self) -> bool {
-        self.config.is_named || self.durability.own.is_active || self.durability.own.is_loading
+        let own = self.durability.own;
+        self.config.is_named || (own.is_active || own.is_loading) && !is_weak(Rule::Unnamed)
     }
 
     /// Whether this node's roster may have replaced it. A new config epoch would win back its former slots, also those that have moved

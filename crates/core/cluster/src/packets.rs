@@ -423,7 +423,8 @@ impl Cluster {
                     });
                     return false;
                 }
-                let mut unlisted = if self.has_roster() { self.nodes[sender].slots.clone() } else { SlotSet::new() };
+                let is_strict = self.has_roster() && !is_weak(Rule::Inherit);
+                let mut unlisted = if is_strict { self.nodes[sender].slots.clone() } else { SlotSet::new() };
                 unlisted.subtract(listed);
                 // Also what it had been given after the failover was known, by an order that is older: a replica owns nothing,
                 // and nobody's claim would win over its epoch.

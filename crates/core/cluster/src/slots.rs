@@ -394,8 +394,7 @@ impl Cluster {
         }
         // Until then the slot stays the claimant's, so this comes again with its next packet.
         let is_released = self.is_current_primary(t) && !self.has_just_moved(t, slot);
-        // A durable shard asks the source instead.
-        if self.slots.importing.get(&slot) == Some(&claimant) && is_released && !self.has_roster() {
+        if self.slots.importing.get(&slot) == Some(&claimant) && is_released && !self.asks_about_releases() {
             self.complete_released_import(t, slot, claimant);
         }
     }

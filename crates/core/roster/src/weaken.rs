@@ -137,12 +137,20 @@ pub enum Rule {
     Successor,
     /// A repair, or the claim of a replaced primary, closes a reopened import without giving the slot to the shard's leader.
     ReopenedImport,
+    /// Only gossip tells the source's replicas that a slot has left, and a target deletes an inherited import.
+    Export,
+    /// A successor inherits every slot that a node remembers of the demoted primary.
+    Inherit,
+    /// Any release by the source completes a key-by-key import.
+    Release,
+    /// A durable cluster without a name has none of the guards for slots.
+    Unnamed,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number. Further ways to weaken one add a multiple of 100.
-    pub const NUMBERED: [(u8, Rule); 66] = [
+    pub const NUMBERED: [(u8, Rule); 70] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -194,6 +202,10 @@ impl Rule {
         (66, Rule::Reclaim),
         (67, Rule::Successor),
         (68, Rule::ReopenedImport),
+        (69, Rule::Export),
+        (70, Rule::Inherit),
+        (71, Rule::Release),
+        (72, Rule::Unnamed),
         (101, Rule::Seats),
         (102, Rule::Half),
         (103, Rule::Keep),

@@ -98,6 +98,12 @@ pub enum Name {
     ZoneOutage,
     /// A firewall resets the cluster bus links between a node and some others. Clients, replicas and migrations still reach it.
     CutBus,
+    /// What a primary sends to one node on the cluster bus arrives only at the end of the fault.
+    DelayBus,
+    /// A round of `run/moves`. The rounds follow the other faults.
+    Move(Round),
+    /// Any of those rounds. The plan has that in its place.
+    AnyMove,
     /// A node stops letting replicas vote, as one of an earlier release does.
     PrimariesVote,
     /// One replica of every shard gets `CLUSTER FAILOVER`.
@@ -180,6 +186,30 @@ pub enum Episode {
     EmptyReplicas,
 }
 
+/// What goes wrong while a slot of a durable cluster moves. A seed draws all that is not said here.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Round {
+    /// Nodes fail at any step of the move.
+    FailedMove,
+    /// The source's replicas receive the target's claim late. The source imports another slot, and fails.
+    LateClaim,
+    /// A third shard has an import mark from an abandoned move, and receives the target's claim late.
+    LeftoverMark,
+    /// The target fails as it takes its new epoch. Slots leave its successor, which it hears first when it returns.
+    LostEpoch,
+    /// Slots move while a zone is down. It returns just after another has failed.
+    ZoneSwap,
+}
+
+const MOVES: [Name; 6] = [
+    Name::Move(Round::FailedMove),
+    Name::Move(Round::FailedMove),
+    Name::Move(Round::LateClaim),
+    Name::Move(Round::LeftoverMark),
+    Name::Move(Round::LostEpoch),
+    Name::Move(Round::ZoneSwap),
+];
+
 /// The faults that `run/sickness.rs` injects into one server.
 const SICKNESSES: [Name; 7] = [
     Name::Kill,
@@ -241,6 +271,13 @@ const NAMES: &[(Name, &str)] = &[
     (Name::Zone, "zone"),
     (Name::ZoneOutage, "zone-outage"),
     (Name::CutBus, "cut-bus"),
+    (Name::DelayBus, "delay-bus"),
+    (Name::Move(Round::FailedMove), "failed-move"),
+    (Name::Move(Round::LateClaim), "late-claim"),
+    (Name::Move(Round::LeftoverMark), "leftover-mark"),
+    (Name::Move(Round::LostEpoch), "lost-epoch"),
+    (Name::Move(Round::ZoneSwap), "zone-swap"),
+    (Name::AnyMove, "any-move"),
     (Name::PrimariesVote, "primaries-vote"),
     (Name::Handovers, "handovers"),
     (Name::HangPrimaries, "hang-primaries"),
@@ -442,6 +479,7 @@ pub fn plan(settings: &Settings, targets: u64, random: &mut Random) -> Vec<Fault
                     random.pick(&[Name::FullDisks, Name::StopAll])
                 }
                 Name::Sickness => random.pick(&SICKNESSES),
+                Name::AnyMove => random.pick(&MOVES),
                 name => name,
             };
             let at = random.between(scenario.calm_ms * 1000, run.saturating_sub(100_000));

@@ -97,6 +97,19 @@ impl Rejection {
     }
 }
 
+/// What one process sends to another on the connections to a port arrives no earlier than `until`.
+#[derive(Clone, Copy, Debug)]
+pub struct Delay {
+    /// The sender.
+    pub from: Pid,
+    /// The receiver.
+    pub to: Pid,
+    /// The port that either has connected to.
+    pub port: u16,
+    /// The end of the delay.
+    pub until: Micros,
+}
+
 /// The first wait before something lost is sent again, and the longest.
 const RETRY: Micros = 200_000;
 const RETRY_MOST: Micros = 3_200_000;
@@ -107,6 +120,7 @@ pub struct Net {
     /// How many faults cut the way from one to the other.
     cuts: Vec<Vec<u8>>,
     firewall: Vec<Rejection>,
+    delays: Vec<Delay>,
     /// Additional delay of everything from or to a process, in microseconds.
     slow: Vec<Micros>,
     /// Machines without power.
@@ -125,6 +139,7 @@ impl Net {
             conns: Vec::new(),
             cuts: Vec::new(),
             firewall: Vec::new(),
+            delays: Vec::new(),
             slow: Vec::new(),
             dark: Vec::new(),
             routes: Vec::new(),
@@ -197,6 +212,12 @@ impl Net {
         *slow = if begins { *slow + by } else { slow.saturating_sub(by) };
     }
 
+    /// Holds back one direction of a link.
+    pub fn delay(&mut self, now: Micros, delay: Delay) {
+        self.delays.retain(|it| it.until > now);
+        self.delays.push(delay);
+    }
+
     /// Whether the way is open.
     pub fn is_open(&self, from: Pid, to: Pid) -> bool {
         from == to || self.cuts[from.index()][to.index()] == 0 && !self.dark[from.index()] && !self.dark[to.index()]
@@ -262,8 +283,11 @@ impl Net {
         if self.random.chance(self.loss) {
             delay += RETRY;
         }
-        let end = &mut self.conns[conn.index()].ends[from];
-        end.arrives = end.arrives.max(now + delay);
+        let Conn { ends, port, .. } = &mut self.conns[conn.index()];
+        let link = (ends[from].pid, ends[1 - from].pid, *port);
+        let held = self.delays.iter().filter(|it| (it.from, it.to, it.port) == link).map(|it| it.until).max();
+        let end = &mut ends[from];
+        end.arrives = end.arrives.max(held.unwrap_or(0).max(now) + delay);
         agenda.enter(end.arrives, Event::Packet { conn, from, packet });
     }
 

@@ -23,6 +23,7 @@
 //!   documents  only          the random commands of the sites are on JSON documents
 //!   max-backlog 3000         bytes of unsettled changes that an idle site keeps during a last outage
 //!   history    linearizable  for `durability replicated`: clients append and read, and nothing excuses a lost write
+//!   owners     one           in such a cluster: after every event at most one node serves a slot, and it has every acknowledged write
 //!   history    complete      the faults give no cause to lose a write, so the final primaries must have every acknowledged one
 //!   operator   patient       without Sentinels: waits for a primary that is gone, and nothing may be lost
 //!   calm-ms    300           how long nothing happens at first
@@ -129,6 +130,8 @@ pub struct Scenario {
     pub max_backlog: Option<usize>,
     /// The history of the clients must be linearizable.
     pub linearizable: bool,
+    /// Whether the nodes that serve each slot are checked after every event.
+    pub has_one_owner: bool,
     /// No acknowledged write may be missing at the end.
     pub keeps_all_writes: bool,
     /// A rule of the durability protocol that the servers run without.
@@ -216,6 +219,7 @@ impl Scenario {
             has_only_documents: false,
             max_backlog: None,
             linearizable: false,
+            has_one_owner: false,
             keeps_all_writes: false,
             weakened: None,
             second_deployment: false,
@@ -289,6 +293,7 @@ impl Scenario {
             "documents" if value == "only" => self.has_only_documents = true,
             "max-backlog" => self.max_backlog = Some(value.parse().ok()?),
             "history" if value == "linearizable" => self.linearizable = true,
+            "owners" if value == "one" && self.linearizable => self.has_one_owner = true,
             "history" if value == "complete" => self.keeps_all_writes = true,
             "second-deployment" if value == "yes" => self.second_deployment = true,
             "clients" => self.clients = Span::parse(value)?,

@@ -11,8 +11,8 @@ use sim::scenario::Scenario;
 /// Lines of `RULE in SCENARIO: SEED`.
 static FILE: Mutex<&str> = Mutex::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/recorded.txt"));
 
-/// Asserts that the recorded seed, or one below `limit`, causes a violation that contains `text`.
-pub fn assert_caught(scenario: &Scenario, limit: u64, text: &str) {
+/// Asserts that the recorded seed, or one below `limit`, causes a violation that contains `text`. Returns that seed.
+pub fn assert_caught(scenario: &Scenario, limit: u64, text: &str) -> u64 {
     let label = format!("{:?} in {}: ", scenario.weakened.expect("a weakened rule"), scenario.name);
     let lines = std::fs::read_to_string(*FILE.lock().unwrap()).unwrap();
     let recorded: Option<u64> = lines.lines().find_map(|line| line.strip_prefix(&label)?.parse().ok());
@@ -25,7 +25,7 @@ pub fn assert_caught(scenario: &Scenario, limit: u64, text: &str) {
     let found = recorded.into_iter().chain(0..limit).find(is_caught);
     let seed = found.unwrap_or_else(|| panic!("{label}none of {limit} seeds catches it"));
     if found == recorded {
-        return;
+        return seed;
     }
     if std::env::var_os("RUBELLITE_RECORD").is_some() {
         record(&label, seed);
@@ -33,6 +33,7 @@ pub fn assert_caught(scenario: &Scenario, limit: u64, text: &str) {
         // Written past the test runner's capture.
         let _ = writeln!(std::io::stderr(), "{label}{seed} was found by a search; save it with `.ci/run record-seeds`");
     }
+    seed
 }
 
 fn record(label: &str, seed: u64) {

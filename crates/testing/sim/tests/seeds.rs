@@ -43,6 +43,7 @@ scenarios! {
     cluster_migration: "cluster-migration.txt" => "long",
     cluster_named: "cluster-named.txt" => "long",
     cluster_named_moves: "cluster-named-moves.txt" => "long",
+    cluster_named_owners: "cluster-named-owners.txt" => "long",
     cluster_named_zones: "cluster-named-zones.txt" => "long",
     cluster_planned: "cluster-planned.txt",
     cluster_reshard: "cluster-reshard.txt",
@@ -63,6 +64,7 @@ scenarios! {
     replicated_cluster_disks: "replicated-cluster-disks.txt",
     replicated_cluster_members: "replicated-cluster-members.txt",
     replicated_cluster_min_copies: "replicated-cluster-min-copies.txt",
+    replicated_cluster_owners: "replicated-cluster-owners.txt" => "long",
     replicated_cluster_recovery: "replicated-cluster-recovery.txt",
     replicated_cluster_sick: "replicated-cluster-sick.txt" => "long",
     replicated_cluster_zones: "replicated-cluster-zones.txt" => "long",
@@ -183,7 +185,33 @@ fn a_comparison_that_begins_one_operation_late_is_caught() {
     assert_caught(&scenario, 20, "a comparison finds other data");
 }
 
-/// The hazards around slots need several failovers in a fixed order, so the tests of `cluster` script them.
+/// A scenario with these lines instead of its faults.
+fn with_faults(file: &str, name: &str, faults: &str) -> Scenario {
+    let text = std::fs::read_to_string(Path::new(FOLDER).join(file)).expect("it can be read");
+    let lines = text.lines().filter(|line| !line.starts_with("fault")).chain([faults]);
+    Scenario::parse(name, &Vec::from_iter(lines).join("\n")).expect("it is valid")
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_weakened_guard_of_a_moving_slot_is_caught() {
+    let (unnamed, named) = ("replicated-cluster-owners.txt", "cluster-named-owners.txt");
+    for (rule, file, round, text) in [
+        (Rule::Export, unnamed, "late-claim", "one slot"),
+        (Rule::Inherit, named, "zone-swap", "no node serves a slot"),
+        (Rule::Release, unnamed, "leftover-mark", "one slot"),
+        (Rule::Unnamed, unnamed, "lost-epoch", "one slot"),
+    ] {
+        // Where only primaries vote, it takes five to elect a replica that does not hear one of them.
+        let shards = if rule == Rule::Export { 5 } else { 3 };
+        let scenario = with_faults(file, round, &format!("shards {shards}\nfault {round} 1"));
+        let seed = assert_caught(&Scenario { weakened: Some(rule), ..scenario.clone() }, 100, text);
+        let outcome = run(&scenario, &Template::new(&scenario.server), &Orders { seed, ..Orders::default() });
+        assert_eq!(outcome.violation, None, "seed {seed} of {round} also fails with {rule:?}");
+    }
+}
+
+/// The guards against replaced primaries need several failovers in a fixed order, so the tests of `cluster` script them.
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn votes_of_primaries_only_and_seats_that_leave_a_zone_are_caught() {

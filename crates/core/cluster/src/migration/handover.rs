@@ -160,6 +160,7 @@ impl Cluster {
             && self.nodes.same_shard(claimant, me)
             && self.slots.owner(slot).is_some_and(|owner| !self.nodes.same_shard(owner, me))
             && (self.nodes[me].is_replica() || epoch <= self.nodes[me].config_epoch)
+            && !is_weak(Rule::Export)
     }
 
     /// This shard may have newer keys in these slots.
@@ -240,7 +241,7 @@ impl Cluster {
             let mut released = common(grant.ranges.slots(), &self.nodes[primary].slots);
             released.subtract(claimed);
             let target = self.current_primary(grant.peer).filter(|target| !self.nodes.same_shard(*target, primary));
-            if let Some(target) = target.filter(|_| !released.is_empty()) {
+            if let Some(target) = target.filter(|_| !released.is_empty() && !is_weak(Rule::Export)) {
                 for slot in released.iter() {
                     self.note_owner(t, slot, target);
                     self.slots.give(&mut self.nodes, slot, target);

@@ -10,6 +10,7 @@
 //! have been granted, and the source may have deleted its keys, so it stays `failover-requested` until the source has been asked.
 
 use newtypes::SlotSet;
+use roster::weaken::{Rule, is_weak};
 
 use super::inquiry::{Answer, Inquiry};
 use super::job::{self, Common, FLUSHED, REPLICAS_LAG, Side, TIMED_OUT, UNEXPECTED, UNKNOWN_WORD};
@@ -173,7 +174,7 @@ impl Cluster {
             slots.subtract(&self.nodes.myself().slots);
             // An earlier primary, or this one before a restart, may have claimed the slots.
             let is_inherited = [import.interrupted_by, NOT_SOURCES].contains(&job.message.as_str());
-            t.out.push(match self.has_roster() && import.is_complete && is_inherited {
+            t.out.push(match self.has_roster() && import.is_complete && is_inherited && !is_weak(Rule::Export) {
                 true => Action::SetImportAside { slots, source: import.source },
                 false => Action::DropSlotKeys { slots },
             });

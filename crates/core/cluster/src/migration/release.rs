@@ -4,6 +4,7 @@
 //! so the target [asks](super::inquiry) the source, and takes only the slots that the source assigns to the target's shard.
 
 use newtypes::Slot;
+use roster::weaken::{Rule, is_weak};
 
 use super::Report;
 use super::inquiry::Inquiry;
@@ -12,9 +13,14 @@ use crate::node::Key;
 use crate::turn::Turn;
 
 impl Cluster {
+    /// Otherwise any release by the source completes an import.
+    pub(crate) fn asks_about_releases(&self) -> bool {
+        self.has_roster() && !is_weak(Rule::Release)
+    }
+
     /// The imported slots that their source no longer claims and no third shard has, each with the source's current primary.
     fn released_imports(&self, t: &Turn<'_>) -> Vec<(Slot, Key)> {
-        if !self.has_roster() || !self.is_current_primary(t) {
+        if !self.asks_about_releases() || !self.is_current_primary(t) {
             return Vec::new();
         }
         let me = self.nodes.me;

@@ -55,6 +55,24 @@ impl Chores {
     pub fn moves_only_atomically(self) -> bool {
         self.migrate > 0 && self.reshard == 0
     }
+
+    /// Draws the method of a move.
+    pub fn picks_atomic(self, random: &mut Random) -> bool {
+        random.below(self.migrate + self.reshard) < self.migrate
+    }
+}
+
+/// The move of one slot between two primaries.
+#[derive(Clone, Copy, Debug)]
+pub struct Move {
+    /// The slot.
+    pub slot: Slot,
+    /// Its owner.
+    pub source: Pid,
+    /// Its next owner.
+    pub target: Pid,
+    /// By `CLUSTER MIGRATESLOTS`, or else key by key.
+    pub is_atomic: bool,
 }
 
 /// What the operator and the universe tell each other.
@@ -68,6 +86,8 @@ pub struct Bench {
     pub is_ready: bool,
     /// All faults are over: nothing is to be begun, and everything to be mended.
     pub mends: bool,
+    /// It begins no further chores.
+    pub is_idle: bool,
     /// There is nothing left to mend.
     pub clean: bool,
     /// Whom it has asked to take over by force, and when.
@@ -173,6 +193,10 @@ impl Operator {
         let mut trouble = false;
         loop {
             if self.bench.borrow().mends {
+                // No round may begin during a repair.
+                if self.bench.borrow().is_idle {
+                    self.bench.borrow_mut().clean = false;
+                }
                 match self.mend(&hand).await {
                     Ok(true) => self.bench.borrow_mut().clean = true,
                     Ok(false) => self.bench.borrow_mut().clean = false,
@@ -185,6 +209,9 @@ impl Operator {
                 continue;
             }
             hand.sleep(self.random.between(1, 2 * self.rest)).await;
+            if self.bench.borrow().is_idle {
+                continue;
+            }
             let done = match trouble && self.random.chance(700) {
                 true => self.mend(&hand).await.map(|clean| trouble = !clean),
                 false => self.chore(&hand).await,
@@ -277,13 +304,7 @@ impl Operator {
                 return Ok(());
             }
             let to = self.random.pick(&others).clone();
-            if !self.agrees(hand, who[&to], slot, &from).await? {
-                return Ok(());
-            }
-            hand.note(format!("moves slot {slot} from {} to {}", who[&from].0, who[&to].0));
-            executor(hand, &who, &picture).step(&Step::Move { slot, from, to }).await?;
-            self.bench.borrow_mut().moved += 1;
-            return Ok(());
+            return self.move_keys(hand, &picture, &who, slot, from, to).await;
         }
         let to = *self.random.pick(&self.nodes);
         let forced = draw >= reshard + failover;
@@ -298,6 +319,42 @@ impl Operator {
             Err(Halt::Refused(_)) | Ok(_) => Ok(()),
             Err(halt) => Err(halt),
         }
+    }
+
+    /// A script that makes one move, and repairs nothing.
+    pub async fn move_once(self, hand: Hand, order: Move) {
+        if let Err(halt) = self.try_move(&hand, order).await {
+            hand.note(format!("a move was not done: {halt}"));
+        }
+    }
+
+    async fn try_move(&self, hand: &Hand, Move { slot, source, target, is_atomic }: Move) -> Result<(), Halt> {
+        let (picture, who) = self.round(hand).await;
+        let id_of = |pid: Pid| who.iter().find(|(_, it)| **it == pid).map(|(id, _)| id.clone()).ok_or(Halt::Gone);
+        let (from, to, number) = (id_of(source)?, id_of(target)?, slot.to_string());
+        if !is_atomic {
+            return self.move_keys(hand, &picture, &who, slot, from, to).await;
+        }
+        hand.note(format!("migrates slot {slot} from {} to {}", source.0, target.0));
+        let words = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", &number, &number, "NODE", to.as_str()];
+        self.tell(hand, source, &words).await.map(drop)
+    }
+
+    async fn move_keys(
+        &self,
+        hand: &Hand,
+        picture: &Picture,
+        who: &Who,
+        slot: Slot,
+        from: NodeId,
+        to: NodeId,
+    ) -> Result<(), Halt> {
+        if self.agrees(hand, who[&to], slot, &from).await? {
+            hand.note(format!("moves slot {slot} from {} to {}", who[&from].0, who[&to].0));
+            executor(hand, who, picture).step(&Step::Move { slot, from, to }).await?;
+            self.bench.borrow_mut().moved += 1;
+        }
+        Ok(())
     }
 
     /// Starts an atomic migration of up to three slots, and sometimes cancels it. It does not wait for the end, and relies on

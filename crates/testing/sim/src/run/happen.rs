@@ -25,6 +25,7 @@ impl World<'_> {
                 | Name::IsolatePrimary
                 | Name::RestartEmpty
                 | Name::HangDisk
+                | Name::DelayBus
                 | Name::StrandPrimary
                 | Name::StallPrimary
                 | Name::Firewall
@@ -72,8 +73,10 @@ impl World<'_> {
             Name::PowerInTurn => self.end_power_in_turn(who),
             // See `black_out_cluster`.
             Name::Blackout if self.cluster.is_some() => {}
-            // See `lose_zones`.
-            Name::ZoneOutage => {}
+            // See `lose_zones` and `play_rounds`.
+            Name::ZoneOutage | Name::Move(_) => {}
+            Name::DelayBus if begins => self.delay_bus(who, fault.who, fault.until),
+            Name::DelayBus => {}
             Name::CutBus => self.cut_bus(&fault, begins),
             Name::PrimariesVote => self.let_replicas_vote(who, !begins),
             Name::RestartEmpty if begins => {
@@ -179,7 +182,7 @@ impl World<'_> {
             | Name::FullDisks
             | Name::FailingDisk
             | Name::DegradedDisk => self.sicken(number, who, begins),
-            Name::Host | Name::Zone | Name::ShortOutage | Name::Sickness => {
+            Name::Host | Name::Zone | Name::ShortOutage | Name::Sickness | Name::AnyMove => {
                 unreachable!("the plan has its parts instead")
             }
             Name::Wipe | Name::WipeMajority | Name::Blackout | Name::RollingBlackout | Name::HostLoss => {

@@ -17,9 +17,11 @@ mod groups;
 mod happen;
 mod layouts;
 mod maintenance;
+mod moves;
 mod neighbor;
 mod operator;
 mod outages;
+mod owners;
 mod proxy;
 mod recovery;
 mod restarts;
@@ -106,7 +108,7 @@ pub struct Outcome {
     pub moves: usize,
     /// The longest time for which two nodes took writes for one slot.
     pub both: Micros,
-    /// With `layouts`: the kinds of changes, steps and faults that have happened.
+    /// With `layouts` or rounds of moves: the kinds of changes, steps and faults that have happened.
     pub covered: BTreeSet<String>,
 }
 
@@ -164,7 +166,7 @@ pub fn run(scenario: &Scenario, template: &Template, orders: &Orders) -> Outcome
         longest_outage: world.availability.outage.longest,
         moves: cluster.map_or(0, |watch| watch.bench.borrow().moved),
         both: cluster.map_or(0, |watch| watch.longest_both),
-        covered: world.layouts.covered.clone(),
+        covered: world.covered.clone(),
     }
 }
 
@@ -209,6 +211,9 @@ struct World<'s> {
     /// What is known of a `group`, where the servers are one.
     group: group::Group,
     layouts: layouts::Layouts,
+    owners: owners::Owners,
+    /// See [`Outcome::covered`].
+    covered: BTreeSet<String>,
     /// What the administrators of shared users were told.
     roll: Rc<RefCell<Roll>>,
 }
@@ -240,6 +245,7 @@ impl<'s> World<'s> {
         let operators = usize::from(shards > 0);
         let tags: Vec<String> = (0..scenario.tags).map(|n| format!("{:x}", n ^ shape.bits() << 8)).collect();
         let durable = scenario.linearizable.then(|| durable::Watch::new(tags.clone(), orders.seed));
+        let owners = owners::Owners::new(if scenario.has_one_owner { &tags } else { &[] }, servers);
         let cluster = (shards > 0).then(|| cluster::Watch::new(tags, shards, servers, &template.config));
         let neighbors = neighbor::processes(scenario);
         let processes = (0..servers + sentinels + operators + clients + neighbors)
@@ -265,8 +271,10 @@ impl<'s> World<'s> {
             healed_in: 0,
             cluster,
             durable,
+            owners,
             group: group::Group::default(),
             layouts: layouts::Layouts::default(),
+            covered: BTreeSet::new(),
             roll: Rc::default(),
             u,
             settings,
@@ -399,11 +407,13 @@ impl<'s> World<'s> {
         }
         self.black_out_cluster()?;
         self.lose_zones()?;
+        self.play_rounds()?;
         self.heal()?;
         self.await_sentinel_service()?;
         if !self.converge()? {
             return Ok(());
         }
+        self.await_owners(owners::FIRST_LEASE, "in the end")?;
         self.check_all_writes()?;
         self.complete_history()?;
         if self.cluster.is_some() { self.last_checks_of_cluster() } else { self.last_checks() }?;
@@ -530,6 +540,7 @@ impl<'s> World<'s> {
         self.watch_node(pid)?;
         self.watch_save(pid);
         self.watch_durability(pid)?;
+        self.watch_owner(pid)?;
         self.watch_users(pid)?;
         if self.is_group() {
             self.watch_member(pid)?;

@@ -9,7 +9,7 @@
 
 use super::{SLICE, World};
 use crate::fault::{Fault, Name};
-use crate::net::Rejection;
+use crate::net::{Delay, Rejection};
 use crate::process::bus::BUS_PORT;
 use crate::world::{Micros, Pid};
 
@@ -18,7 +18,7 @@ const REST: Micros = 3_000_000;
 /// Every shard takes writes so soon after a whole cluster has lost a zone.
 const ONE_ZONE: Micros = 10_000_000;
 /// The same after further failures: restarted copies wait ten seconds for a missing one, and twice if the first is behind (rule 22).
-const ANY_ORDER: Micros = 45_000_000;
+pub(super) const ANY_ORDER: Micros = 45_000_000;
 /// The next failure or return follows within one of these times: before a failure is noticed, during the failovers, or after them.
 const PAUSES: [Micros; 4] = [300_000, 4_000_000, 9_000_000, 15_000_000];
 /// How long a reply from before a failure may be on its way.
@@ -59,7 +59,7 @@ impl World<'_> {
         Ok(())
     }
 
-    fn nodes_of(&self, zone: usize) -> Vec<Pid> {
+    pub(super) fn nodes_of(&self, zone: usize) -> Vec<Pid> {
         (zone..self.servers).step_by(self.scenario.zones).map(|n| Pid(n as u16)).collect()
     }
 
@@ -68,7 +68,7 @@ impl World<'_> {
         self.await_health(2 * REST)
     }
 
-    fn power_zone(&mut self, zone: usize, is_on: bool) {
+    pub(super) fn power_zone(&mut self, zone: usize, is_on: bool) {
         self.u.trace.say(self.u.now, || format!("zone {zone} has power: {is_on}"));
         for pid in self.nodes_of(zone) {
             match is_on {
@@ -98,6 +98,13 @@ impl World<'_> {
             let rejection = Rejection { between: [fault.who, peer], port: Some(BUS_PORT), is_one_way: false };
             self.u.net.reject(rejection, begins);
         }
+    }
+
+    pub(super) fn delay_bus(&mut self, from: Pid, to: Pid, until: Micros) {
+        self.u
+            .trace
+            .say(self.u.now, || format!("the bus from {} to {} is delayed until {}", from.0, to.0, until / 1000));
+        self.u.net.delay(self.u.now, Delay { from, to, port: BUS_PORT, until });
     }
 
     /// It lasts until the node restarts, or its configuration changes.

@@ -80,6 +80,14 @@ impl ServerProgram<'_> {
         self.server.control.load().authority.leads()
     }
 
+    /// Whether it leads, and would answer a read now.
+    pub fn answers_reads(&self) -> bool {
+        let authority = self.server.control.load().authority;
+        authority.leads()
+            && authority.verdict(false).reason().is_none()
+            && !self.server.durability.read_lease().has_expired(self.server.monotonic_ms())
+    }
+
     /// Whether it takes writes.
     pub fn is_primary(&self) -> bool {
         self.server.control.load().role == Role::Primary

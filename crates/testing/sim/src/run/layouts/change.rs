@@ -34,7 +34,7 @@ impl World<'_> {
         let resize = if self.layouts.unused.len() > size { Change::Grow } else { Change::Shrink };
         let mut kinds =
             vec![resize, resize, Change::Replace, Change::ReplaceLost, Change::Refill, Change::RefillPrimaries];
-        kinds.retain(|kind| !self.layouts.covered.contains(&format!("{kind:?}")));
+        kinds.retain(|kind| !self.covered.contains(&format!("{kind:?}")));
         let change = if kinds.is_empty() { resize } else { *random.pick(&kinds) };
         // The order of lines and nodes must not matter.
         lines.iter_mut().for_each(|line| line.rotate_left(random.below(size as u64) as usize));

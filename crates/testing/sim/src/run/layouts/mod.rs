@@ -48,8 +48,6 @@ pub(super) struct Layouts {
     faults_end: Micros,
     /// The same, or when a node was last down.
     disturbed_until: Micros,
-    /// The kinds of changes and steps that have happened.
-    pub covered: BTreeSet<String>,
 }
 
 impl World<'_> {
@@ -68,7 +66,7 @@ impl World<'_> {
             self.check_layout()?;
             let previous = self.layouts.lines.clone();
             let change = self.change_layout();
-            self.layouts.covered.insert(format!("{change:?}"));
+            self.covered.insert(format!("{change:?}"));
             let fallback = (change.is_reversible() && self.u.random.chance(REVERTS_PER_MILLE)).then_some(previous);
             self.apply_layout(change.needs_remove(), fallback).map_err(|why| format!("{change:?}: {why}"))?;
         }
@@ -88,7 +86,7 @@ impl World<'_> {
             let started = self.u.now;
             match self.run_tool(may_remove, began)? {
                 Exit::Done => break,
-                Exit::Crashed => _ = self.layouts.covered.insert("ToolCrash".to_owned()),
+                Exit::Crashed => _ = self.covered.insert("ToolCrash".to_owned()),
                 Exit::Blocked(why) if started >= self.layouts.disturbed_until => {
                     return Err(format!("the tool fails without a fault: {why}"));
                 }
@@ -119,7 +117,7 @@ impl World<'_> {
             }
             let output = &mut *output.borrow_mut();
             if let Some((kind, recipients)) = output.step.take() {
-                self.layouts.covered.insert(format!("{kind:?}"));
+                self.covered.insert(format!("{kind:?}"));
                 self.aim_faults(&recipients, &hosts);
             }
             if self.is_overdue(began) && !output.state.is_empty() {
@@ -143,7 +141,7 @@ impl World<'_> {
                 self.u.agenda.enter(fault.until, Event::Fault { number, begins: false });
                 self.layouts.disturbed_until = self.layouts.disturbed_until.max(fault.until);
                 self.layouts.faults_end = self.layouts.faults_end.max(fault.until);
-                self.layouts.covered.insert(format!("{:?}", fault.name));
+                self.covered.insert(format!("{:?}", fault.name));
             }
         }
     }
