@@ -71,7 +71,7 @@ pub use heartbeat::AnnouncedClaim;
 pub use id::{Epoch, LinkId, NAME_LEN, NodeId, ShardId};
 pub use migration::{
     Barrier, CAPABILITY, Handover, Hold, JobInfo, JobName, JobState, MigrationConfig, OpenImport, OpenImports, Record,
-    Report, RunningJob, SlotRanges, TYPES_CAPABILITY, Task,
+    Report, RunningJob, SlotRanges, SlotWait, TYPES_CAPABILITY, Task,
 };
 pub use newtypes::{Slot, SlotSet};
 pub use node::Announced;

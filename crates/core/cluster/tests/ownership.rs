@@ -106,6 +106,33 @@ fn an_inherited_complete_import_is_set_aside_if_the_source_keeps_the_slot() {
 }
 
 #[test]
+fn a_migration_in_doubt_names_the_node_that_it_waits_for_until_a_command_ends_it() {
+    let waits = |net: &Net, at: usize| {
+        let waits = net.nodes[at].cluster.slot_waits().into_iter();
+        Vec::from_iter(waits.map(|it| (it.slots.to_string(), it.is_import, it.node)))
+    };
+    for (lost, is_import) in [(1, false), (0, true)] {
+        let mut net = durable(5, 1, true);
+        net.nodes[1].cluster.debug_mut().prevent_slot_failover = true;
+        migrate(&mut net, 0, 1, JobState::FailoverGranted);
+        assert_eq!([0, 1].map(|at| waits(&net, at)), [[], []]);
+        let (source, gone) = (net.id(0), net.id(lost));
+        // Only a target that has failed over or restarted waits.
+        [1, lost + 5, lost + 10].into_iter().chain(is_import.then_some(0)).for_each(|at| net.kill(at));
+        let at = if is_import { successor(&mut net, 1) } else { 0 };
+        net.run(5 * TIMEOUT);
+        assert_eq!(waits(&net, at), [(format!("{SLOT}-{SLOT}"), is_import, gone)]);
+        match is_import {
+            true => net.ask(at, |cluster, now, out| cluster.forget(now, gone.as_bytes(), out)).unwrap(),
+            false => set(&mut net, at, SetSlot::Node(source)),
+        }
+        net.run(TIMEOUT);
+        assert_eq!((waits(&net, at), net.owner(at, SLOT)), (Vec::new(), Some(at)));
+        assert_eq!(net.nodes[at].server.keys.get(&SLOT), Some(&1));
+    }
+}
+
+#[test]
 fn a_returning_zone_votes_for_the_shard_that_has_received_a_slot_meanwhile() {
     let let_second_zone_stand = |net: &mut Net, stands: bool| {
         for at in 4..8 {

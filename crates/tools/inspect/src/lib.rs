@@ -36,6 +36,7 @@ pub mod probe;
 pub mod renames;
 mod shard_memory;
 pub mod sites;
+pub mod slot_waits;
 pub mod standbys;
 pub mod survey;
 pub mod text;

@@ -60,6 +60,10 @@ impl Import {
         }
     }
 
+    pub fn is_in_doubt(&self) -> bool {
+        self.inquiry.is_some()
+    }
+
     fn send(&self, t: &mut Turn<'_>, word: &str) {
         if let Some(client) = self.client {
             t.task(Task::Reply { client, bytes: job::message(word) });

@@ -35,6 +35,7 @@ mod ranges;
 mod record;
 mod release;
 mod throttle;
+mod waits;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -49,6 +50,7 @@ use self::job::{Job, Side};
 pub use self::job::{JobInfo, JobName, JobState};
 pub use self::ranges::SlotRanges;
 pub use self::record::{OpenImport, OpenImports, Record};
+pub use self::waits::SlotWait;
 use crate::action::{Action, Outbox};
 use crate::cluster::Cluster;
 use crate::id::{LinkId, NodeId};

@@ -1,7 +1,7 @@
 //! `# Cluster`: whether this is a node of one. Only a named cluster has more, since clients compare the whole section.
 //! What a node has set aside stands in a section of its own, and in `CLUSTER INFO`.
 
-use ::cluster::View;
+use ::cluster::{SlotWait, View};
 use authority::{Authority, Reason, Verdict};
 use node::cluster::ClusterNode;
 
@@ -29,6 +29,10 @@ pub(super) fn write_aside(page: &mut Page<'_>) {
     if let Some(node) = &page.server.cluster {
         page.field("cluster_slots_set_aside", node.aside.slots());
         page.field("cluster_keys_set_aside", node.aside.keys());
+        for (n, SlotWait { slots, is_import, node }) in node.ask(|it| it.slot_waits()).into_iter().enumerate() {
+            let operation = if is_import { "import" } else { "export" };
+            page.field(&format!("cluster_slot_wait{n}"), format!("operation={operation},slots={slots},node={node}"));
+        }
     }
 }
 

@@ -311,6 +311,8 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
     ("aside", &[
         ("cluster_slots_set_aside cluster_keys_set_aside",
             "Cluster mode: slots lost without a migration, and the keys kept from them."),
+        ("cluster_slot_wait<n>",
+            "An [atomic migration](cluster.md#an-atomic-slot-migration-that-fails) whose outcome is unknown: `import` or `export`, the slots that are not served here, and the ID of the node that they wait for."),
     ]),
     ("durability", &[
         ("durability_mode", "The `durability` directive."),

@@ -4,6 +4,7 @@ use client::Address;
 use cluster_admin::defect::Area;
 use discovery::Kind;
 use inspect::picture::{Picture, Server, order};
+use inspect::slot_waits;
 use inspect::survey::Surveyor;
 use inspect::text::{several, shown};
 
@@ -40,6 +41,12 @@ pub fn run(request: &Request) -> Result<()> {
         if let Some(defect) = defect.take_if(|it| it.area == Area::FirstBackup) {
             warnings += &format!("Warning: {name} {defect}.\n");
         }
+        let doubts = slot_waits::in_doubt(server);
+        // A replica has the marks of its primary.
+        let marks = slot_waits::open(server).into_iter().filter(|_| !server.is_replica());
+        warnings.extend(marks.map(|wait| format!("On {name}, {wait}\n")));
+        warnings.extend(doubts.iter().map(|wait| format!("On {name}, {wait}\n")));
+        all_serve &= doubts.is_empty();
         let is_removed = server.info.is("cluster_node_state", "removed") || inspect::group::is_removed(&server.info);
         match server.failure() {
             Some(failure) if failure.is_down() => silent.push(name.as_str()),
@@ -47,6 +54,7 @@ pub fn run(request: &Request) -> Result<()> {
         }
         let own = own.map(|it| it[name.len() + 1..].to_owned());
         let own = own.or(is_removed.then(|| "has been removed, but is still listed".to_owned()));
+        let own = own.or((!doubts.is_empty()).then(|| "has slots that wait for another shard".to_owned()));
         let state = own.or(defect.map(|it| shown(&it.to_string()))).unwrap_or("ok".to_owned());
         let role = if server.info.is_empty() { "-" } else { server.role() };
         rows.push([name.clone(), role.to_owned(), shown(server.program().1), state]);

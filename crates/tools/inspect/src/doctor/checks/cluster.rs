@@ -8,6 +8,7 @@ use super::group::{covers, weaker_settings};
 use super::{Case, Check, Look, with_failure};
 use crate::doctor::survival::cluster::VotingNodes;
 use crate::picture::{Picture, Server};
+use crate::slot_waits::{self, SlotWait};
 use crate::text::{several, shell_word, shown};
 
 pub const CHECKS: &[Check] = &[
@@ -85,13 +86,14 @@ pub const CHECKS: &[Check] = &[
         gravity: Warning,
         title: "Slots are migrating or importing",
         why: "A reshard is running or was interrupted. Until it finishes, multi-key commands may get TRYAGAIN.",
-        look: Look::Data(|server| {
-            let own = server.myself()?;
-            let open = own.migrating.len() + own.importing.len();
-            (open > 0).then(|| {
-                Case::new(format!("{open} open slots")).say("If no reshard is running:").run(manager(server, "fix"))
-            })
-        }),
+        look: Look::Cases(|picture| waits(picture, slot_waits::open)),
+    },
+    Check {
+        name: "slots-waiting",
+        gravity: Danger,
+        title: "Slots wait for the outcome of their migration",
+        why: "The other shard may own them, so this node does not serve their keys until that shard answers.",
+        look: Look::Cases(|picture| waits(picture, slot_waits::in_doubt)),
     },
     Check {
         name: "keys-aside",
@@ -108,6 +110,14 @@ pub const CHECKS: &[Check] = &[
 /// The nodes that are marked FAIL or PFAIL.
 pub fn failed_nodes(picture: &Picture) -> impl Iterator<Item = Address> {
     picture.suspected_nodes().into_iter().map(|node| Address::tcp(&node.host, node.port))
+}
+
+fn waits(picture: &Picture, of: fn(&Server) -> Vec<SlotWait>) -> Vec<Case> {
+    let all = picture.data().flat_map(|server| of(server).into_iter().map(move |wait| (server, wait)));
+    Vec::from_iter(all.map(|(server, wait)| Case {
+        place: server.address.to_string(),
+        ..Case::new(wait.fact).say(wait.condition).run(wait.command)
+    }))
 }
 
 fn lost_majority(picture: &Picture) -> Option<Case> {
@@ -188,6 +198,10 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "node a h:1@2,db1 myself,master - 0 0 1 connected 0-16383; certified db1; cluster-preferred-endpoint-type=ip",
     ),
     ("moves-interrupted", "node a h:1@2 myself,master - 0 0 1 connected 0-16383 [5->-b]"),
+    (
+        "slots-waiting",
+        "node a h:1@2 myself,master - 0 0 1 connected 0-16383; cluster_slot_wait0:operation=export,slots=5-5,node=b",
+    ),
     ("cluster-weakened", "cluster_weakened:appendfsync"),
     ("keys-aside", "cluster_keys_set_aside:4"),
 ];

@@ -1,0 +1,94 @@
+//! Slots whose move waits for another node, and the command that ends the wait. `status` and `doctor` report the same.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use cluster_admin::{NodeId, Slot, SlotSet};
+
+use crate::picture::Server;
+use crate::text::{shell_word, shown};
+
+/// Some slots of one server.
+pub struct SlotWait {
+    /// Names the slots and the other node.
+    pub fact: String,
+    /// When the command is to be run. It ends with a colon.
+    pub condition: &'static str,
+    pub command: String,
+}
+
+impl fmt::Display for SlotWait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}. {} {}", self.fact, self.condition, self.command)
+    }
+}
+
+/// The atomic migrations whose outcome only the other shard knows. Their slots are not served here.
+pub fn in_doubt(server: &Server) -> Vec<SlotWait> {
+    let waits = server.info.numbered("cluster_slot_wait").filter_map(|(_, wait)| {
+        let (slots, node) = (wait.get("slots")?, NodeId::new(wait.get("node")?));
+        let (side, words) = if wait.is("operation", "import") {
+            ("source", format!("FORGET {}", shell_word(node.as_str())))
+        } else {
+            let first: u16 = slots.split('-').next()?.parse().ok()?;
+            ("target", format!("SETSLOT {first} NODE {}", shell_word(server.myself()?.id.as_str())))
+        };
+        Some(SlotWait {
+            fact: format!("slots {} wait for {}, the {side} of their migration", shown(slots), name(server, &node)),
+            condition: "Restore that node's shard, or the connection to it. Only if the shard is gone for good:",
+            command: format!("{} CLUSTER {words}", server.command_line()),
+        })
+    });
+    waits.collect()
+}
+
+/// The key-by-key moves that are open here, one for each other node and direction.
+pub fn open(server: &Server) -> Vec<SlotWait> {
+    let Some(own) = server.myself() else { return Vec::new() };
+    let mut moves: BTreeMap<(&str, &NodeId), Vec<Slot>> = BTreeMap::new();
+    for (verb, marks) in [("migrating to", &own.migrating), ("importing from", &own.importing)] {
+        marks.iter().for_each(|(slot, node)| moves.entry((verb, node)).or_default().push(*slot));
+    }
+    let waits = moves.into_iter().map(|((verb, node), slots)| SlotWait {
+        fact: format!("slots {} are {verb} {}", SlotSet::from_iter(slots), name(server, node)),
+        condition: "If no reshard is running:",
+        command: format!("{} --cluster fix {}", server.tool, shell_word(&server.address.to_string())),
+    });
+    waits.collect()
+}
+
+fn name(server: &Server, id: &NodeId) -> String {
+    let node = server.nodes.iter().find(|node| node.id == *id && node.port != 0);
+    shown(&node.map_or_else(|| id.to_string(), |node| node.address()))
+}
+
+#[cfg(test)]
+mod tests {
+    use client::Address;
+    use cluster_admin::Node;
+
+    use super::*;
+
+    fn server(marks: &str, wait: &str) -> Server {
+        let mut server = Server::new(Address::tcp("h", 1), "cli".to_owned());
+        let own = format!("a h:1@2 myself,master - 0 0 1 connected 0-16383{marks}");
+        server
+            .nodes
+            .extend([own.as_str(), "b h:2@3 master,fail - 0 0 2 connected"].into_iter().filter_map(Node::parse));
+        server.info.set("cluster_slot_wait0", wait);
+        server
+    }
+
+    #[test]
+    fn a_wait_names_its_slots_the_other_node_and_the_command_that_ends_it() {
+        for (operation, side, words) in [("export", "target", "SETSLOT 5 NODE a"), ("import", "source", "FORGET b")] {
+            let waits = in_doubt(&server("", &format!("operation={operation},slots=5-7 9-9,node=b")));
+            assert_eq!(waits[0].fact, format!("slots 5-7 9-9 wait for h:2, the {side} of their migration"));
+            assert_eq!(waits[0].command, format!("cli -h h -p 1 CLUSTER {words}"));
+        }
+        let waits = open(&server(" [5->-b] [6->-b] [9-<-c]", ""));
+        let facts = Vec::from_iter(waits.iter().map(|it| it.fact.as_str()));
+        assert_eq!(facts, ["slots [9] are importing from c", "slots [5-6] are migrating to h:2"]);
+        assert_eq!(waits[0].command, "cli --cluster fix h:1");
+    }
+}
