@@ -18,6 +18,19 @@ pub fn read(disk: &dyn Disk, path: &[u8]) -> Result<Vec<u8>, Vec<u8>> {
     text.map_err(|why| [b"Error loading ACLs, opening file '", path, b"': ", why.as_bytes()].concat())
 }
 
+/// The users that the text of the ACL file gives, in the places of the `present` ones.
+pub fn load(present: &Users, text: &[u8], config: &Config, registry: &Registry) -> Result<Users, Vec<u8>> {
+    let users = present.load(text, &config.security.aclfile, vocabulary(config, registry))?;
+    Ok(users.requiring(config.security.requirepass.as_deref()))
+}
+
+/// The users that `requirepass` and the `user` lines give.
+pub fn declare(declared: &[Declared], config: &Config, registry: &Registry) -> Result<Users, Misdeclared> {
+    let password = config.security.requirepass.as_deref();
+    let users = Users::with_password(password.unwrap_or_default()).declare(declared, vocabulary(config, registry))?;
+    Ok(users.requiring(password))
+}
+
 /// Reads the `user` lines of a configuration file.
 pub fn declared(lines: &[Line], config: &Config, registry: &Registry) -> Result<Vec<Declared>, LineError> {
     let words = vocabulary(config, registry);
@@ -38,11 +51,9 @@ pub fn declared(lines: &[Line], config: &Config, registry: &Registry) -> Result<
 ///
 /// The default user has no line while `requirepass` describes it fully. The line would override that directive from then on.
 pub(crate) fn config_lines(users: &Users, config: &Config, registry: &Registry) -> Generated {
-    let words = vocabulary(config, registry);
     let included: Vec<Line> = config.sources.included("user").cloned().collect();
     let declared = declared(&included, config, registry).unwrap_or_default();
-    let implied = Users::with_password(config.security.requirepass.as_deref().unwrap_or_default());
-    let there = implied.declare(&declared, words).unwrap_or_default();
+    let there = declare(&declared, config, registry).unwrap_or_default();
     let stands_there = |user: &User| there.named(&user.name) == Some(user);
     let mut lines: Vec<Vec<u8>> = users.iter().filter(|user| !stands_there(user)).map(User::config_line).collect();
     for gone in declared.iter().filter(|user| !users.knows(&user.name)) {
@@ -62,13 +73,11 @@ pub fn at_start(
     registry: &Registry,
     platform: &Platform,
 ) -> Result<Users, String> {
-    let words = vocabulary(config, registry);
     let security = &config.security;
     if !security.aclfile.is_empty() && !declared.is_empty() {
         return Err(log_text::acl::FILE_AND_LINES.to_owned());
     }
-    let users = Users::with_password(security.requirepass.as_deref().unwrap_or_default());
-    let users = users.declare(declared, words).map_err(|wrong| {
+    let users = declare(declared, config, registry).map_err(|wrong| {
         platform.warning(match wrong {
             Misdeclared::Name => log_text::acl::SPACES.to_owned(),
             Misdeclared::Rule { rule, user, why } => log_text::acl::bad_rule(&text(&rule), &text(&user), why.text()),
@@ -83,20 +92,16 @@ pub fn at_start(
     let path = &security.aclfile;
     let users = match path.is_empty() {
         true => Ok(users),
-        false => read(&*platform.disk, path).and_then(|text| users.load(&text, path, words)),
+        false => read(&*platform.disk, path).and_then(|text| load(&users, &text, config, registry)),
     };
     let users = users.map_err(|errors| log_text::acl::aborting(&text(&errors)))?;
     let password = security.requirepass.as_deref().filter(|password| !password.is_empty());
-    if password.is_some_and(|password| users.open() || users.authenticate(::acl::DEFAULT_USER, password).is_none()) {
-        platform.warning(match (path.is_empty(), users.open()) {
-            (true, _) => {
+    if password.is_some_and(|password| users.authenticate(::acl::DEFAULT_USER, password).is_none()) {
+        platform.warning(match path.is_empty() {
+            true => {
                 "requirepass has no effect, because a 'user default' line overrides it. Change or remove that line."
             }
-            (false, false) => "requirepass has no effect, because the aclfile defines the default user.",
-            (false, true) => {
-                "requirepass has no effect with an aclfile, and the default user needs NO PASSWORD. Add a line such as \
-                 'user default on >password ~* &* +@all' to that file."
-            }
+            false => "requirepass has no effect, because the aclfile defines the default user.",
         });
     }
     if security.member_password.is_some() && users.knows(MEMBER_USER) {

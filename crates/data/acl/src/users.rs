@@ -102,6 +102,17 @@ impl Users {
         users
     }
 
+    /// The same, where `requirepass` applies if the default user would otherwise need no password.
+    #[must_use]
+    pub fn requiring(self, requirepass: Option<&[u8]>) -> Self {
+        let is_open = self.default_user().on && self.default_user().nopass;
+        if is_open && requirepass.is_some_and(|it| !it.is_empty()) {
+            self.with_default_password(requirepass)
+        } else {
+            self
+        }
+    }
+
     /// The same with a member of this name, which has all rights and these space-separated passwords, or without one.
     /// Then the gate opens, because it would admit no user.
     pub fn with_member(&self, name: &[u8], passwords: Option<&[u8]>) -> Self {

@@ -1,5 +1,7 @@
 //! Writes the running configuration into the file that the server was started with.
 
+use std::sync::Arc;
+
 use resp::error::{self, Error};
 
 use crate::control::Control;
@@ -10,8 +12,12 @@ use crate::users::config_lines;
 pub fn rewrite(server: &Server, control: &Control, every: bool) -> Result<(), Error> {
     let Server { disk, host, registry, .. } = server;
     let file = host.process().config_file.as_deref().ok_or(error::config::NO_FILE)?;
-    let users = [config_lines(&control.users, &control.config, registry)];
-    let lasting = control.lasting_config();
+    let (mut lasting, default) = (control.lasting_config(), control.users.default_user());
+    // A start would apply the password that `ACL SETUSER default nopass` has removed.
+    if default.on && default.nopass && lasting.security.aclfile.is_empty() {
+        Arc::make_mut(&mut lasting).security.requirepass = None;
+    }
+    let users = [config_lines(&control.users, &lasting, registry)];
     let new = |old: &[u8]| config::rewrite(old, &lasting.for_file(), &users, config::Mode::Server, every);
     if let Err(why) = disk.read(file).and_then(|old| disk.replace(file, &new(&old.unwrap_or_default()))) {
         host.log(LogLevel::Warning, &log_text::config::rewrite_failed(&why.text));

@@ -85,7 +85,7 @@ impl Edit {
                 Some(new)
             }
             Edit::LoadUsers(text, _) => {
-                let loaded = old.load(text, &config.security.aclfile, words);
+                let loaded = node::users::load(&old, text, config, &server.registry);
                 let loaded = loaded.map_err(|errors| resp::error::acl::load_failed(&errors))?;
                 if !base.users.is_empty() {
                     let stored = server.files.stored.lock().users.clone();

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use acl::Users;
 use config::Loaded;
 use node::feature::{Event, Feature};
 use node::handle::Handle;
@@ -79,12 +78,12 @@ fn read_again(server: &Server, baseline: &Baseline) -> Option<Stored> {
     if config.group.list.is_some() || server.control.load().config.membership.is_some() {
         config.apply_group_defaults(&[]);
     }
-    let (security, words) = (&config.security, users::vocabulary(&config, &server.registry));
+    let security = &config.security;
     let declared = users::declared(&lines, &config, &server.registry).ok()?;
-    let users = Users::with_password(security.requirepass.as_deref().unwrap_or_default());
-    let mut users = users.declare(&declared, words).ok()?;
+    let mut users = users::declare(&declared, &config, &server.registry).ok()?;
     if !security.aclfile.is_empty() {
-        users = users.load(&users::read(&*server.disk, &security.aclfile).ok()?, &security.aclfile, words).ok()?;
+        let text = users::read(&*server.disk, &security.aclfile).ok()?;
+        users = users::load(&users, &text, &config, &server.registry).ok()?;
     }
     Some(Stored { config: Arc::new(config), users: Arc::new(users) })
 }

@@ -47,6 +47,7 @@ mod ownership;
 mod page;
 mod parallel;
 mod partial_resync;
+mod passwords;
 mod proxy;
 mod records;
 mod recovery_log;

@@ -323,16 +323,6 @@ fn started_as_redis_server_it_reports_redis_unless_configured_otherwise() {
 }
 
 #[test]
-fn a_requirepass_that_an_acl_file_voids_is_logged() {
-    let mut server = Server::prepare(&Program::ours(), &["--requirepass", "secret", "--aclfile", "users.acl"]);
-    std::fs::write(server.file("users.acl"), "user app on >word ~* +@all\n").unwrap();
-    server.boot();
-    if Program::ours().is_rubellite() {
-        server.wait_for_log("the default user needs NO PASSWORD");
-    }
-}
-
-#[test]
 fn all_ports_are_free_when_shutdown_returns() {
     e2e::rubellite_only!("metrics-port");
     let (metrics, console) = (ports::claim(), ports::claim());

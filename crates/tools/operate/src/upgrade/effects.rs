@@ -233,6 +233,7 @@ fn unsaved_users(told: &Told, stored: &Config) -> Option<BTreeSet<String>> {
         let path = told.dir().join(OsStr::from_bytes(&stored.security.aclfile));
         users = users.load(&std::fs::read(path).ok()?, b"", known).ok()?;
     }
+    let users = users.requiring(stored.security.requirepass.as_deref());
     let stored: BTreeSet<Vec<u8>> = users.iter().map(|user| user.acl_line()).collect();
     let running: BTreeSet<Vec<u8>> = told.users.iter().cloned().collect();
     let name = |line: &Vec<u8>| Some(shown_bytes(line.split(|byte| *byte == b' ').nth(1)?));

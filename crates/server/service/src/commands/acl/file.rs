@@ -22,8 +22,7 @@ pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
         _ => return Err(error::common::wrong_arity(call.row.fullname)),
     };
     let control = call.executor.control();
-    let path = &control.config.security.aclfile;
-    if path.is_empty() {
+    if control.config.security.aclfile.is_empty() {
         return Err(error::acl::NO_ACL_FILE);
     }
     if is_local && SharedConfig::has_users(call.executor.server) {
@@ -32,9 +31,9 @@ pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
     if is_local && call.client.info.is(Flag::GroupPort) {
         return Err(error::group::one_member_only("ACL LOAD LOCAL"));
     }
-    let words = super::words(call.executor);
     let text = call.file_input().map_err(|why| error::acl::load_failed(&why))?;
-    let users = control.users.load(&text, path, words).map_err(|errors| error::acl::load_failed(&errors))?;
+    let users = node::users::load(&control.users, &text, &control.config, &call.executor.server.registry);
+    let users = users.map_err(|errors| error::acl::load_failed(&errors))?;
     if shared::applies(call) && !is_local {
         return shared::change(call, Edit::LoadUsers(text, Arc::new(users)));
     }
