@@ -108,15 +108,17 @@ pub fn load_all(
         included: Vec::new(),
         secrets: Secrets::default(),
         stock: Stock::default(),
+        has_saved_rotation: false,
     };
     for (place, text) in texts {
         // Seeds on the command line replace those in the file, which may belong to another deployment.
         loader.loaded.given.retain(|name| *name != "upstream");
         loader.text(text, place)?;
     }
-    let Loader { mut loaded, included, secrets, stock, .. } = loader;
+    let Loader { mut loaded, included, secrets, stock, has_saved_rotation, .. } = loader;
     loaded.config.sources = Sources::new(included, &[&loaded.users, &loaded.sentinel], secrets);
-    loaded.config.sources.named = Named { directives: loaded.given.clone().into(), stock: stock.into() };
+    loaded.config.sources.named =
+        Named { directives: loaded.given.clone().into(), stock: stock.into(), has_saved_rotation };
     if loaded.given.contains(&"cluster") {
         loaded.config.complete_named_cluster().map_err(LineError::whole)?;
     }
@@ -155,6 +157,7 @@ struct Loader<'a> {
     included: Vec<(Vec<u8>, Vec<Included>)>,
     secrets: Secrets,
     stock: Stock,
+    has_saved_rotation: bool,
 }
 
 impl Loader<'_> {
@@ -212,6 +215,9 @@ impl Loader<'_> {
             };
             directive.setting.set(&mut self.loaded.config, values, again && !replaces)?;
             self.stock.note(directive, values);
+            if directive.name == member_password::NAME {
+                self.has_saved_rotation = member_password::is_saved_rotation(line);
+            }
             if directive.takes_words() && !directive.flags.sensitive {
                 self.loaded.warnings.extend(line.remark_warning(directive.name));
             }

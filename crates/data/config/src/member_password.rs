@@ -1,17 +1,55 @@
-//! Stray words on a `member-password` line.
+//! The two words of a `member-password` line.
 //!
-//! The directive takes the new and the previous password, so the `=` of an INI file, or a remark, would be a password
-//! with all rights. Such a word is ignored unless it is in quotes. No message shows it, since it may be a password.
+//! The directive takes the new and the previous password, so the `=` of an INI file, a remark, or half of a passphrase
+//! would be a password with all rights. The first two are ignored unless they are in quotes, and two short words are
+//! refused outside a rotation. No message shows a word, since it may be a password.
 
 use crate::line::{self, Line, Place};
+use crate::words;
 
 pub(crate) const NAME: &str = "member-password";
-/// A word of this many characters may be a generated password that begins with `#`.
+/// Why [a passphrase](may_be_passphrase) is refused.
+pub const PASSPHRASE: &str = "each of its two words would log in alone. Use one password without spaces. Two need 16 \
+                              characters each, unless CONFIG SET adds a new password to the present one";
+/// A word of this many characters is taken for a password, even if it begins with `#`.
 const LONG: usize = 16;
 
-/// Whether a second word needs quotes to count as a password.
-pub fn needs_quotes(word: &[u8]) -> bool {
-    is_punctuation(word) || word.starts_with(b"#") && String::from_utf8_lossy(word).chars().count() < LONG
+/// Whether a value has two words, of which one is short.
+pub fn may_be_passphrase(value: &[u8]) -> bool {
+    value.contains(&b' ') && split(value).any(is_short)
+}
+
+/// Whether `CONFIG SET` may go from the `present` value to the `next`: two short words must include a present password.
+pub fn may_follow(present: &[u8], next: &[u8]) -> bool {
+    !may_be_passphrase(next) || split(next).any(|word| split(present).any(|known| known == word))
+}
+
+/// A value as it is saved in a file. Quotes around each word show the next start that the two are a rotation.
+pub fn written(value: &[u8]) -> Vec<u8> {
+    let quoted = |word| {
+        let mut text = Vec::new();
+        words::quote(&mut text, word);
+        text
+    };
+    Vec::from_iter(split(value).map(quoted)).join(&b' ')
+}
+
+/// Whether a line has quotes around each word, as [`written`] puts them.
+pub(crate) fn is_saved_rotation(line: &Line) -> bool {
+    let is_quoted = |word: &[u8]| matches!(word, [b'"', .., b'"'] | [b'\'', .., b'\'']);
+    match &line.words[..] {
+        [_, both] => split(both).all(is_quoted),
+        // The quotes of the arguments are not the user's.
+        _ => line.place != Place::Arguments && split(&line.text).skip(1).all(is_quoted),
+    }
+}
+
+fn split(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    text.split(|byte| matches!(byte, b' ' | b'\t')).filter(|word| !word.is_empty())
+}
+
+fn is_short(word: &[u8]) -> bool {
+    String::from_utf8_lossy(word).chars().count() < LONG
 }
 
 /// The value that the last `member-password` line of a file gives.
@@ -35,7 +73,7 @@ pub(crate) fn drop_stray_word(line: &mut Line) -> Option<String> {
     };
     let at = match (
         is_bare(first, written.get(1)) && is_punctuation(first),
-        is_bare(second, written.last()) && needs_quotes(second),
+        is_bare(second, written.last()) && (is_punctuation(second) || second.starts_with(b"#") && is_short(second)),
     ) {
         (false, false) => return None,
         (true, true) if first.len() > second.len() => 2,
@@ -45,8 +83,8 @@ pub(crate) fn drop_stray_word(line: &mut Line) -> Option<String> {
     let why = if is_punctuation(&line.words.remove(at)) { "has no letter or digit" } else { "looks like a comment" };
     let which = if at == 1 { "first" } else { "second" };
     Some(format!(
-        "The {which} word of {NAME} is ignored, because it {why}. Remove it, or put both words in one pair of quotes if \
-         it is a password"
+        "The {which} word of {NAME} is ignored, because it {why}. Remove it, or put each word in quotes if it is a \
+         password"
     ))
 }
 
@@ -98,6 +136,31 @@ mod tests {
             assert_eq!(super::in_file(&text), loaded.config.security.member_password);
             let again = read(&rewrite(&text, &loaded.config, &[], Mode::Server, false), &[]);
             assert!(again.config == loaded.config && again.warnings.is_empty(), "{words}");
+        }
+    }
+
+    #[test]
+    fn two_short_words_need_the_form_of_a_saved_rotation() {
+        let is_refused = |loaded: &Loaded| loaded.config.has_member_passphrase();
+        for (words, expected) in [
+            ("purple horse", true),
+            ("\"purple horse\"", true),
+            ("'purple horse'", true),
+            ("'purple' horse", true),
+            ("0123456789abcdef 0123456789abcde", true),
+            ("0123456789abcdef fedcba9876543210", false),
+            ("purple", false),
+            ("'new' ''", false),
+            ("'new' 'old'", false),
+            ("'new' 'old'\nmember-password purple horse", true),
+        ] {
+            let text = format!("member-password {words}\n").into_bytes();
+            let loaded = read(&text, &[]);
+            assert_eq!(is_refused(&loaded), expected, "{words}");
+            assert!(!is_refused(&read(&rewrite(&text, &loaded.config, &[], Mode::Server, false), &[])), "{words}");
+        }
+        for (words, expected) in [(&["purple", "horse"][..], true), (&["purple horse"], true), (&["'a' 'b'"], false)] {
+            assert_eq!(is_refused(&read(b"", &[&["--member-password"], words].concat())), expected, "{words:?}");
         }
     }
 

@@ -31,6 +31,8 @@ pub struct Sources {
 pub(crate) struct Named {
     pub directives: Arc<Vec<&'static str>>,
     pub stock: Arc<Stock>,
+    /// The last `member-password` line has the form in which a rotation is saved.
+    pub has_saved_rotation: bool,
 }
 
 impl PartialEq for Named {

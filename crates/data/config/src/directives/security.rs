@@ -2,6 +2,7 @@
 
 use super::{Config, LONG_MAX};
 use crate::kind::{YES_NO, anything, choice, int, optional_text, passwords, text};
+use crate::member_password;
 
 choice! {
     /// Whether, and to whom, something dangerous is allowed.
@@ -76,6 +77,12 @@ section! {
 pub const MEMBER_USER: &[u8] = b"_member";
 
 impl Config {
+    /// Whether a file or flag gives `member-password` two words that may be one passphrase.
+    pub fn has_member_passphrase(&self) -> bool {
+        let is_stated = self.sources.names(member_password::NAME) && !self.sources.named.has_saved_rotation;
+        is_stated && self.security.member_password.as_deref().is_some_and(member_password::may_be_passphrase)
+    }
+
     /// What the log is to say while `member-password` has two words.
     pub fn member_password_warning(&self) -> Option<&'static str> {
         self.security.member_password.as_ref().filter(|passwords| passwords.contains(&b' ')).map(|_| {

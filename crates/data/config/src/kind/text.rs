@@ -1,6 +1,7 @@
 //! Texts: a word taken as it is, perhaps checked, and the oldest kind of all, yes or no.
 
 use super::{Given, Kind, RewriteLine, only};
+use crate::member_password;
 use crate::reason::{self, Reason};
 use crate::words::quote;
 
@@ -109,7 +110,10 @@ impl Kind for Passwords {
     }
 
     fn lines(&self, name: &str, value: &Self::Value, default: &Self::Value) -> Vec<RewriteLine> {
-        optional_text(anything).lines(name, value, default)
+        match value {
+            Some(words) => vec![RewriteLine::new(name, &member_password::written(words), true)],
+            None => optional_text(anything).lines(name, value, default),
+        }
     }
 }
 

@@ -169,7 +169,10 @@ fn summarize_line(LineError { place, line, reason }: &LineError) -> String {
 
 /// Errors in the users and in `nodes.conf` quote their lines.
 fn summarize(message: &str, config: &Config) -> String {
-    if ["Group: ", "Cluster: ", "Shared configuration: "].iter().any(|topic| message.starts_with(topic)) {
+    if ["Group: ", "Cluster: ", "Shared configuration: ", "member-password is refused: "]
+        .iter()
+        .any(|topic| message.starts_with(topic))
+    {
         return message.to_owned();
     }
     let what = match () {

@@ -6,7 +6,7 @@
 
 use config::directives::replication::Durability;
 use config::directives::security::MEMBER_USER;
-use config::{Config, Effect, Origin, Reason, Refusal, SetError};
+use config::{Config, Effect, Origin, Reason, Refusal, SetError, member_password};
 use keyspace::UnixMillis;
 use node::control::Control;
 use node::persistence::{config_file, moves};
@@ -123,6 +123,10 @@ fn set(call: &mut Call<'_, '_>) -> Done {
         login::check_admin(server, &control, call.client)?;
         if update.config.security.member_password.is_some() && control.users.knows(MEMBER_USER) {
             return Err(error::config::shared::RESERVED_USER);
+        }
+        let [present, next] = [&*control.config, &update.config].map(|it| it.security.member_password.as_deref());
+        if !member_password::may_follow(present.unwrap_or_default(), next.unwrap_or_default()) {
+            return Err(error::config::set_failed(b"member-password", member_password::PASSPHRASE));
         }
     }
     let enters_group = update.touches("group") && update.config.group.list.is_some();

@@ -65,9 +65,7 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     let is_shard = is_named_cluster && named_cluster::was_durable(&config, &platform);
     let opening = (registry.mode() == Mode::Server).then(|| Opening::new(&mut config, is_shard, &platform));
     let opening = opening.transpose()?;
-    if opening.is_some() {
-        crate::shared::member_password::at_start(&mut config, &platform)?;
-    }
+    crate::shared::member_password::at_start(&mut config, opening.is_some(), &platform)?;
     let users = users::at_start(&config, &declared, &registry, &platform)?;
     let stored = Stored { config, users: Arc::new(users) };
     let is_lost = opening.as_ref().is_some_and(Opening::has_lost_shared);

@@ -44,3 +44,38 @@ fn a_rewrite_keeps_the_removal_of_the_password() {
     server.kill_and_restart();
     assert!(!needs_login(&server));
 }
+
+#[test]
+fn a_passphrase_is_no_member_password() {
+    e2e::rubellite_only!("member-password");
+    let line = "member-password \"purple horse\"";
+    let sentinel = Server::prepare_sentinel(&Program::ours(), &format!("port PORT\nbind 127.0.0.1\n{line}\n"));
+    for mut it in [prepare(line), sentinel] {
+        it.spawn();
+        assert_eq!(it.wait_for_end().code(), Some(1));
+        assert!(it.log().contains("two words") && !it.log().contains("purple"), "{}", it.log());
+    }
+    let server = Server::start(&["--member-password", "old"]);
+    assert!(server.run("CONFIG SET member-password 'purple horse'").to_string().contains("two words"));
+    assert!(server.run("AUTH _member purple").is_error());
+}
+
+#[test]
+fn a_rotation_of_short_member_passwords_outlasts_a_restart() {
+    e2e::rubellite_only!("member-password");
+    for is_rewritten in [true, false] {
+        let mut server =
+            prepare(if is_rewritten { "member-password old" } else { "member-password old\nshared-config yes" });
+        server.boot();
+        server.set_member_password("old");
+        server.connect().expect("CONFIG SET member-password 'new old'", "OK");
+        if is_rewritten {
+            server.connect().expect("CONFIG REWRITE", "OK");
+        } else {
+            let text = fs::read_to_string(server.file("main.conf")).unwrap();
+            fs::write(server.file("main.conf"), text.replace("old", "new old")).unwrap();
+        }
+        server.kill_and_restart();
+        server.connect().expect("AUTH _member new", "OK");
+    }
+}

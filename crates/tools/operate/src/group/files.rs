@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use arguments::profile::Profile;
 use client::Address;
-use config::member_password::needs_quotes;
+use config::member_password::written;
 use config::{Config, Included, Mode, Reason, Surroundings, directives};
 use discovery::Fields;
 use inspect::picture::{Server, order};
@@ -122,8 +122,8 @@ fn names(text: &[u8], name: &str) -> bool {
 }
 
 fn edited(text: &[u8], name: &str, value: &str) -> Vec<u8> {
-    let words: String = match name == PASSWORD && value.split(' ').any(|word| needs_quotes(word.as_bytes())) {
-        true => format!(" {}", quoted(value.as_bytes())),
+    let words: String = match name == PASSWORD && value.contains(' ') {
+        true => format!(" {}", String::from_utf8_lossy(&written(value.as_bytes()))),
         false => value.split(' ').map(|word| format!(" {}", quoted(word.as_bytes()))).collect(),
     };
     let new = if value.is_empty() { Vec::new() } else { format!("{name}{words}\n").into_bytes() };
@@ -214,7 +214,7 @@ mod tests {
         let edit = |text: &str, name, value| String::from_utf8(edited(text.as_bytes(), name, value)).unwrap();
         assert_eq!(edit("# group x\n GROUP a b\nhz 5", "group", "a c"), "# group x\ngroup a c\nhz 5");
         assert_eq!(edit("\u{feff}slaveof a 1\nhz 5\nreplicaof b 1\n", "replicaof", ""), "hz 5\n");
-        assert_eq!(edit("hz 5", PASSWORD, "a\"b c"), "hz 5\nmember-password \"a\\\"b\" c\n");
-        assert_eq!(edit("hz 5", PASSWORD, "new #old"), "hz 5\nmember-password \"new #old\"\n");
+        assert_eq!(edit("hz 5", PASSWORD, "a\"b c"), "hz 5\nmember-password \"a\\\"b\" \"c\"\n");
+        assert_eq!(edit("hz 5", PASSWORD, "new #old"), "hz 5\nmember-password \"new\" \"#old\"\n");
     }
 }

@@ -75,7 +75,8 @@ fn only_an_administrator_on_the_servers_own_port_can_check_or_restart() {
 
 #[test]
 fn a_failed_check_quotes_no_line_and_leaves_the_server_running() {
-    let mut server = Server::prepare_file(&Program::ours(), "main.conf", &format!("{BASE}member-password new old\n"));
+    let mut server =
+        Server::prepare_file(&Program::ours(), "main.conf", &format!("{BASE}member-password 'new' 'old'\n"));
     server.boot();
     let (mut client, before) = (server.connect(), server.info("run_id"));
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -100,6 +101,7 @@ fn a_failed_check_quotes_no_line_and_leaves_the_server_running() {
         (&taken, "metrics-port: Address already in use"),
         ("group shop a:1 b:1 c:1\ndurability async", "durability async"),
         ("member-password s3cret", "no present member-password"),
+        ("member-password old s3cret", "two words"),
         ("dir other", "dir would change"),
         ("dbfilename other.rdb", "dbfilename would change"),
         ("appendonly yes", "appendonly would change"),
@@ -114,7 +116,7 @@ fn a_failed_check_quotes_no_line_and_leaves_the_server_running() {
     }
     fs::remove_file(server.file("main.conf")).unwrap();
     assert_refused(&mut client, "SHUTDOWN RESTART", "No such file");
-    edit(&server, "member-password newer new");
+    edit(&server, "member-password 'newer' 'new'");
     client.expect("CONFIG CHECK", "OK");
     assert_eq!(server.info("run_id"), before);
 }
