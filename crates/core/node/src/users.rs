@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use ::acl::{Declared, Misdeclared, RuleError, User, Users, Vocabulary};
 use command::registry::Registry;
 use config::directives::security::{MEMBER_USER, PubsubDefault};
+use config::redact::REDACTED;
 use config::{Config, Generated, Line, LineError, Reason};
 use resp::{error, inline};
 
@@ -41,7 +42,13 @@ pub fn declared(lines: &[Line], config: &Config, registry: &Registry) -> Result<
             Some(name) if !names.insert(name.clone()) => Err((name.clone(), RuleError::DuplicateUser)),
             _ => Declared::parse(rules, words),
         };
-        user.map_err(|(word, why)| line.refuse(Reason::new(text(&error::acl::in_declaration(&word, why.text())))))
+        user.map_err(|(word, why)| {
+            // Any other word may be a password, or a part of one.
+            let is_permission =
+                matches!(word[..], [b'+' | b'-' | b'~' | b'%' | b'&' | b'(', ..]) && !word.contains(&b'>');
+            let word = if is_permission || why == RuleError::DuplicateUser { &word[..] } else { REDACTED };
+            line.refuse(Reason::new(text(&error::acl::in_declaration(word, why.text()))))
+        })
     };
     lines.iter().map(read).collect()
 }

@@ -17,6 +17,7 @@ use resp::error::{self, Error};
 use crate::check::{Asked, Denied, Reason};
 use crate::file;
 use crate::names::Names;
+use crate::password::PasswordHash;
 use crate::rule::{RuleError, Vocabulary, has_space};
 use crate::user::User;
 
@@ -159,6 +160,12 @@ impl Users {
         }
         let id = self.id(name).filter(|_| !self.is_gated)?;
         self.get(id)?.accepts(password).then_some(id)
+    }
+
+    /// Whether any user has this password. O(users).
+    pub fn has_password(&self, password: &[u8]) -> bool {
+        let hash = PasswordHash::of(password);
+        self.iter().chain(self.member.as_deref()).any(|user| user.passwords().contains(&hash))
     }
 
     /// Whether there is a user of this name.

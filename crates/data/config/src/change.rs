@@ -10,6 +10,7 @@
 use crate::directive::Directive;
 use crate::directives::{self, Config};
 use crate::reason::{self, Reason};
+use crate::suggest;
 
 /// From where a change comes, and when.
 #[derive(Clone, Copy, Debug, Default)]
@@ -66,9 +67,10 @@ impl Refusal {
     }
 }
 
-/// Whether the value of this argument must be kept out of logs. True for what it names in any case.
+/// Whether the value of this argument must be kept out of logs. The name may be misspelled.
 pub fn is_sensitive(name: &[u8]) -> bool {
-    directives::find(name).is_some_and(|directive| directive.flags.sensitive)
+    let meant = directives::find(name).or_else(|| directives::find(suggest::nearest(name)?.as_bytes()));
+    meant.is_some_and(|directive| directive.flags.sensitive)
 }
 
 /// Sets `pairs` of name and value over `config`. O(names × table).
@@ -223,7 +225,7 @@ mod tests {
 
     #[test]
     fn passwords_are_sensitive_under_every_name() {
-        for name in ["requirepass", "MASTERAUTH", "primaryauth", "masteruser", "tls-key-file-pass"] {
+        for name in ["requirepass", "MASTERAUTH", "primaryauth", "masteruser", "tls-key-file-pass", "requirepas"] {
             assert!(is_sensitive(name.as_bytes()), "{name}");
         }
         assert!(!is_sensitive(b"maxmemory"));

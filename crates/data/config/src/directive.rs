@@ -41,7 +41,7 @@ pub struct Flags {
     pub immutable: bool,
     /// Though immutable, it may be set to the value that it has: tools that set all they have got pass over only the peers' immutable ones.
     pub restatable: bool,
-    /// Its value must not reach logs, `MONITOR` and the command log.
+    /// Its value is a secret. It is in no log, error or command log, and `CONFIG GET` shows it only to administrators.
     pub sensitive: bool,
     /// Shown by `CONFIG GET` only when named exactly.
     pub hidden: bool,

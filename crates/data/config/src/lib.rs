@@ -44,6 +44,7 @@ pub mod notify;
 mod other_defaults;
 pub mod query;
 pub mod reason;
+pub mod redact;
 pub mod rewrite;
 mod secrets;
 mod sources;

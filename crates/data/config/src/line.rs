@@ -1,7 +1,7 @@
 //! Lines of a configuration, where they stand, and why one is refused.
 
 use crate::reason::{self, Reason};
-use crate::words;
+use crate::{redact, words};
 use std::fmt;
 use std::sync::Arc;
 
@@ -79,7 +79,7 @@ impl Line {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LineError {
     pub place: Place,
-    /// Number and text of the line, `None` when the whole is at fault.
+    /// Number and text of the line without its secrets, `None` when the whole is at fault.
     pub line: Option<(usize, Vec<u8>)>,
     pub reason: Reason,
 }
@@ -95,10 +95,7 @@ impl LineError {
             Some(why) => Reason::new(format!("{reason} ({why})")),
             None => reason,
         };
-        // Redis and Valkey show every bad line, but have no password that grants all rights on all nodes.
-        let is_secret = text.to_ascii_lowercase().starts_with(b"member-password");
-        let text = if is_secret { &b"member-password (redacted)"[..] } else { text };
-        LineError { place: place.clone(), line: Some((number, text.to_vec())), reason }
+        LineError { place: place.clone(), line: Some((number, redact::line(text))), reason }
     }
 
     /// The message for standard error, in the peers' words, with `version` as our own.

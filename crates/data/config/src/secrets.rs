@@ -158,7 +158,7 @@ mod tests {
     fn a_bad_member_password_is_not_shown() {
         for line in ["member-password hidden b c", "MEMBER-PASSWORD \"hidden"] {
             let message = load(line.as_bytes(), Mode::Server, &mut Secret("")).unwrap_err().message("0");
-            assert!(message.contains("member-password") && !message.contains("hidden"), "{message}");
+            assert!(message.to_lowercase().contains("member-password") && !message.contains("hidden"), "{message}");
         }
     }
 

@@ -5,6 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use client::{Address, Client, Value};
+use config::{Directive, Effect};
 use discovery::{Fields, Node, sentinel};
 use resp::value::Limits;
 use runtime::clock::unix_ms;
@@ -266,7 +267,7 @@ impl Reading<'_> {
         }
         if depth.settings {
             let config = Fields::of_reply(&self.ask(&["CONFIG", "GET", "*"])?);
-            self.server.config = without_secrets(&config);
+            self.server.config = without_secrets(&config, &self.withheld_secrets(&config)?);
             self.server.events = self.list(&["LATENCY", "LATEST"])?.iter().filter_map(event).collect();
             self.users()?;
             self.logins(|_| {
@@ -309,6 +310,14 @@ impl Reading<'_> {
         let is_due = depth.front && has_primary && server.info.is("group_state", "member");
         let front = group::front(&server.info).filter(|_| is_due);
         server.front = front.map(|address| Box::new(probe.beside(address).read(Depth::STATUS)));
+    }
+
+    /// The fingerprints of the secrets that Rubellite's `CONFIG GET` has omitted, because the user is no administrator.
+    fn withheld_secrets(&mut self, config: &Fields) -> Result<Fields, Failure> {
+        // That of `member-password` is withheld too.
+        let mut secrets = secret_directives().filter(|it| !it.flags.hidden && it.effect != Effect::MemberPassword);
+        let is_withheld = config.get("shared-config").is_some() && secrets.any(|it| config.get(it.name).is_none());
+        Ok(if is_withheld { Fields::of_reply(&self.ask(&["ACL", "LOGINS", "SECRETS"])?) } else { Fields::default() })
     }
 
     /// The users, and the commands that none of them can run under its own name.
@@ -405,13 +414,17 @@ fn proxy_fields(all: &Fields) -> Fields {
     own
 }
 
-/// Equal secrets stay equal, and an empty one stays empty.
-fn without_secrets(settings: &Fields) -> Fields {
+fn secret_directives() -> impl Iterator<Item = &'static Directive> {
+    config::directives::all().filter(|it| it.flags.sensitive)
+}
+
+/// Equal secrets stay equal, also if only the fingerprint of one is known. An empty one stays empty.
+fn without_secrets(settings: &Fields, fingerprints: &Fields) -> Fields {
     let mut masked = settings.clone();
-    let secrets = config::directives::all().filter(|it| it.flags.sensitive).flat_map(|it| it.names());
-    for name in secrets.filter(|name| !settings.text(name).is_empty()) {
-        masked.set(name, acl::digest(settings.text(name).as_bytes()));
+    for name in secret_directives().flat_map(|it| it.names()).filter(|name| !settings.text(name).is_empty()) {
+        masked.set(name, acl::digest(&::acl::PasswordHash::of(settings.text(name).as_bytes()).fingerprint()));
     }
+    fingerprints.iter().for_each(|(name, fingerprint)| masked.set(name, acl::digest(fingerprint.as_bytes())));
     masked
 }
 
@@ -439,7 +452,9 @@ mod tests {
 
     #[test]
     fn secrets_are_masked_under_all_their_names() {
-        let masked = without_secrets(&Fields::of_lines("masterauth:abc\nsite-auth:abc\nrequirepass:\nhz:10"));
+        // The SHA-256 of `abc` begins with these digits.
+        let withheld = Fields::of_lines("site-auth:ba78");
+        let masked = without_secrets(&Fields::of_lines("masterauth:abc\nrequirepass:\nhz:10"), &withheld);
         assert!(masked.text("masterauth").len() > 3 && masked.text("masterauth") == masked.text("site-auth"));
         assert_eq!([masked.text("requirepass"), masked.text("hz")], ["", "10"]);
     }

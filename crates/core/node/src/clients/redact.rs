@@ -1,11 +1,10 @@
 //! Which arguments must not be seen in MONITOR and in the slow log: passwords.
 
 use command::row::Row;
+use config::directives;
+use config::redact::{REDACTED, has_userinfo};
 use resp::args::Args;
 use smallvec::SmallVec;
-
-/// What stands in the place of such an argument.
-pub const REDACTED: &[u8] = b"(redacted)";
 
 /// The indexes of the arguments to be hidden, ascending.
 pub fn hidden(row: &Row, args: &Args<'_>) -> SmallVec<usize, 4> {
@@ -18,6 +17,10 @@ pub fn hidden(row: &Row, args: &Args<'_>) -> SmallVec<usize, 4> {
             None => SmallVec::new(),
         },
         "config|set" | "config|setlocal" => {
+            // After a misspelled name, or a passphrase without quotes, any argument may be a secret.
+            if args.len() % 2 == 1 || (2..args.len()).step_by(2).any(|at| directives::find(args.at(at)).is_none()) {
+                return (3..args.len()).collect();
+            }
             let is_secret = |at: &usize| config::change::is_sensitive(args.at(*at - 1)) || has_userinfo(args.at(*at));
             (3..args.len()).step_by(2).filter(is_secret).collect()
         }
@@ -28,11 +31,6 @@ pub fn hidden(row: &Row, args: &Args<'_>) -> SmallVec<usize, 4> {
         },
         _ => SmallVec::new(),
     }
-}
-
-/// Whether a value is a URL that may have a password.
-fn has_userinfo(value: &[u8]) -> bool {
-    value.windows(3).position(|part| part == b"://").is_some_and(|at| value[at..].contains(&b'@'))
 }
 
 /// The arguments with the hidden ones replaced.
@@ -64,6 +62,8 @@ mod tests {
         check("CONFIG SET maxmemory 1 requirepass secret", "CONFIG SET maxmemory 1 requirepass (redacted)");
         check("MIGRATE h 1 k 0 5 AUTH secret KEYS a", "MIGRATE h 1 k 0 5 AUTH (redacted) KEYS a");
         check("CONFIG SET archive-url s3://me:secret@host/b dir /a@b", "CONFIG SET archive-url (redacted) dir /a@b");
+        check("CONFIG SET requirepas secret", "CONFIG SET requirepas (redacted)");
+        check("CONFIG SET requirepass purple horse", "CONFIG SET requirepass (redacted) (redacted)");
         check("SET auth secret", "SET auth secret");
     }
 }

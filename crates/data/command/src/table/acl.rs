@@ -58,10 +58,11 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
         .args(&[oneof("operation", &[integer("count"), word("reset", "RESET")]).optional()])
         .history(&[("7.2.0", "New: entry ID, timestamp created, and timestamp last updated.")]),
-    Row::new("acl|logins", Group::Server, "9.1.0", 2)
+    Row::new("acl|logins", Group::Server, "9.1.0", -2)
         .summary("List the logins that this server uses at others")
         .complexity("O(N), N = monitored primaries.")
-        .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL]),
+        .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
+        .args(&[word("secrets", "SECRETS").optional()]),
     Row::new("acl|save", Group::Server, "6.0.0", 2)
         .summary("Write the ACL file")
         .complexity("O(N), N = configured users.")

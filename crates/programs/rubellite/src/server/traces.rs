@@ -155,10 +155,12 @@ fn document(name: &str, spans: &[Span]) -> String {
 impl Collector {
     /// An address as `OTEL_EXPORTER_OTLP_ENDPOINT` has it; with a path it is that of traces alone.
     fn parse(text: &str) -> Result<Collector, String> {
-        let wrong = || format!("otlp-endpoint: {text:?} is not a URL like http://127.0.0.1:4318");
+        let wrong = || "otlp-endpoint is not a URL like http://127.0.0.1:4318".to_owned();
         let rest = text.strip_prefix("http://").ok_or_else(wrong)?;
         let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
-        if host.is_empty() || host.contains(|letter: char| letter.is_whitespace() || letter.is_control()) {
+        if host.is_empty()
+            || host.contains(|letter: char| letter.is_whitespace() || letter.is_control() || letter == '@')
+        {
             return Err(wrong());
         }
         let path = if path.is_empty() { "v1/traces" } else { path };

@@ -11,7 +11,7 @@ use keyspace::UnixMillis;
 use node::control::Control;
 use node::persistence::{config_file, moves};
 use node::run::admission::login;
-use node::server::LogLevel;
+use node::server::{LogLevel, Server};
 use resp::error;
 use session::Flag;
 
@@ -59,13 +59,9 @@ fn check(call: &mut Call<'_, '_>) -> Done {
 fn get(call: &mut Call<'_, '_>) -> Done {
     let patterns: Vec<&[u8]> = call.args.from(2).iter().collect();
     let control = call.executor.control();
-    let mut shown = config::get(&control.config, &patterns);
-    if login::protect_member(call.executor.server, &control, call.client).is_err() {
-        shown.retain(|(name, _)| !is_member_password(name));
-    }
-    if SharedConfig::has_value(call.executor.server) && shared::has_revoked_password(&control.config, &control.users) {
-        let is_password = |name: &[u8]| config::directives::find(name).is_some_and(|it| it.effect == Effect::Password);
-        shown.iter_mut().filter(|(name, _)| is_password(name)).for_each(|(_, value)| *value = Default::default());
+    let mut shown = values(call.executor.server, &control, &patterns);
+    if login::check_admin(call.executor.server, &control, call.client).is_err() {
+        shown.retain(|(name, value)| value.is_empty() || !config::change::is_sensitive(name));
     }
     call.client.out.map(shown.len());
     for (name, value) in shown {
@@ -75,7 +71,17 @@ fn get(call: &mut Call<'_, '_>) -> Done {
     Ok(())
 }
 
-fn is_member_password(name: &[u8]) -> bool {
+/// The names and values that an administrator gets.
+pub(super) fn values(server: &Server, control: &Control, patterns: &[&[u8]]) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let mut shown = config::get(&control.config, patterns);
+    if SharedConfig::has_value(server) && shared::has_revoked_password(&control.config, &control.users) {
+        let is_password = |name: &[u8]| config::directives::find(name).is_some_and(|it| it.effect == Effect::Password);
+        shown.iter_mut().filter(|(name, _)| is_password(name)).for_each(|(_, value)| *value = Default::default());
+    }
+    shown
+}
+
+pub(super) fn is_member_password(name: &[u8]) -> bool {
     config::directives::find(name).is_some_and(|directive| directive.effect == Effect::MemberPassword)
 }
 
@@ -232,6 +238,22 @@ mod tests {
         assert_eq!(node.say(a, "CONFIG SET hz 10 maxmemory"), "-ERR syntax error\r\n");
         assert!(node.say(a, "CONFIG SET nope 1").starts_with("-ERR Unknown option or number of arguments"));
         assert_eq!(node.say(a, "CONFIG GET hz"), "*2\r\n$2\r\nhz\r\n$2\r\n20\r\n");
+    }
+
+    #[test]
+    fn only_an_administrator_reads_secrets() {
+        let names = ["requirepass", "masterauth", "primaryauth", "site-auth", "tls-key-file-pass", "member-password"];
+        let mut node = Node::start(&names.map(|name| format!("{name} secret\n")).concat());
+        let (admin, watcher) = (node.connect(), node.connect());
+        node.say(admin, "AUTH secret\r\nACL SETUSER watcher on nopass +@all -acl|setuser");
+        assert_eq!(node.say(watcher, "AUTH watcher x"), "+OK\r\n");
+        for pattern in names.into_iter().chain(["*", "MASTERAUTH"]) {
+            let shows = [admin, watcher].map(|it| node.say(it, &format!("CONFIG GET {pattern}")).contains("secret"));
+            assert_eq!(shows, [true, false], "{pattern}");
+        }
+        assert_eq!(node.say(watcher, "CONFIG GET site-user"), "*2\r\n$9\r\nsite-user\r\n$0\r\n\r\n");
+        let fingerprints = node.say(watcher, "ACL LOGINS SECRETS");
+        assert!(fingerprints.contains("site-auth\r\n$4\r\n2bb8") && !fingerprints.contains("member"), "{fingerprints}");
     }
 
     #[test]

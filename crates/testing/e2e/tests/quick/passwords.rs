@@ -1,4 +1,4 @@
-//! A password that is set is required, and no part of it is enough.
+//! A password that is set is required, no part of it is enough, and only administrators see it.
 
 use std::fs;
 
@@ -78,4 +78,38 @@ fn a_rotation_of_short_member_passwords_outlasts_a_restart() {
         server.kill_and_restart();
         server.connect().expect("AUTH _member new", "OK");
     }
+}
+
+#[test]
+fn a_refused_line_shows_no_password() {
+    e2e::rubellite_only!("redacted lines");
+    for line in [
+        "requirepass hunter2 # old",
+        "user app on hunter2",
+        "user app >hunter2 +@al ~",
+        "otlp-endpoint http://a:hunter2@b",
+    ] {
+        let mut server = prepare(line);
+        server.spawn();
+        assert_eq!(server.wait_for_end().code(), Some(1));
+        assert!(!server.log().contains("hunter2"), "{}", server.log());
+    }
+}
+
+#[test]
+fn doctor_compares_the_secrets_that_its_user_cannot_read() {
+    e2e::rubellite_only!("doctor");
+    let (primary, replica) = (Server::start(&["--site-auth", "one"]), Server::start(&["--site-auth", "one"]));
+    for server in [&primary, &replica] {
+        server.connect().expect("ACL SETUSER watcher on >secret +info +config|get +acl|logins", "OK");
+    }
+    replica.follow(primary.port());
+    replica.wait_for_sync();
+    let differs = || {
+        let words = ["doctor", &primary.address().to_string(), "--user", "watcher", "-a", "secret"];
+        crate::support::doctor::run(&words).expect("our program").1.contains("site-auth has another value")
+    };
+    assert!(!differs());
+    replica.connect().expect("CONFIG SET site-auth two", "OK");
+    assert!(differs());
 }

@@ -9,11 +9,20 @@ use node::run::admission::login::check_admin;
 use resp::reply::Reply;
 use sentinel::driver::SentinelHost;
 
+use crate::commands::config::{is_member_password, values};
 use crate::commands::{Call, Done};
 
 pub(super) fn logins(call: &mut Call<'_, '_>) -> Done {
     let control = call.executor.control();
     let is_admin = check_admin(call.executor.server, &control, call.client).is_ok();
+    match call.args.get(2) {
+        None => {}
+        Some(word) if call.args.len() == 3 && word.eq_ignore_ascii_case(b"secrets") => {
+            secrets(call, is_admin);
+            return Ok(());
+        }
+        Some(_) => return Err(resp::error::common::SYNTAX),
+    }
     let may_show = |user: Option<&[u8]>| is_admin || user != Some(MEMBER_USER);
     let out = &mut call.client.out;
     if let Some(sentinel) = call.executor.server.features.get::<SentinelHost>() {
@@ -36,6 +45,18 @@ pub(super) fn logins(call: &mut Call<'_, '_>) -> Done {
         }
     }
     Ok(())
+}
+
+/// The fingerprints of the sensitive directives that are set, for a client from which `CONFIG GET` withholds them.
+fn secrets(call: &mut Call<'_, '_>, is_admin: bool) {
+    let names = config::directives::all().filter(|it| it.flags.sensitive).flat_map(|it| it.names());
+    let mut all = values(call.executor.server, &call.executor.control(), &Vec::from_iter(names.map(str::as_bytes)));
+    all.retain(|(name, value)| !value.is_empty() && (is_admin || !is_member_password(name)));
+    call.client.out.map(all.len());
+    for (name, value) in all {
+        call.client.out.bulk(&name);
+        call.client.out.bulk(&PasswordHash::of(&value).fingerprint());
+    }
 }
 
 /// `passwords` is `None` if the client may not see their fingerprints.
