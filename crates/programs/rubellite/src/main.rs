@@ -69,6 +69,11 @@ fn dispatch(args: &[OsString]) -> ExitCode {
 
 /// `args` begins with the name that the binary was called by, which chooses the wording of the programs that Redis has too.
 fn run(program: &Program, args: &[OsString]) -> ExitCode {
+    if matches!(program.entry, Entry::Redis(_) | Entry::Own(..))
+        && let Some(title) = arguments::without_passwords(std::env::args_os())
+    {
+        runtime::title::set(&title);
+    }
     match (&program.entry, usage::request(args)) {
         (Entry::Server(_), Some(request)) => print(&usage::of_server(args, program.name, request)),
         (Entry::Directives(help, _), Some(usage::Request::Help)) => print(help),

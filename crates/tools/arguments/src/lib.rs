@@ -28,6 +28,7 @@ pub mod login;
 pub mod number;
 pub mod profile;
 mod server;
+mod title;
 pub mod uri;
 mod values;
 pub mod version;
@@ -39,6 +40,7 @@ pub use grammar::{Failure, Grammar, Parsed, similar};
 pub use help::wrap;
 pub use invocation::invocation;
 pub use server::{Login, Server, tls};
+pub use title::without_passwords;
 pub use values::{Arguments, Flags};
 
 /// A word of a command line as bytes.

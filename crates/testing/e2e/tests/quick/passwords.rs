@@ -113,3 +113,19 @@ fn doctor_compares_the_secrets_that_its_user_cannot_read() {
     replica.connect().expect("CONFIG SET site-auth two", "OK");
     assert!(differs());
 }
+
+#[test]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn a_running_tool_shows_no_password_in_its_title() {
+    e2e::rubellite_only!("titles of tools");
+    let server = Server::start(&["--requirepass", "hunter2"]);
+    let mut admin = server.connect();
+    admin.expect("AUTH hunter2", "OK");
+    let mut command = Program::ours().by_own_name();
+    command.args(["cli", &server.address().to_string(), "--no-auth-warning", "-a", "hunter2", "BLPOP", "list", "0"]);
+    let mut cli = command.stdout(std::process::Stdio::null()).spawn().unwrap();
+    e2e::wait::until("the blocked client", || admin.run("INFO clients").text().contains("\nblocked_clients:1"));
+    let title = fs::read_to_string(format!("/proc/{}/cmdline", cli.id())).unwrap();
+    admin.run("LPUSH list done");
+    assert!(cli.wait().unwrap().success() && title.contains("BLPOP") && !title.contains("hunter2"), "{title}");
+}
