@@ -31,8 +31,11 @@ const PATIENCE: u64 = 15 * 60 * 1000;
 /// Browsers that are inside at once.
 const MOST: usize = 100;
 
-/// What the server currently denies to clients on other hosts.
+/// What the server currently denies to browsers.
 pub trait RemoteRules: Send + Sync + 'static {
+    /// Whether a login is still valid. Without a name, it is that of the default user.
+    fn admits(&self, user: Option<&[u8]>, password: Option<&[u8]>) -> bool;
+
     /// The response to every request from another host, while protected mode refuses them.
     fn refusal(&self) -> Option<Response>;
 
@@ -65,6 +68,12 @@ impl Lobby {
         }
         let guest = {
             let mut guests = self.guests.lock().unwrap_or_else(PoisonError::into_inner);
+            // A connection outlasts the revocation of its password, but a session must not.
+            for watch in guests.iter().map(|guest| &guest.room.watch) {
+                if !self.rules.admits(watch.access.server.user.as_deref(), watch.access.server.password.as_deref()) {
+                    watch.end();
+                }
+            }
             guests.retain(|guest| !guest.room.watch.is_over());
             guests.iter().find(|guest| guest.auth.leads_to(&request.path)).cloned()
         };
@@ -165,6 +174,10 @@ mod tests {
     struct Open;
 
     impl RemoteRules for Open {
+        fn admits(&self, _: Option<&[u8]>, _: Option<&[u8]>) -> bool {
+            true
+        }
+
         fn refusal(&self) -> Option<Response> {
             None
         }

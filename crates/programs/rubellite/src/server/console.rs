@@ -27,6 +27,11 @@ pub fn begin(server: &'static node::server::Server, config: &Config) -> Result<O
 struct Rules(&'static node::server::Server);
 
 impl RemoteRules for Rules {
+    fn admits(&self, user: Option<&[u8]>, password: Option<&[u8]>) -> bool {
+        let users = &self.0.control.load().users;
+        password.map_or(users.open(), |it| users.authenticate(user.unwrap_or(acl::DEFAULT_USER), it).is_some())
+    }
+
     fn refusal(&self) -> Option<Response> {
         page::protected_mode_refusal(self.0)
     }

@@ -566,4 +566,11 @@ fn a_server_shows_itself_to_whom_it_knows() {
     ask(&owner, "POST", "api/leave", "");
     assert!(ask(&owner, "GET", "api/state", "").starts_with("HTTP/1.1 403 "));
     assert_eq!(server.run("GET a").text(), "1");
+    for revocation in ["SETUSER reader resetpass", "SETUSER reader off", "DELUSER reader"] {
+        server.run("ACL SETUSER reader on >secret");
+        let session = inside(log_in("user=reader&password=secret"));
+        assert!(ask(&session, "GET", "api/state", "").starts_with("HTTP/1.1 200 "));
+        server.run(&format!("ACL {revocation}"));
+        assert!(ask(&session, "GET", "api/state", "").starts_with("HTTP/1.1 403 "), "{revocation}");
+    }
 }
