@@ -168,6 +168,15 @@ registry! {
         if_lost: "The directive `appendonly` decides which of them is loaded",
         identity: Identity::None,
     }
+    REVOKED {
+        name: "<dbfilename or appendfilename>.revoked",
+        feature: "Users",
+        contents: "The users that a command has deleted, disabled or deprived of a password, while their lines are unchanged. Its mode is 0600",
+        format: Format::Sealed(Envelope { name: "rubellite-revoked", version: 1 }),
+        on_damage: OnDamage::Warn,
+        if_lost: "Those users and passwords are valid again",
+        identity: Identity::None,
+    }
     RESERVE {
         name: "disk.reserve",
         feature: "Durability",

@@ -57,9 +57,14 @@ impl User {
 
     /// Whether every login and command that `before` allows is certain to be allowed still.
     pub fn allows_all_of(&self, before: &User) -> bool {
-        let keeps_passwords = !before.nopass && before.passwords.iter().all(|hash| self.passwords.contains(hash));
         let keeps_rights = self.is_free() || before.all_selectors().all(|old| self.all_selectors().any(|it| it == old));
-        (self.on || !before.on) && (self.nopass || keeps_passwords) && keeps_rights
+        self.admits_all_of(before) && keeps_rights
+    }
+
+    /// The same for logins alone.
+    pub fn admits_all_of(&self, before: &User) -> bool {
+        let keeps_passwords = !before.nopass && before.passwords.iter().all(|hash| self.passwords.contains(hash));
+        (self.on || !before.on) && (self.nopass || keeps_passwords)
     }
 
     /// The rules that make an equal user out of a new one.

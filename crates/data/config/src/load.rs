@@ -117,8 +117,10 @@ pub fn load_all(
     }
     let Loader { mut loaded, included, secrets, stock, has_saved_rotation, .. } = loader;
     loaded.config.sources = Sources::new(included, &[&loaded.users, &loaded.sentinel], secrets);
+    let unsaved = loaded.users.iter().filter(|line| matches!(line.place, Place::Arguments | Place::Stdin));
+    let user_arguments = Vec::from_iter(unsaved.map(|line| line.words[1].clone())).into();
     loaded.config.sources.named =
-        Named { directives: loaded.given.clone().into(), stock: stock.into(), has_saved_rotation };
+        Named { directives: loaded.given.clone().into(), stock: stock.into(), has_saved_rotation, user_arguments };
     if loaded.given.contains(&"cluster") {
         loaded.config.complete_named_cluster().map_err(LineError::whole)?;
     }

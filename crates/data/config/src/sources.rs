@@ -33,6 +33,8 @@ pub(crate) struct Named {
     pub stock: Arc<Stock>,
     /// The last `member-password` line has the form in which a rotation is saved.
     pub has_saved_rotation: bool,
+    /// The users that flags or standard input declare.
+    pub user_arguments: Arc<Vec<Vec<u8>>>,
 }
 
 impl PartialEq for Named {
@@ -58,6 +60,11 @@ impl Sources {
     /// Whether a file or flag has set this directive.
     pub fn names(&self, directive: &str) -> bool {
         self.named.directives.contains(&directive)
+    }
+
+    /// Whether a flag or standard input declares this user.
+    pub fn has_user_argument(&self, name: &[u8]) -> bool {
+        self.named.user_arguments.iter().any(|it| it == name)
     }
 
     /// Whether there is no included file.

@@ -9,6 +9,7 @@
 //! | [`defrag`] | Active defragmentation: when it runs, and for how long |
 //! | [`durability`] | What protects the data across a sync or a change of the primary |
 //! | [`reconfigure`] | Puts another configuration or other users into effect |
+//! | [`revocations`] | Keeps a restart from undoing the removal of a user or password |
 //! | [`shared`] | Users and directives that belong to the deployment |
 //! | [`group`] | A member of a group: its start, its group port, and the steps that its state machine decides |
 //! | [`named_cluster`] | A node with `cluster NAME`: its start, and the rewrite of its AOF after it has given slots away |
@@ -34,6 +35,7 @@ pub mod named_cluster;
 pub mod reconfigure;
 pub mod replica;
 pub mod restart;
+pub mod revocations;
 pub mod shared;
 pub mod shutdown;
 pub mod testing;

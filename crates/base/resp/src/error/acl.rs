@@ -23,6 +23,10 @@ pub const GENPASS: Error = Error::fixed(
     "ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096",
 );
 
+pub fn not_recorded(why: &str) -> Error {
+    Error::composed(&[b"ERR The change is in effect, but a restart could undo it: ", why.as_bytes()])
+}
+
 pub fn unknown_category(name: &[u8]) -> Error {
     Error::composed(&[b"ERR Unknown category '", cut_to(name, 128), b"'"])
 }

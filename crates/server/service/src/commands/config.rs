@@ -16,6 +16,7 @@ use resp::error;
 use session::Flag;
 
 use super::{Call, ControlBinding, Done, free, global};
+use crate::revocations::Revocations;
 use crate::shared::{self, Edit, SharedConfig};
 use crate::{reconfigure, restart};
 
@@ -211,6 +212,7 @@ pub(super) fn rewrite_file(call: &mut Call<'_, '_>, every: bool) -> Done {
         config_file::rewrite(server, &control, every)?;
         shared::stock::note_rewritten(server, &control.lasting_config());
         SharedConfig::note_written(server);
+        let _ = Revocations::update(server);
         crate::group::config_rewritten(server, &control.config);
         Ok(())
     });

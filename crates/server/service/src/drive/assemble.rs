@@ -18,6 +18,7 @@ use platform::disk_monitor::DiskMonitor;
 
 use super::recover;
 use crate::group::Opening;
+use crate::revocations::Revocations;
 use crate::shared::SharedConfig;
 use crate::{commands, named_cluster};
 
@@ -70,6 +71,9 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     let stored = Stored { config, users: Arc::new(users) };
     let is_lost = opening.as_ref().is_some_and(Opening::has_lost_shared);
     let (shared, mut control) = SharedConfig::open(&stored, is_lost, &registry, &platform)?;
+    let are_shared = shared.shares_users();
+    let revocations =
+        opening.is_some().then(|| Revocations::open(&stored.users, &mut control, are_shared, &registry, &platform));
     let group = opening.map(|it| it.finish(&mut control, &shared.value(), &registry, &platform)).transpose()?;
     if group.as_ref().is_some_and(|(group, _)| group.with(|it| it.membership().is_some_and(|it| it.is_standalone))) {
         shared.expect_founding();
@@ -91,6 +95,7 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
         SharedConfig::open(&stored, false, &server.registry, &platform)?;
     }
     server.features.attach(Arc::new(shared));
+    revocations.into_iter().for_each(|it| server.features.attach(Arc::new(it)));
     if let Some((group, damage)) = group {
         server.features.attach(Arc::new(group));
         server.features.attach(Arc::new(crate::group::kills::Kills::default()));

@@ -191,7 +191,11 @@ impl SharedConfig {
 
     /// Whether the users are among that.
     pub(crate) fn has_users(server: &Server) -> bool {
-        SharedConfig::of(server).is_some_and(|shared| !shared.value().users.is_empty())
+        SharedConfig::of(server).is_some_and(SharedConfig::shares_users)
+    }
+
+    pub(crate) fn shares_users(&self) -> bool {
+        !self.value().users.is_empty()
     }
 
     /// A node that belongs to its deployment before anything is shared has no baseline to take over.

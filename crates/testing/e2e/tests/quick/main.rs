@@ -58,6 +58,7 @@ mod replicated;
 mod resident;
 mod restart;
 mod restore;
+mod revocations;
 mod saved_files;
 mod sentinel_process;
 mod shared;

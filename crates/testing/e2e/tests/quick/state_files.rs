@@ -25,7 +25,11 @@ impl Deployment {
         let archive = Archive::in_directory();
         let server = archive.start(&["--appendonly", "yes", "--durability", "replicated", "--shared-config", "yes"]);
         let sentinel = Builder::ours().sentinel_of(&server, 2);
-        let node = Server::start(&["--cluster-enabled", "yes", "--cluster-config-file", "nodes-a.conf"]);
+        let mut node =
+            Server::prepare(&Program::ours(), &["--cluster-enabled", "yes", "--cluster-config-file", "nodes-a.conf"]);
+        node.add_arguments(&["--save", "3600 1", "--user", "former"]);
+        node.boot();
+        node.connect().expect("ACL DELUSER former", "(integer) 1");
         node.connect().expect("CLUSTER ADDSLOTSRANGE 0 16383", "OK");
         server.connect().expect("DURABILITY FORCE", "OK");
         for it in [&server, &node] {

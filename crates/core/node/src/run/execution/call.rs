@@ -31,14 +31,20 @@ pub struct Call<'c, 's> {
 impl Call<'_, '_> {
     /// Runs `write` on the disk thread. The client gets `OK` or the error when it has ended, inside `EXEC` too.
     pub fn reply_after(&mut self, write: impl FnOnce(&Server) -> Done + Send + 'static) {
-        let (failure, start) = (SaveFailure::default(), self.client.out.len());
+        let start = self.client.out.len();
+        self.client.out.ok();
+        self.hold_reply(start, write);
+    }
+
+    /// The same for a reply that is already in the client's output, from `start` on.
+    pub fn hold_reply(&mut self, start: usize, write: impl FnOnce(&Server) -> Done + Send + 'static) {
+        let failure = SaveFailure::default();
         let result = failure.clone();
         let pass = self.executor.server.files.submit(move |server| {
             if let Err(error) = write(server) {
                 let _ = result.set(error);
             }
         });
-        self.client.out.ok();
         self.client.replies.hold_for_file(start..self.client.out.len(), pass, Some(failure));
     }
 }

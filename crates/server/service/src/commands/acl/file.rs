@@ -9,6 +9,7 @@ use resp::error;
 use session::Flag;
 
 use crate::commands::{Call, Done};
+use crate::revocations::Revocations;
 use crate::shared::{self, Edit, SharedConfig};
 
 pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
@@ -40,6 +41,8 @@ pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
     call.executor.server.files.stored.lock().users = Arc::new(users.clone());
     super::replace(call, users)?;
     SharedConfig::note_loaded(call.executor);
+    let pass = call.executor.server.files.submit(|server| _ = Revocations::update(server));
+    call.executor.await_files(pass);
     call.client.out.ok();
     Ok(())
 }
@@ -60,6 +63,7 @@ pub(super) fn save(call: &mut Call<'_, '_>) -> Done {
         })?;
         server.files.stored.lock().users = users;
         SharedConfig::note_written(server);
+        let _ = Revocations::update(server);
         Ok(())
     });
     Ok(())

@@ -20,6 +20,7 @@ use structures::number;
 
 use super::{Call, ControlBinding, Done, free, global};
 use crate::reconfigure;
+use crate::revocations::Revocations;
 use crate::shared::{self, Edit};
 
 pub(super) const TABLE: &[ControlBinding] = &[
@@ -73,7 +74,9 @@ fn setuser(call: &mut Call<'_, '_>) -> Done {
     let words = words(call.executor);
     let users = control.users.with(call.args.at(2), &rules, words).map_err(|refused| refused.error())?;
     replace(call, users)?;
+    let (start, name) = (call.client.out.len(), call.args.at(2).to_vec());
     call.client.out.ok();
+    Revocations::confirm(call, start, vec![name]);
     Ok(())
 }
 
@@ -96,7 +99,9 @@ fn deluser(call: &mut Call<'_, '_>) -> Done {
     if gone > 0 {
         replace(call, users)?;
     }
+    let (start, names) = (call.client.out.len(), call.args.from(2).iter().map(<[u8]>::to_vec).collect());
     call.client.out.integer(gone);
+    Revocations::confirm(call, start, names);
     Ok(())
 }
 

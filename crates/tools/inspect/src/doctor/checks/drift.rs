@@ -40,7 +40,7 @@ pub const CHECKS: &[Check] = &[
         name: "unsaved-users",
         gravity: Warning,
         title: "Changes to users are not saved",
-        why: "A restart undoes them: new users and passwords are gone, and revoked ones work again.",
+        why: "A restart undoes them: new users and passwords are gone, and revoked ones may work again.",
         look: Look::Data(|server| {
             let command = match server.config.get("aclfile")? {
                 "" => server.info.get("config_file").filter(|file| !file.is_empty()).map(|_| "CONFIG REWRITE")?,
