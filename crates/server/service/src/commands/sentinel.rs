@@ -44,6 +44,9 @@ fn configure(call: &mut Call<'_, '_>) -> Done {
     };
     let reads =
         call.row.fullname == "sentinel|config" && call.args.get(2).is_some_and(|it| it.eq_ignore_ascii_case(b"get"));
+    if reads && call.args.from(3).iter().any(|pattern| structures::glob::matches_nocase(pattern, b"sentinel-pass")) {
+        login::check_admin(call.executor.server, &call.executor.control(), call.client)?;
+    }
     if !reads && call.args.from(2).iter().any(is_guarded) {
         login::protect_member(call.executor.server, &call.executor.control(), call.client)?;
     }

@@ -129,3 +129,15 @@ fn a_running_tool_shows_no_password_in_its_title() {
     admin.run("LPUSH list done");
     assert!(cli.wait().unwrap().success() && title.contains("BLPOP") && !title.contains("hunter2"), "{title}");
 }
+
+#[test]
+fn only_an_administrator_reads_the_password_of_a_sentinel() {
+    e2e::rubellite_only!("secrets of a Sentinel");
+    let lines = "port PORT\nbind 127.0.0.1\nuser watcher on nopass +sentinel\nsentinel sentinel-pass hunter2\n";
+    let sentinel = Server::sentinel(&Program::ours(), lines);
+    let mut client = sentinel.connect();
+    assert!(client.run("SENTINEL CONFIG GET *").to_string().contains("hunter2"));
+    client.expect("AUTH watcher x", "OK");
+    assert!(client.run("SENTINEL CONFIG GET *").to_string().contains("NOPERM"));
+    assert!(!client.run("SENTINEL CONFIG GET announce-*").is_error());
+}
