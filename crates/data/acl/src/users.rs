@@ -17,6 +17,7 @@ use resp::error::{self, Error};
 use crate::check::{Asked, Denied, Reason};
 use crate::file;
 use crate::names::Names;
+use crate::password::PasswordHash;
 use crate::rule::{RuleError, Vocabulary, has_space};
 use crate::user::User;
 
@@ -102,6 +103,17 @@ impl Users {
         users
     }
 
+    /// The same, where `requirepass` applies if the default user would otherwise need no password.
+    #[must_use]
+    pub fn requiring(self, requirepass: Option<&[u8]>) -> Self {
+        let is_open = self.default_user().on && self.default_user().nopass;
+        if is_open && requirepass.is_some_and(|it| !it.is_empty()) {
+            self.with_default_password(requirepass)
+        } else {
+            self
+        }
+    }
+
     /// The same with a member of this name, which has all rights and these space-separated passwords, or without one.
     /// Then the gate opens, because it would admit no user.
     pub fn with_member(&self, name: &[u8], passwords: Option<&[u8]>) -> Self {
@@ -148,6 +160,12 @@ impl Users {
         }
         let id = self.id(name).filter(|_| !self.is_gated)?;
         self.get(id)?.accepts(password).then_some(id)
+    }
+
+    /// Whether any user has this password. O(users).
+    pub fn has_password(&self, password: &[u8]) -> bool {
+        let hash = PasswordHash::of(password);
+        self.iter().chain(self.member.as_deref()).any(|user| user.passwords().contains(&hash))
     }
 
     /// Whether there is a user of this name.

@@ -9,6 +9,7 @@ use resp::error;
 use session::Flag;
 
 use crate::commands::{Call, Done};
+use crate::revocations::Revocations;
 use crate::shared::{self, Edit, SharedConfig};
 
 pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
@@ -22,8 +23,7 @@ pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
         _ => return Err(error::common::wrong_arity(call.row.fullname)),
     };
     let control = call.executor.control();
-    let path = &control.config.security.aclfile;
-    if path.is_empty() {
+    if control.config.security.aclfile.is_empty() {
         return Err(error::acl::NO_ACL_FILE);
     }
     if is_local && SharedConfig::has_users(call.executor.server) {
@@ -32,15 +32,17 @@ pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
     if is_local && call.client.info.is(Flag::GroupPort) {
         return Err(error::group::one_member_only("ACL LOAD LOCAL"));
     }
-    let words = super::words(call.executor);
     let text = call.file_input().map_err(|why| error::acl::load_failed(&why))?;
-    let users = control.users.load(&text, path, words).map_err(|errors| error::acl::load_failed(&errors))?;
+    let users = node::users::load(&control.users, &text, &control.config, &call.executor.server.registry);
+    let users = users.map_err(|errors| error::acl::load_failed(&errors))?;
     if shared::applies(call) && !is_local {
         return shared::change(call, Edit::LoadUsers(text, Arc::new(users)));
     }
     call.executor.server.files.stored.lock().users = Arc::new(users.clone());
     super::replace(call, users)?;
     SharedConfig::note_loaded(call.executor);
+    let pass = call.executor.server.files.submit(|server| _ = Revocations::update(server));
+    call.executor.await_files(pass);
     call.client.out.ok();
     Ok(())
 }
@@ -61,6 +63,7 @@ pub(super) fn save(call: &mut Call<'_, '_>) -> Done {
         })?;
         server.files.stored.lock().users = users;
         SharedConfig::note_written(server);
+        let _ = Revocations::update(server);
         Ok(())
     });
     Ok(())
