@@ -84,6 +84,8 @@ pub enum Flag {
     GroupPort = 1 << 27,
     /// Has published a Sentinel's hello. That identifies a Sentinel that may not run `CLIENT SETNAME`.
     SentHello = 1 << 30,
+    /// Has connected from another host to a Sentinel in protected mode.
+    Guest = 1 << 29,
 }
 
 /// One client as others see it. Everything is an atomic or behind a small mutex, so that CLIENT LIST on one thread never

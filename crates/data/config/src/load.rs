@@ -32,7 +32,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     Server,
-    /// `sentinel` lines are handed out instead of refused; the defaults are port 26379 and no protected mode.
+    /// `sentinel` lines are handed out instead of refused; the default port is 26379.
     Sentinel,
 }
 
@@ -98,7 +98,6 @@ pub fn load_all(
     let mut loaded = Loaded::default();
     if mode == Mode::Sentinel {
         loaded.config.network.port = 26379;
-        loaded.config.network.protected_mode = false;
     }
     let mut loader = Loader {
         loaded,
@@ -116,6 +115,7 @@ pub fn load_all(
     }
     let Loader { mut loaded, included, secrets, stock, .. } = loader;
     loaded.config.sources = Sources::new(included, &[&loaded.users, &loaded.sentinel], secrets);
+    loaded.config.sources.is_of_sentinel = mode == Mode::Sentinel;
     loaded.config.sources.named = Named { directives: loaded.given.clone().into(), stock: stock.into() };
     if loaded.given.contains(&"cluster") {
         loaded.config.complete_named_cluster().map_err(LineError::whole)?;

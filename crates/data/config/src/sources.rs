@@ -16,6 +16,8 @@ use std::sync::Arc;
 pub struct Sources {
     /// Whose names are written where the peers' differ.
     pub dialect: Dialect,
+    /// The file is a `sentinel.conf`.
+    pub is_of_sentinel: bool,
     /// What each `include` line has brought, by its path as written.
     included: Arc<Vec<(Vec<u8>, Vec<Included>)>>,
     /// The `user` and `sentinel` lines in it.
@@ -45,6 +47,7 @@ impl Sources {
         let declared = declared.filter(|line| matches!(line.place, Place::Included { .. })).cloned().collect();
         Sources {
             dialect: Dialect::default(),
+            is_of_sentinel: false,
             included: Arc::new(included),
             declared: Arc::new(declared),
             secrets: Arc::new(secrets),

@@ -457,10 +457,15 @@ impl Sentinel {
 
     /// Whether a server said last that it is a replica of the other.
     pub(crate) fn follows(&self, server: &Instance, other: &Instance) -> bool {
+        self.replicates(server, &other.addr)
+    }
+
+    /// The same for an address.
+    pub(crate) fn replicates(&self, server: &Instance, addr: &crate::address::Addr) -> bool {
         let host = server.primary_host.as_deref();
         server.role_reported == Role::Replica
-            && server.primary_port == i64::from(other.addr.port)
-            && host.is_some_and(|host| self.names.is_at(&other.addr, host))
+            && server.primary_port == i64::from(addr.port)
+            && host.is_some_and(|host| self.names.is_at(addr, host))
     }
 
     /// Whether a hand-over has come to its end: a primary that asks a replica to take over follows it already, and may be

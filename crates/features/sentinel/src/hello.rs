@@ -16,15 +16,17 @@
 //!    If it names an unknown primary, that server must replicate it; if it names a foreign one, our primary must. After an address
 //!    has been reused, the hellos on it are another group's, even when that group has the same name.
 //! 3. A primary that another group of ours has, with another history, is not followed.
+//! 4. What a hello may change depends on its [source](crate::source).
 
 use authority::hello::Hello;
 use newtypes::LogLevel;
 
 use crate::address::Addr;
 use crate::event::{Action, Outbox};
-use crate::instance::{GroupId, Guard, Instance, InstanceId, Kind, Ms, Role};
+use crate::instance::{GroupId, Guard, Instance, InstanceId, Kind, Ms};
 use crate::link::Asked;
 use crate::machine::Sentinel;
+use crate::source::Source;
 use crate::succession::Verdict;
 use crate::text::text;
 
@@ -109,7 +111,8 @@ impl Sentinel {
     }
 
     /// A hello, heard on a server's channel or said to us directly.
-    pub(crate) fn hear_hello(&mut self, payload: &[u8], heard_on: Option<InstanceId>, out: &mut Outbox) {
+    pub(crate) fn hear_hello(&mut self, payload: &[u8], source: Source, out: &mut Outbox) {
+        let heard_on = if let Source::Channel(id) = source { Some(id) } else { None };
         if payload == crate::GOODBYE {
             if let Some(id) = heard_on.filter(|id| self.instances.contains_key(id)) {
                 self.link_mut(id).has_left = true;
@@ -158,13 +161,24 @@ impl Sentinel {
             }
             return self.ignore_hello("an unknown Sentinel names a primary outside this deployment", payload, out);
         }
+        if self.displaces_sentinel(group, source, hello.runid, &sender) {
+            return;
+        }
         let Some(id) = self.meet(group, hello.runid, sender, out) else {
             return self.ignore_hello("there are too many Sentinels for this primary", payload, out);
         };
         self.instance_mut(id).last_hello = self.now;
-        self.raise_epoch(group, hello.current_epoch, out);
+        let limit = self.epoch_limit(source);
+        self.raise_epoch(group, hello.current_epoch.min(limit), out);
+        if hello.config_epoch > limit {
+            return;
+        }
         self.note_config_epoch(group, id, hello.config_epoch);
-        self.follow_config(group, id, primary, hello.config_epoch, out);
+        if self.primary_of(group).addr.same(&primary) || self.may_move_primary(group, source, &primary) {
+            self.follow_config(group, id, primary, hello.config_epoch, out);
+        } else if hello.config_epoch > self.group(group).config_epoch {
+            self.ask_named(group, id, &primary, hello.config_epoch, out);
+        }
         self.ask_returned(group, out);
     }
 
@@ -197,9 +211,7 @@ impl Sentinel {
         let Some(server) = heard_on.and_then(|id| self.instances.get(&id)).filter(|i| i.group == id) else {
             return named.is_some_and(|named| !is_other(named));
         };
-        let is_followed = server.role_reported == Role::Replica
-            && server.primary_port == i64::from(primary.port)
-            && server.primary_host.as_deref().is_some_and(|host| self.names.is_at(primary, host));
+        let is_followed = self.replicates(server, primary);
         // A promoted replica looks foreign to a Sentinel that has missed its history. The former primary vouches for it.
         let is_successor = is_followed && server.is_primary() && server.primary_link_up;
         if let Some(named) = named.filter(|named| !(named.foreign && is_successor)) {
@@ -288,7 +300,14 @@ impl Sentinel {
         }
     }
 
-    fn follow_config(&mut self, group: GroupId, from: InstanceId, primary: Addr, epoch: u64, out: &mut Outbox) {
+    pub(crate) fn follow_config(
+        &mut self,
+        group: GroupId,
+        from: InstanceId,
+        primary: Addr,
+        epoch: u64,
+        out: &mut Outbox,
+    ) {
         let own = self.group(group).config_epoch;
         if own > epoch || own == epoch && !self.yields_to(group, &primary) {
             return;

@@ -170,6 +170,8 @@ pub(crate) struct Instance {
     /// Since when it is known to refuse a full sync.
     pub refuses_since: Option<Ms>,
     pub order: Option<PendingOrder>,
+    /// The Sentinel and the epoch of a hello that names it as the primary, until its next INFO.
+    pub named_by: Option<(InstanceId, u64)>,
 
     // --- Sentinels
     pub last_hello: Ms,
@@ -233,6 +235,7 @@ impl Instance {
             offset: 0,
             refuses_since: None,
             order: None,
+            named_by: None,
             guard_since: now,
             last_hello: now,
             says_down: false,

@@ -36,6 +36,7 @@
 //!   While passwords rotate, the former one is tried as well.
 //! - A process that has died counts as down after `dead-grace-ms` once a majority has seen the same, if nothing can be lost by
 //!   that (see `crash.rs`).
+//! - A hello or a vote request is believed only as far as its source proves a Sentinel (see `source.rs`).
 //! - Groups whose addresses are reused do not mix (see `foreign.rs`).
 //! - A primary that returns with less data than a replica is replaced (see `succession.rs`).
 //! - Before a replica is chosen, every candidate is asked for its offset again, and offsets are compared within one
@@ -80,6 +81,7 @@ mod reset;
 mod scripts;
 mod select;
 mod settings;
+mod source;
 mod stale_clients;
 mod stopping;
 mod succession;
@@ -95,6 +97,7 @@ pub use logins::Login;
 pub use machine::Sentinel;
 pub use settings::caches::without_caches;
 pub use settings::seal::{is_cut, seal};
+pub use source::Sender;
 
 /// What a reply of another server may cost: the longest that we ask for is an INFO text.
 pub const REPLY_LIMITS: resp::value::Limits = resp::value::Limits { depth: 8, text: 4 << 20, elements: 64 * 1024 };

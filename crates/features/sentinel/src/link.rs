@@ -19,6 +19,7 @@ use crate::crash::Process;
 use crate::event::{Action, Broken, ConnId, ConnKind, Outbox};
 use crate::instance::{Credentials, InstanceId, Kind, Ms};
 use crate::machine::Sentinel;
+use crate::source::Source;
 use crate::text::text;
 use authority::offset_report::{OFFSET_CHANNEL, OffsetReport};
 use newtypes::LogLevel;
@@ -588,7 +589,7 @@ impl Sentinel {
                 }
                 crate::SUMMONS => self.summoned(id, out),
                 crate::STOPPING => self.hear_stopping(id, out),
-                _ => self.hear_hello(payload, Some(id), out),
+                _ => self.hear_hello(payload, Source::Channel(id), out),
             }
         }
     }

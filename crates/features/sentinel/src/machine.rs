@@ -21,6 +21,7 @@ use crate::event::{Action, Environment, Event, Now, Outbox, Own};
 use crate::instance::{Credentials, Group, GroupId, Instance, InstanceId, Ms};
 use crate::link::Links;
 use crate::scripts::Scripts;
+use crate::source::{Sender, Source};
 use crate::text::text;
 use config::{Line, LineError};
 use newtypes::LogLevel;
@@ -233,6 +234,7 @@ impl Sentinel {
     pub fn command(
         &mut self,
         now: Now,
+        sender: Sender,
         args: Args<'_>,
         reply: &mut Reply,
         env: &mut dyn Environment,
@@ -240,18 +242,31 @@ impl Sentinel {
     ) {
         let begun = out.len();
         self.set_time(now);
-        crate::commands::run(self, args, reply, env, out);
+        crate::commands::run(self, sender, args, reply, env, out);
         self.save_if_dirty(begun, out);
     }
 
     /// `PUBLISH channel payload` from a client, by which other Sentinels say hello.
-    pub fn publish(&mut self, now: Now, channel: &[u8], payload: &[u8], reply: &mut Reply, out: &mut Outbox) {
+    pub fn publish(
+        &mut self,
+        now: Now,
+        sender: Sender,
+        channel: &[u8],
+        payload: &[u8],
+        reply: &mut Reply,
+        out: &mut Outbox,
+    ) {
         self.set_time(now);
         if channel != crate::HELLO_CHANNEL {
             return reply.error(&error::sentinel::ONLY_HELLO);
         }
+        if self.is_unknown_host(sender) {
+            self.take_hint(payload, out);
+            // Redis repeats a hello at once if the reply is an error.
+            return reply.integer(0);
+        }
         let begun = out.len();
-        self.hear_hello(payload, None, out);
+        self.hear_hello(payload, Source::Client(sender), out);
         reply.integer(1);
         self.save_if_dirty(begun, out);
     }

@@ -168,7 +168,10 @@ impl Sentinel {
                 let error = error.to_vec();
                 self.auth_failed(id, &error, out);
             }
-            (None, Some(info)) => self.refresh(id, info, out),
+            (None, Some(info)) => {
+                self.refresh(id, info, out);
+                self.follow_if_confirmed(id, out);
+            }
             (Some(error), _) => {
                 let what = text!("INFO refused by ", self.described(id), ": ", error);
                 self.log(LogLevel::Verbose, what, out);

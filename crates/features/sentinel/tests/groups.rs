@@ -206,7 +206,7 @@ fn hostile_hellos_change_nothing_and_are_logged() {
         let now = Now { mono_ms: it.now, unix_ms: 0 };
         let (mut reply, mut out) = (resp::Reply::new(resp::Proto::Resp2), sentinel::Outbox::new());
         let machine = it.nodes[0].machine.as_mut().expect("it runs");
-        machine.publish(now, b"__sentinel__:hello", hello.as_bytes(), &mut reply, &mut out);
+        machine.publish(now, sentinel::Sender::Trusted, b"__sentinel__:hello", hello.as_bytes(), &mut reply, &mut out);
         assert_eq!(reply.bytes.into_vec(), b":1\r\n");
         let logged = out.drain().any(
             |action| matches!(action, sentinel::Action::Log { text, .. } if text.starts_with(b"A hello is ignored")),

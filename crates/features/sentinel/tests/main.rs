@@ -8,4 +8,5 @@ mod groups;
 mod identity;
 mod member;
 mod planned;
+mod sources;
 mod universe;

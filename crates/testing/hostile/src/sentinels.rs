@@ -43,10 +43,24 @@ pub fn sentinel(bytes: &[u8]) {
         match &words.iter().map(Vec::as_slice).collect::<Vec<_>>()[..] {
             [b"SENTINEL", ..] => {
                 let args = OwnedArgs::from_slices(&words);
-                trial.sentinel.command(trial.now, args.as_args(), &mut reply, &mut Anywhere, &mut out);
+                trial.sentinel.command(
+                    trial.now,
+                    sentinel::Sender::Trusted,
+                    args.as_args(),
+                    &mut reply,
+                    &mut Anywhere,
+                    &mut out,
+                );
                 one_reply(reply);
             }
-            [b"hello", text] => trial.sentinel.publish(trial.now, sentinel::HELLO_CHANNEL, text, &mut reply, &mut out),
+            [b"hello", text] => trial.sentinel.publish(
+                trial.now,
+                sentinel::Sender::Trusted,
+                sentinel::HELLO_CHANNEL,
+                text,
+                &mut reply,
+                &mut out,
+            ),
             [b"info", _, lines @ ..] => trial.servers[server].info = lines.join(&b"\r\n"[..]),
             [b"raw", _, text] => {
                 let decoded = resp::Decoder::new(sentinel::REPLY_LIMITS).decode(text);
@@ -171,7 +185,14 @@ impl Trial {
     /// Saves into the file that it has started from, and starts from that as the same Sentinel.
     fn start_again(mut self, old: &[u8]) {
         let (flush, mut out) = (OwnedArgs::from_slices(&["SENTINEL", "FLUSHCONFIG"]), Outbox::new());
-        self.sentinel.command(self.now, flush.as_args(), &mut Reply::new(Proto::Resp2), &mut Anywhere, &mut out);
+        self.sentinel.command(
+            self.now,
+            sentinel::Sender::Trusted,
+            flush.as_args(),
+            &mut Reply::new(Proto::Resp2),
+            &mut Anywhere,
+            &mut out,
+        );
         self.obey(out);
         let loaded = config::load(old, Mode::Sentinel, &mut Alone).expect("it was read before");
         let text = sentinel::seal(&config::rewrite(

@@ -2,6 +2,14 @@
 
 use super::{Error, cut, formatted, naming};
 
+pub const GUEST: Error = Error::fixed(
+    "DENIED This Sentinel is running in protected mode, so other hosts may use it only for discovery. Run the command \
+     on its own host, or set 'requirepass' or 'protected-mode no' in its configuration file",
+);
+pub const NOT_A_SENTINEL: Error = Error::fixed(
+    "NOPERM Only a Sentinel's user may publish on __sentinel__:hello: it needs the right to run REPLICAOF at a server, \
+     or SENTINEL IS-MASTER-DOWN-BY-ADDR at a Sentinel",
+);
 pub const NO_PRIMARY: Error = Error::fixed("ERR No such master with that name");
 pub const SAVE_FAILED: Error = Error::fixed("ERR Failed to save config file. Check server logs.");
 pub const FAILOVER_UNSUPPORTED: Error = Error::fixed("NOGOODPRIMARY Primary does not support FAILOVER command");

@@ -12,7 +12,8 @@ section! {
     bind: Vec<Vec<u8>> = vec![b"*".to_vec(), b"-::*".to_vec()] => "bind", addresses(), [per_host], takes Listeners;
     /// TCP port; 0 disables it.
     port: u16 = 6379 => "port", int(0, 65535), [per_process], takes Listeners;
-    /// Reject remote clients while the default user has no password.
+    /// Reject remote clients while the default user has no password. A separate Sentinel admits them, but only for
+    /// discovery, hello messages and votes.
     protected_mode: bool = true => "protected-mode", YES_NO;
     /// Length of the TCP listen backlog.
     tcp_backlog: u32 = 511 => "tcp-backlog", int(0, INT_MAX), [immutable, per_host];

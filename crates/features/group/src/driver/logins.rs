@@ -6,8 +6,10 @@
 use acl::{Declared, User, Users};
 use command::registry::Registry;
 use config::{Config, Share};
+use node::run::admission::guest::DISCOVERY;
 
-const DISCOVERY: &[&str] = &[
+/// What a client needs besides [`DISCOVERY`].
+const SESSION: &[&str] = &[
     "acl|whoami",
     "client|capa",
     "client|getname",
@@ -21,18 +23,6 @@ const DISCOVERY: &[&str] = &[
     "psubscribe",
     "punsubscribe",
     "role",
-    "sentinel|ckquorum",
-    "sentinel|get-master-addr-by-name",
-    "sentinel|get-primary-addr-by-name",
-    "sentinel|help",
-    "sentinel|master",
-    "sentinel|masters",
-    "sentinel|myid",
-    "sentinel|primaries",
-    "sentinel|primary",
-    "sentinel|replicas",
-    "sentinel|sentinels",
-    "sentinel|slaves",
     "subscribe",
     "unsubscribe",
 ];
@@ -58,7 +48,7 @@ pub(super) fn config(server: &Config) -> Config {
 
 /// The Sentinel's users, in the places of its `present` ones, from the `config` and the `users` of its server.
 pub(super) fn users(present: &Users, config: &Config, users: &Users, registry: &Registry) -> Users {
-    let known = DISCOVERY.iter().filter(|name| registry.by_fullname(name.as_bytes()).is_some());
+    let known = SESSION.iter().chain(DISCOVERY).filter(|name| registry.by_fullname(name.as_bytes()).is_some());
     let rights = match config.security.member_password {
         Some(_) => Vec::from_iter(known.map(|name| format!("+{name}").into_bytes())),
         None => vec![b"+@all".to_vec()],

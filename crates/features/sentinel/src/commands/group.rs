@@ -10,6 +10,7 @@ use crate::failover::Mode;
 use crate::instance::{GroupId, HandOver, InstanceId};
 use crate::machine::Sentinel;
 use crate::reset::CreateError;
+use crate::source::Source;
 use crate::text::text;
 
 /// `IS-MASTER-DOWN-BY-ADDR ip port epoch runid`: what others ask, and how they ask for a vote.
@@ -25,7 +26,12 @@ pub(super) fn is_down_by_addr(sentinel: &mut Sentinel, call: &mut Call<'_>) -> R
     if let Some(group) = asked.map(|group| group.id) {
         let primary = sentinel.primary_of(group);
         down = sentinel.tilt.since.is_none() && (primary.s_down || sentinel.sees_dead(primary.id));
-        if is_runid(candidate) {
+        // A vote keeps this Sentinel from starting a failover, so an unknown host gets none without a reason.
+        let limit = match sentinel.is_unknown_host(call.sender) && !down {
+            true => sentinel.current_epoch,
+            false => sentinel.epoch_limit(Source::Client(call.sender)),
+        };
+        if is_runid(candidate) && epoch <= limit {
             (leader, leader_epoch) = sentinel.vote(group, epoch, candidate, call.out);
             // A vote whose save has failed is saved again, so this reply too becomes an error unless the vote is on disk.
             if !sentinel.vote_is_durable(group) {

@@ -12,10 +12,12 @@ mod show;
 use crate::event::{Environment, Outbox};
 use crate::instance::GroupId;
 use crate::machine::Sentinel;
+use crate::source::Sender;
 use resp::{Args, Error, Reply, error};
 
 /// What a subcommand may use.
 struct Call<'a> {
+    sender: Sender,
     args: Args<'a>,
     reply: &'a mut Reply,
     env: &'a mut dyn Environment,
@@ -24,13 +26,14 @@ struct Call<'a> {
 
 pub(crate) fn run(
     sentinel: &mut Sentinel,
+    sender: Sender,
     args: Args<'_>,
     reply: &mut Reply,
     env: &mut dyn Environment,
     out: &mut Outbox,
 ) {
     let mark = reply.mark();
-    let mut call = Call { args, reply, env, out };
+    let mut call = Call { sender, args, reply, env, out };
     if let Err(error) = dispatch(sentinel, &mut call) {
         reply.truncate(mark);
         reply.error(&error);

@@ -22,7 +22,7 @@ use std::net::IpAddr;
 
 pub use self::links::SentinelLinks;
 use crate::member::{Membership, Status};
-use crate::{Action, Environment, Event, Now, Outbox, Sentinel};
+use crate::{Action, Environment, Event, Now, Outbox, Sender, Sentinel};
 use config::Config;
 use config::{Generated, Mode};
 use node::feature::{self, Feature};
@@ -208,14 +208,20 @@ impl SentinelHost {
     }
 
     /// SENTINEL.
-    pub fn command(&self, server: &Handle<'_>, args: Args<'_>, client: &mut Client) -> Result<(), Error> {
+    pub fn command(
+        &self,
+        server: &Handle<'_>,
+        sender: Sender,
+        args: Args<'_>,
+        client: &mut Client,
+    ) -> Result<(), Error> {
         // The only host of another that a command may name is looked up before the machine is locked.
         let named = args.get(1).filter(|verb| verb.eq_ignore_ascii_case(b"monitor")).and_then(|_| args.get(3));
         let known = named.map(|name| (name, self.driver.resolve(name)));
         let mut answers = Answers { driver: &*self.driver, known };
         let start = client.out.len();
         let save = self.answer(server, &mut client.out, |state, now, reply| {
-            state.machine.command(now, args, reply, &mut answers, &mut state.outbox);
+            state.machine.command(now, sender, args, reply, &mut answers, &mut state.outbox);
         })?;
         if let Some((pass, failure)) = save {
             client.replies.hold_for_file(start..client.out.len(), pass, Some(failure));
@@ -224,9 +230,16 @@ impl SentinelHost {
     }
 
     /// PUBLISH, by which other Sentinels make themselves known.
-    pub fn publish(&self, server: &Handle<'_>, channel: &[u8], payload: &[u8], reply: &mut Reply) -> Result<(), Error> {
+    pub fn publish(
+        &self,
+        server: &Handle<'_>,
+        sender: Sender,
+        channel: &[u8],
+        payload: &[u8],
+        reply: &mut Reply,
+    ) -> Result<(), Error> {
         self.answer(server, reply, |state, now, reply| {
-            state.machine.publish(now, channel, payload, reply, &mut state.outbox);
+            state.machine.publish(now, sender, channel, payload, reply, &mut state.outbox);
         })
         .map(drop)
     }

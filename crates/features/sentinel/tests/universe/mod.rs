@@ -10,7 +10,7 @@ pub mod server;
 use config::{Mode, Surroundings};
 use newtypes::LogLevel;
 use resp::{Args, Decoder, OwnedArgs, Proto, Reply, Value};
-use sentinel::{Action, Broken, ConnId, ConnKind, Environment, Event, Now, Outbox, Own, ScriptEnd, Sentinel};
+use sentinel::{Action, Broken, ConnId, ConnKind, Environment, Event, Now, Outbox, Own, ScriptEnd, Sender, Sentinel};
 use server::Server;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
@@ -88,6 +88,8 @@ pub struct Universe {
     /// Sentinels whose ticks do not come.
     pub asleep: BTreeSet<usize>,
     pub seed: u64,
+    /// The address from which the Sentinels see the connections of a node, if it is a guest there.
+    pub guest_ip: Option<fn(usize) -> IpAddr>,
 }
 
 pub fn load(text: &[u8], seed: u64, now: Now) -> Result<Sentinel, String> {
@@ -122,6 +124,7 @@ impl Universe {
             refused: BTreeSet::new(),
             asleep: BTreeSet::new(),
             seed,
+            guest_ip: None,
         };
         for _ in 0..sentinels {
             universe.add_sentinel(file);
@@ -329,7 +332,8 @@ impl Universe {
             return;
         }
         if let Some(node) = (0..self.nodes.len()).find(|node| sentinel_at(*node) == place) {
-            if let Some(value) = self.serve_by_sentinel(node, args) {
+            let sender = self.guest_ip.map_or(Sender::Trusted, |ip| Sender::Guest(ip(from)));
+            if let Some(value) = self.serve_by_sentinel(node, sender, args) {
                 self.post_event(from, Event::Reply { conn, value });
             }
             return;
@@ -361,16 +365,16 @@ impl Universe {
         }
     }
 
-    fn serve_by_sentinel(&mut self, node: usize, args: &[Vec<u8>]) -> Option<Value> {
+    pub fn serve_by_sentinel(&mut self, node: usize, sender: Sender, args: &[Vec<u8>]) -> Option<Value> {
         let name = args[0].to_ascii_uppercase();
         match name.as_slice() {
-            b"SENTINEL" => Some(self.command(node, args)),
+            b"SENTINEL" => Some(self.command_from(node, sender, args)),
             b"PUBLISH" => {
                 let now = self.time();
                 let mut reply = Reply::new(Proto::Resp2);
                 let mut out = Outbox::new();
                 let machine = self.nodes[node].machine.as_mut()?;
-                machine.publish(now, &args[1], &args[2], &mut reply, &mut out);
+                machine.publish(now, sender, &args[1], &args[2], &mut reply, &mut out);
                 self.execute(node, &mut out);
                 decode(&reply.bytes.into_vec())
             }
@@ -381,13 +385,17 @@ impl Universe {
 
     /// A command of a client of a Sentinel.
     pub fn command<S: AsRef<[u8]>>(&mut self, node: usize, args: &[S]) -> Value {
+        self.command_from(node, Sender::Trusted, args)
+    }
+
+    fn command_from<S: AsRef<[u8]>>(&mut self, node: usize, sender: Sender, args: &[S]) -> Value {
         let now = self.time();
         let owned = OwnedArgs::from_slices(args);
         let args: Args<'_> = owned.as_args();
         let mut reply = Reply::new(Proto::Resp3);
         let mut out = Outbox::new();
         let machine = self.nodes[node].machine.as_mut().expect("it runs");
-        machine.command(now, args, &mut reply, &mut Hosts, &mut out);
+        machine.command(now, sender, args, &mut reply, &mut Hosts, &mut out);
         let saved = self.execute(node, &mut out);
         if !saved {
             return Value::Error(resp::error::sentinel::SAVE_FAILED.text().to_vec());
@@ -401,7 +409,7 @@ impl Universe {
         let mut reply = Reply::new(Proto::Resp3);
         let mut out = Outbox::new();
         let machine = self.nodes[node].machine.as_mut().expect("it runs");
-        machine.publish(now, sentinel::HELLO_CHANNEL, text.as_bytes(), &mut reply, &mut out);
+        machine.publish(now, Sender::Trusted, sentinel::HELLO_CHANNEL, text.as_bytes(), &mut reply, &mut out);
         self.execute(node, &mut out);
     }
 

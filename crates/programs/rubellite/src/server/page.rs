@@ -62,7 +62,8 @@ impl Service for Monitoring {
             return Some(Response::method_not_allowed("GET, HEAD"));
         }
         match request.path.as_str() {
-            "/metrics" if request.is_local() => None,
+            // A Sentinel's guests may run INFO too.
+            "/metrics" if request.is_local() || self.0.is_sentinel() => None,
             "/metrics" => protected_mode_refusal(self.0),
             "/healthz" => Some(Response::text(200, "ok\n")),
             "/readyz" => readyz(self.0),

@@ -1,6 +1,6 @@
 //! SUBSCRIBE and its kin, PUBLISH, PUBSUB.
 
-use node::run::admission::login;
+use node::run::admission::{guest, login};
 use node::run::effects::publication::{Publication, send_queued};
 use node::run::effects::subscriptions::{confirm, hear_last, index, note};
 use resp::error;
@@ -76,10 +76,13 @@ fn publish(call: &mut Call<'_, '_>) -> Done {
     let (channel, message) = (call.args.at(1), call.args.at(2));
     // Sentinels log in at the addresses in a hello message.
     if channel == sentinel::HELLO_CHANNEL && !call.executor.obeys() {
-        login::protect_member(call.executor.server, &call.executor.control(), call.client)?;
+        let (server, control) = (call.executor.server, call.executor.control());
+        login::protect_member(server, &control, call.client)?;
+        guest::check_hello(server, &control, call.client)?;
     }
     if let Some(watch) = call.executor.server.features.get::<sentinel::driver::SentinelHost>() {
-        return watch.publish(&call.executor.server.handle(), channel, message, &mut call.client.out);
+        let sender = super::sentinel::sender(call);
+        return watch.publish(&call.executor.server.handle(), sender, channel, message, &mut call.client.out);
     }
     send(call, b"PUBLISH", Publication { channel, message, is_sharded: false });
     Ok(())

@@ -1,6 +1,7 @@
 //! SENTINEL: its subcommands are the machine's.
 
-use node::run::admission::login;
+use node::run::admission::{guest, login};
+use sentinel::Sender;
 
 use super::{Call, ControlBinding, Done, free};
 
@@ -50,10 +51,16 @@ fn configure(call: &mut Call<'_, '_>) -> Done {
     ask(call)
 }
 
+/// How far the Sentinel may believe this client.
+pub(super) fn sender(call: &mut Call<'_, '_>) -> Sender {
+    let addr = call.client.info.addr.filter(|_| guest::is_guest(&call.executor.control(), call.client));
+    addr.map_or(Sender::Trusted, |addr| Sender::Guest(addr.ip().to_canonical()))
+}
+
 fn ask(call: &mut Call<'_, '_>) -> Done {
     let server = call.executor.server;
     match server.features.get::<sentinel::driver::SentinelHost>() {
-        Some(watch) => watch.command(&server.handle(), call.args, call.client),
+        Some(watch) => watch.command(&server.handle(), sender(call), call.args, call.client),
         // Its names are known to a Sentinel's table only.
         None => unreachable!("SENTINEL reached a server that is none"),
     }

@@ -189,3 +189,21 @@ fn under_an_aof_a_write_is_acknowledged_after_its_offset_report() {
     node.settle();
     assert_eq!(node.heard(client), "+OK\r\n");
 }
+
+#[test]
+fn only_a_user_that_may_change_the_role_publishes_hellos() {
+    let mut node = Node::start("");
+    let (admin, user) = (node.connect(), node.connect());
+    node.say(admin, "ACL SETUSER app on nopass allchannels +@all -@admin -@dangerous");
+    node.say(user, "AUTH app any");
+    let hellos =
+        ["PUBLISH __sentinel__:hello x", "EVAL \"return redis.call('publish', ARGV[1], 'x')\" 0 __sentinel__:hello"];
+    for line in hellos {
+        assert!(node.say(user, line).contains("Only a Sentinel's user"), "{line}");
+    }
+    assert_eq!(node.say(user, "PUBLISH news x"), ":0\r\n");
+    for right in ["+slaveof", "-slaveof +replicaof"] {
+        node.say(admin, &format!("ACL SETUSER app {right}"));
+        assert_eq!(hellos.map(|line| node.say(user, line)), [":0\r\n"; 2], "{right}");
+    }
+}

@@ -76,6 +76,10 @@ fn refusal_of_address(server: &Server, control: &Control, info: &ClientInfo) -> 
     if !login::is_protected(control) || info.has_local_address() {
         return None;
     }
+    if control.config.sources.is_of_sentinel {
+        info.set(Flag::Guest, true);
+        return None;
+    }
     let admits_member = control.config.security.member_password.is_some() && !info.is(Flag::GroupPort);
     info.set(Flag::MemberOnly, admits_member);
     (!admits_member).then_some(error::client::PROTECTED_MODE)

@@ -2,6 +2,7 @@
 //! the same error.
 
 pub mod group_port;
+pub mod guest;
 pub mod limits;
 pub mod login;
 pub(crate) mod reserve;
@@ -133,6 +134,9 @@ pub fn judge(
         && !(row.is(Traits::WRAPS_COMMANDS) && client.peer_link.is_some())
     {
         return Admission::Deny(denied);
+    }
+    if guest::is_guest(control, client) && !guest::may_run(row) {
+        return Refuse(error::sentinel::GUEST);
     }
     if let Some(view) = unlikely_some(control.cluster.as_ref())
         && !how.in_exec
