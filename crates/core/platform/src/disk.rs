@@ -100,6 +100,15 @@ pub struct Making<'m> {
     pub like: Option<&'m Path>,
     /// Only its owner may read it.
     pub is_private: bool,
+    /// Other users get no rights, even if `like` or the replaced file gives them some. A new file gives them none anyway.
+    pub is_closed: bool,
+}
+
+impl<'m> Making<'m> {
+    /// For a file with contents of `original`, which it does not replace.
+    pub fn copy_of(original: Option<&'m Path>) -> Self {
+        Making { like: original, is_closed: true, ..Making::default() }
+    }
 }
 
 /// The bytes of a file system.
@@ -236,14 +245,22 @@ pub trait Disk: Send + Sync {
 
     /// Puts a file with these bytes in place of another, for good.
     fn replace(&self, path: &Path, bytes: &[u8]) -> Result<()> {
-        let mut file = self.create(path, Making::default())?;
-        file.write(bytes)?;
-        file.commit()
+        self.replace_as(path, Making::default(), bytes)
     }
 
-    /// The same for a copy that stands beside its original: it is for the same people.
+    /// The same for a copy that stands beside its original: it is for the original's owner and group.
     fn replace_copy(&self, path: &Path, original: &Path, bytes: &[u8]) -> Result<()> {
-        let mut file = self.create(path, Making { like: Some(original), ..Making::default() })?;
+        self.replace_as(path, Making::copy_of(Some(original)), bytes)
+    }
+
+    /// The same for a file of settings, which loses the rights of other users if it gains a secret.
+    fn replace_settings(&self, path: &Path, gains_secret: bool, bytes: &[u8]) -> Result<()> {
+        self.replace_as(path, Making { is_closed: gains_secret, ..Making::default() }, bytes)
+    }
+
+    /// The same for any file.
+    fn replace_as(&self, path: &Path, how: Making<'_>, bytes: &[u8]) -> Result<()> {
+        let mut file = self.create(path, how)?;
         file.write(bytes)?;
         file.commit()
     }

@@ -66,6 +66,6 @@ pub use notify::Notify;
 pub use query::get;
 pub use reason::Reason;
 pub use rewrite::{Generated, rewrite};
-pub use secrets::without_superseded;
+pub use secrets::{gains_secret, without_superseded};
 pub use sources::{Dialect, Sources};
 pub use stock::STOCK_LINES;

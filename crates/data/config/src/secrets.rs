@@ -81,6 +81,19 @@ pub fn without_superseded(text: &[u8], superseded: &[usize]) -> Vec<u8> {
     kept.flat_map(|(_, line)| line).copied().collect()
 }
 
+/// Whether the `new` text of a configuration or ACL file has a credential, or a password's hash, that the `old` one lacks.
+pub fn gains_secret(old: &[u8], new: &[u8]) -> bool {
+    let secrets = |text: &[u8]| -> BTreeSet<Vec<u8>> {
+        let lines = numbered(text).filter_map(|(_, line)| words::split(words::trim(line)).ok());
+        let of_line = |words: Vec<Vec<u8>>| match words.first().is_some_and(|it| it.eq_ignore_ascii_case(b"user")) {
+            true => words.into_iter().filter(|rule| matches!(rule.first(), Some(b'#' | b'>'))).collect(),
+            false => Vec::from_iter(credential(&words).map(|(_, value)| value)),
+        };
+        lines.flat_map(of_line).filter(|secret| !secret.is_empty()).collect()
+    };
+    !secrets(new).is_subset(&secrets(old))
+}
+
 fn numbered(text: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
     (1..).zip(text.split_inclusive(|byte| *byte == b'\n'))
 }

@@ -14,7 +14,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use archive::format::Log;
 use archive::{Listing, Object, Store, StoreError};
-use runtime::files::{create_directory, sync_directory};
+use runtime::files::{Access, create_directory, sync_directory};
 
 use crate::sort::sorted;
 
@@ -79,7 +79,7 @@ fn name(key: &str) -> &str {
 /// Overwrites the hint in place, which needs no new block or inode. A hint that cannot be updated is removed.
 fn note_newest(directory: &Path, name: &str) -> io::Result<()> {
     let path = directory.join(NEWEST);
-    let file = File::options().write(true).create(true).truncate(false).open(&path);
+    let file = Access::Data.creating().write(true).open(&path);
     file.and_then(|mut file| file.write_all(format!("{name:79}\n").as_bytes()))
         .or_else(|_| ignore_missing(fs::remove_file(path)))
 }
@@ -94,8 +94,7 @@ impl Store for Directory {
         let path = self.root.join(key);
         let directory = path.parent().unwrap_or(&self.root);
         create_directory(directory).map_err(failed)?;
-        // As for snapshot files, the umask decides who may read.
-        let mode = fs::Permissions::from_mode(0o666);
+        let mode = fs::Permissions::from_mode(Access::Data.mode());
         let mut file =
             tempfile::Builder::new().prefix(PARTIAL).permissions(mode).tempfile_in(directory).map_err(failed)?;
         let mut source = io::BufReader::with_capacity(1 << 20, bytes);

@@ -9,6 +9,7 @@
 //! | to see | look in |
 //! |---|---|
 //! | how a file is replaced, for whom it is then, and what happens where nothing can take its place | `files/replacement.rs` |
+//! | who may read a new file | `files/access.rs` |
 //! | appending, and space beyond the end | `files/append.rs` |
 //! | what the disk has, whatever the page cache shows | `files/direct.rs` |
 //! | deleting large files | `files/deletion.rs` |
@@ -38,6 +39,7 @@ mod reserve;
 mod temporaries;
 mod writers;
 
+pub use access::{Access, copy};
 pub use append::{AppendFile, ShortWrite, Syncer};
 pub use claim::Claims;
 pub use deletion::{LazyClose, remove, rename};
@@ -100,7 +102,7 @@ pub fn unnamed(dir: &Path) -> io::Result<File> {
     static COUNT: AtomicU64 = AtomicU64::new(0);
     let name = format!("temp-{}-{}.spool", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
     let path = dir.join(name);
-    let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
+    let file = Access::Private.creating().read(true).write(true).create_new(true).open(&path)?;
     std::fs::remove_file(&path)?;
     Ok(file)
 }
@@ -138,7 +140,7 @@ pub fn lock(path: &Path) -> io::Result<Option<File>> {
 /// A file is for those whom another is for. What the system refuses stays as it was.
 pub fn share_like(path: &Path, model: &Path) {
     if let (Ok(file), Ok(model)) = (File::open(path), std::fs::metadata(model)) {
-        access::share_like(&file, &model);
+        access::share_like(&file, &model, Access::Data);
     }
 }
 

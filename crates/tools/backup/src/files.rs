@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::net::ToSocketAddrs;
+use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
 
 use archive::format::{BaseInfo, ID_FILE, TICKET_FILE};
@@ -49,12 +50,24 @@ pub fn restore(job: &mut Job<'_>, directory: &Path, offline: Offline) -> Result<
         keys += write_shard(job, &replayer, index, &ids, &place)?;
     }
     job.options.check_matches(keys)?;
+    give_contents(work.path(), &fs::metadata(directory).map_err(failed(directory))?);
     let names = fs::read_dir(&work).and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect());
     let mut names: Vec<std::ffi::OsString> = names.map_err(failed(directory))?;
     // The data appear last, so that they are never without the files that describe them.
     names.sort_by_key(|name| name == DUMP);
     let published = names.iter().try_for_each(|name| fs::rename(work.path().join(name), directory.join(name)));
     published.and_then(|()| sync_directory(directory)).map_err(failed(directory))
+}
+
+/// Files that root restores are closed to other users, so they get the owner and group of the server's directory. For any
+/// other user this fails, and is not needed.
+fn give_contents(directory: &Path, like: &fs::Metadata) {
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+        if entry.file_type().is_ok_and(|it| it.is_dir()) {
+            give_contents(&entry.path(), like);
+        }
+        let _ = lchown(entry.path(), Some(like.uid()), Some(like.gid()));
+    }
 }
 
 /// Returns the number of keys.

@@ -64,5 +64,10 @@ pub fn update(path: &Path, text: &str) -> Result<(), Error> {
     if read(path).is_ok_and(|former| former.as_deref() == Some(text)) {
         return Ok(());
     }
-    runtime::files::replace(path, text.as_bytes()).map_err(Error::file(path))
+    let replace = || -> std::io::Result<()> {
+        let mut file = runtime::files::Replacement::create_for(path, runtime::files::Access::Public)?;
+        file.write_all(text.as_bytes())?;
+        Ok(file.commit()?)
+    };
+    replace().map_err(Error::file(path))
 }

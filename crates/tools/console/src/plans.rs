@@ -210,10 +210,7 @@ fn nameless() -> std::io::Result<File> {
 
 #[cfg(not(target_os = "linux"))]
 fn nameless() -> std::io::Result<File> {
-    let path = std::env::temp_dir().join(String::from_utf8_lossy(&runtime::entropy::hex_id()).as_ref());
-    let file = File::options().read(true).write(true).create_new(true).open(&path)?;
-    std::fs::remove_file(path)?;
-    Ok(file)
+    runtime::files::unnamed(&std::env::temp_dir())
 }
 
 impl Work {

@@ -93,7 +93,7 @@ impl Node {
             return Ok(());
         }
         fs::create_dir_all(&files.folder)?;
-        fs::write(&files.config, self.config())
+        runtime::files::replace(&files.config, self.config().as_ref())
     }
 
     /// The lines that make it accept only TLS.

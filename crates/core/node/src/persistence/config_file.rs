@@ -13,7 +13,11 @@ pub fn rewrite(server: &Server, control: &Control, every: bool) -> Result<(), Er
     let users = [config_lines(&control.users, &control.config, registry)];
     let lasting = control.lasting_config();
     let new = |old: &[u8]| config::rewrite(old, &lasting.for_file(), &users, config::Mode::Server, every);
-    if let Err(why) = disk.read(file).and_then(|old| disk.replace(file, &new(&old.unwrap_or_default()))) {
+    let replace = |old: Vec<u8>| {
+        let new = new(&old);
+        disk.replace_settings(file, config::gains_secret(&old, &new), &new)
+    };
+    if let Err(why) = disk.read(file).and_then(|old| replace(old.unwrap_or_default())) {
         host.log(LogLevel::Warning, &log_text::config::rewrite_failed(&why.text));
         return Err(error::config::rewrite_failed(&why.text));
     }

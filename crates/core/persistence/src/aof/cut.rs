@@ -99,7 +99,7 @@ impl Cut {
         let (like, path) =
             (self.location.removed.first().map(|(path, _)| path.as_path()), Path::new(directory).join(KEPT));
         let limit = disk.space(Path::new(".")).map_or(MAX_KEPT, |space| MAX_KEPT.min(space.free / 2));
-        let (mut file, mut select) = (disk.create(&path, Making { like, ..Making::default() })?, Vec::new());
+        let (mut file, mut select) = (disk.create(&path, Making::copy_of(like))?, Vec::new());
         resp::encode::command(&mut select, &[&b"SELECT"[..], self.location.db.unwrap_or(0).to_string().as_bytes()]);
         file.write(&select)?;
         let len = read(disk, &self.location, limit, |bytes| file.write(bytes))?;

@@ -62,7 +62,9 @@ impl Aof {
         let lineage = Lineage { generation, is_aof_on: !is_last && self.is_on(), ..last };
         let text = AofLineage { lineage, base: manifest.base().map_or(0, |base| base.seq), commanded_by }.to_text();
         let path = dir.join(disk::path(&names.lineage()));
-        match self.platform.disk.replace(&path, text.as_bytes()) {
+        let like = dir.join(disk::path(&names.manifest()));
+        let how = disk::Making { like: Some(&like), ..disk::Making::default() };
+        match self.platform.disk.replace_as(&path, how, text.as_bytes()) {
             Ok(()) => {
                 self.lineage.lock().lineage.iter_mut().for_each(|it| it.generation = generation.max(it.generation))
             }

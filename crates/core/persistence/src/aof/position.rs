@@ -64,6 +64,7 @@ pub(super) struct Flush<'f> {
 pub(super) struct Recorder {
     platform: Platform,
     path: PathBuf,
+    manifest: PathBuf,
     file: Option<Box<dyn FixedFile>>,
     /// What was last written to it.
     bytes: Vec<u8>,
@@ -103,10 +104,11 @@ pub(super) struct Recorder {
 
 impl Recorder {
     /// Records nothing until it knows the files: by [`Recorder::resume`], or by a new base.
-    pub(super) fn new(platform: &Platform, path: PathBuf, index: Arc<Mutex<Index>>) -> Self {
+    pub(super) fn new(platform: &Platform, dir: &Path, names: &::aof::Names, index: Arc<Mutex<Index>>) -> Self {
         Recorder {
             platform: platform.clone(),
-            path,
+            path: dir.join(platform::disk::path(&names.position())),
+            manifest: dir.join(platform::disk::path(&names.manifest())),
             file: None,
             bytes: Vec::new(),
             is_trusted: false,
@@ -367,7 +369,12 @@ impl Recorder {
         let file = match self.file.take() {
             Some(file) => file,
             None => {
+                let is_new = self.platform.disk.len(&self.path).is_none();
                 let file = self.platform.disk.overwrite(&self.path)?;
+                // A job that copies an existing AOF's directory must be able to read this file too.
+                if is_new {
+                    self.platform.disk.share_like(&self.path, &self.manifest);
+                }
                 self.path.parent().map_or(Ok(()), |dir| self.platform.disk.sync_folder(dir))?;
                 file
             }

@@ -190,7 +190,7 @@ impl Writer {
         };
         let whole = file.len();
         let mut log = Writer {
-            position: Recorder::new(platform, dir.join(disk::path(&names.position())), index),
+            position: Recorder::new(platform, &dir, &names, index),
             platform: platform.clone(),
             gaps_from: u64::MAX,
             appended: 0,

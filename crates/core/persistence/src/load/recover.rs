@@ -171,7 +171,12 @@ fn replace_aof(
     platform.warning(log_text::aof::superseded(&dump.to_string_lossy(), &former.to_string_lossy()));
     recover_snapshot(reader, dump, false)?.ok_or_else(|| LoadError::OpenSnapshot(dump.into(), None))?;
     platform.disk.replace(&former, &manifest.to_bytes())?;
-    platform.disk.copy(dump, &dir.join(disk::path(&manifest.add_base(names, true).name)))?;
+    let replaced = manifest.files().last().map(|file| dir.join(disk::path(&file.name)));
+    let base = dir.join(disk::path(&manifest.add_base(names, true).name));
+    platform.disk.copy(dump, &base)?;
+    if let Some(replaced) = replaced {
+        platform.disk.share_like(&base, &replaced);
+    }
     manifest.retire_increments_before(u64::MAX);
     manifest.take_history_except(|_| false);
     platform.disk.remove(&dir.join(disk::path(&names.position())));

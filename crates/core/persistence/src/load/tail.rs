@@ -55,7 +55,7 @@ pub(super) fn cut(platform: &Platform, path: &Path, name: &str, offset: u64) -> 
 
 fn keep(disk: &dyn Disk, path: &Path, offset: u64) -> Result<u64, DiskError> {
     let Some(file) = disk.open(path)? else { return Ok(0) };
-    let mut kept = disk.create(Path::new(KEPT), Making { like: Some(path), ..Making::default() })?;
+    let mut kept = disk.create(Path::new(KEPT), Making::copy_of(Some(path)))?;
     let (mut buffer, mut total) = (vec![0; 1 << 20], 0);
     while let len @ 1.. = file.read_at(offset + total, &mut buffer)? {
         kept.write(&buffer[..len])?;

@@ -56,7 +56,7 @@ impl<'a> SaveSink<'a> {
     ) -> DiskResult<Self> {
         let (platform, config) = (&persistence.platform, owner.config());
         let create = |path, temporary, in_steps, like| {
-            platform.disk.create(path, Making { temporary, in_steps, like, is_private: false })
+            platform.disk.create(path, Making { temporary, in_steps, like, ..Making::default() })
         };
         let (in_steps, base) = (config.snapshot.rdb_save_incremental_fsync, persistence.aof.base());
         // The name that administrators look for after a crash.

@@ -63,5 +63,5 @@ pub fn save(disk: &dyn Disk, path: &Path, new: &dyn Fn(&[u8]) -> Vec<u8>) -> Res
         Err(e) if !matches!(e.kind, ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem) => return Err(e),
         _ => {}
     }
-    disk.replace(path, &text)
+    disk.replace_settings(path, config::gains_secret(&old, &text), &text)
 }

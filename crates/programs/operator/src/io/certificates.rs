@@ -9,6 +9,8 @@
 //! Nothing reports when a client's kubelet has updated its copy of the CAs, so each stage lasts for [`PROPAGATION_SECONDS`], or half of
 //! the time that the certificate in use has left.
 
+use std::os::unix::fs::PermissionsExt;
+
 use k8s_openapi::jiff::Timestamp;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -33,7 +35,7 @@ pub fn read(files: &Files) -> Result<Option<Credentials>, Problem> {
         return Ok(None);
     }
     let failed = |error: std::io::Error| InvalidSecret.with(format!("cannot store the certificate: {error}"));
-    let directory = tempfile::tempdir().map_err(failed)?;
+    let directory = tempfile::Builder::new().permissions(PermissionsExt::from_mode(0o700)).tempdir().map_err(failed)?;
     for name in TLS_FILES {
         std::fs::write(directory.path().join(name), &files[name]).map_err(failed)?;
     }

@@ -10,7 +10,7 @@ use platform::disk::{
     AppendFile, Disk, DiskError, FixedFile, Lock, Making, NewFile, Operation, ReadFile, Result, ScratchFile, Space,
     Stamp, Syncer,
 };
-use runtime::files::{CommitError, DirectFile, LazyClose, RESERVE, Replacement, Reserve, Step};
+use runtime::files::{Access, CommitError, DirectFile, LazyClose, RESERVE, Replacement, Reserve, Step};
 use runtime::{errno, files, source};
 
 use super::ownership;
@@ -51,7 +51,7 @@ impl Disk for SystemDisk {
     }
 
     fn overwrite(&self, path: &Path) -> Result<Box<dyn FixedFile>> {
-        let file = std::fs::OpenOptions::new().write(true).create(true).truncate(false).open(path);
+        let file = Access::Data.creating().write(true).open(path);
         Ok(Box::new(Fixed(file.map_err(failed(Operation::Open, path))?, path.to_owned())))
     }
 
@@ -70,7 +70,8 @@ impl Disk for SystemDisk {
     fn create(&self, path: &Path, how: Making<'_>) -> Result<Box<dyn NewFile>> {
         let made = match how.temporary {
             Some(name) => Replacement::create_as(Path::new(name), path, how.in_steps),
-            None if how.is_private => Replacement::create_private(path),
+            None if how.is_private => Replacement::create_for(path, Access::Private),
+            None if how.is_closed => Replacement::create_for(path, Access::Closed),
             None => Replacement::create(path, how.in_steps),
         };
         let mut file = made.map_err(failed(Operation::Open, path))?;
@@ -155,7 +156,7 @@ impl Disk for SystemDisk {
     }
 
     fn copy(&self, from: &Path, to: &Path) -> Result<()> {
-        fs::copy(from, to).and_then(|_| fs::File::open(to)?.sync_all()).map_err(failed(Operation::Write, to))
+        files::copy(from, to).map_err(failed(Operation::Write, to))
     }
 
     fn remove(&self, path: &Path) {

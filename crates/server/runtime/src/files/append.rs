@@ -2,7 +2,7 @@
 //!
 //! It can hold *headroom*: blocks beyond its end, which no other program can take. Its length does not show them.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once};
@@ -36,7 +36,7 @@ impl AppendFile {
     /// Opens a file for appending, and makes it when it is not there. A new file's name is not on the disk before
     /// [`super::sync_directory`].
     pub fn open(path: &Path) -> io::Result<Self> {
-        let file = OpenOptions::new().append(true).read(true).create(true).open(path)?;
+        let file = super::Access::Data.creating().append(true).read(true).open(path)?;
         let len = file.metadata()?.len();
         Ok(AppendFile { file: Arc::new(file.into()), path: path.to_owned(), len, allocated: 0, keeps_length: None })
     }

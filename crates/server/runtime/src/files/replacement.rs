@@ -10,20 +10,20 @@
 //! 1. Whoever reads the target finds the old file or the new one, whatever happens meanwhile. Where nothing can take its
 //!    place a crash in the middle of the writing leaves a mixture, and the log says so, once for each file.
 //! 2. A full disk damages neither: what needs more room is written before what needs none.
-//! 3. The new file is for those whom the old one was for, from its first byte on.
+//! 3. The new file is for those whom the old one was for, from its first byte on. [`Access`] has the exceptions.
 //! 4. A link stays a link: the file behind it is replaced. A change of the working directory meanwhile changes nothing.
 
 use std::collections::BTreeSet;
 use std::fs::{File, Metadata, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use log_text::process;
 use parking_lot::Mutex;
 
-use super::access::share_like;
+use super::access::{self, Access, share_like};
 use super::leftovers;
 use super::reserve::{Need, RESERVE};
 use super::{LazyClose, check_writable, deletion, directory, read_full_at, sync_directory, temporaries, unnamed};
@@ -53,6 +53,7 @@ pub struct Replacement {
     written: u64,
     synced: u64,
     incremental: bool,
+    access: Access,
 }
 
 impl Replacement {
@@ -62,21 +63,21 @@ impl Replacement {
         Self::create_as(&deletion::temporary_name(target), target, incremental)
     }
 
-    /// The same with mode 0600, whatever the target had.
-    pub fn create_private(target: &Path) -> io::Result<Self> {
-        Self::begin(&deletion::temporary_name(target), target, false, true)
+    /// The same with other rights than those of data.
+    pub fn create_for(target: &Path, access: Access) -> io::Result<Self> {
+        Self::begin(&deletion::temporary_name(target), target, false, access)
     }
 
     /// The same under a temporary name of the caller's choice. It stands beside the target, whatever folder it names.
     pub fn create_as(temporary: &Path, target: &Path, incremental: bool) -> io::Result<Self> {
-        Self::begin(temporary, target, incremental, false)
+        Self::begin(temporary, target, incremental, Access::Data)
     }
 
-    fn begin(temporary: &Path, target: &Path, incremental: bool, is_private: bool) -> io::Result<Self> {
+    fn begin(temporary: &Path, target: &Path, incremental: bool, access: Access) -> io::Result<Self> {
         let target = behind(target)?;
         let temporary = directory(&target).join(temporary.file_name().unwrap_or_default());
         let old = metadata(&target);
-        let (file, temporary) = match make(&temporary, is_private || old.is_some()) {
+        let (file, temporary) = match make(&temporary, if old.is_some() { Access::Private } else { access }) {
             Ok(file) => (file, Some(temporary)),
             // A snapshot is too large to go by way of another file system.
             Err(why) if old.is_some() && !incremental && is_forbidden(&why) && check_writable(&target).is_ok() => {
@@ -84,8 +85,8 @@ impl Replacement {
             }
             Err(why) => return Err(why),
         };
-        if let Some(old) = old.as_ref().filter(|_| !is_private) {
-            share_like(&file, old);
+        if let Some(old) = old.as_ref().filter(|_| access != Access::Private) {
+            share_like(&file, old, access);
         }
         Ok(Replacement {
             file: Some(file.into()),
@@ -95,13 +96,14 @@ impl Replacement {
             written: 0,
             synced: 0,
             incremental,
+            access,
         })
     }
 
     /// The new file is for those whom that file is for, if it is there.
     pub fn shared_like(self, model: &Path) -> Self {
         if let (Some(file), Some(model)) = (&self.file, metadata(model)) {
-            share_like(file, &model);
+            share_like(file, &model, self.access);
         }
         self
     }
@@ -140,12 +142,13 @@ impl Replacement {
         let file = self.file.take().expect("a replacement holds its file until it ends");
         let Some(temporary) = &self.temporary else {
             let why = io::Error::from_raw_os_error(libc::EACCES);
-            return write_over(&self.target, &file, &why).map_err(|error| CommitError { step: Step::Rename, error });
+            return write_over(&self.target, &file, self.access, &why)
+                .map_err(|error| CommitError { step: Step::Rename, error });
         };
         if sync {
             file.sync_all().map_err(|error| CommitError { step: Step::Sync, error })?;
         }
-        let renamed = rename(temporary, &file, &self.target);
+        let renamed = rename(temporary, &file, &self.target, self.access);
         if !renamed.map_err(|error| CommitError { step: Step::Rename, error })? {
             return Ok(());
         }
@@ -222,9 +225,9 @@ pub fn replace(target: &Path, bytes: &[u8]) -> io::Result<()> {
     Ok(file.commit()?)
 }
 
-/// The same for a copy that stands beside the original: it is for the same people.
+/// The same for a copy that stands beside the original: it is for the original's owner and group.
 pub fn replace_copy(target: &Path, original: &Path, bytes: &[u8]) -> io::Result<()> {
-    let mut file = Replacement::create(target, false)?.shared_like(original);
+    let mut file = Replacement::create_for(target, Access::Closed)?.shared_like(original);
     file.write_all(bytes)?;
     Ok(file.commit()?)
 }
@@ -252,9 +255,9 @@ pub fn take_place(from: &Path, target: &Path) -> io::Result<()> {
     let target = behind(target)?;
     let file = LazyClose::from(File::open(from)?);
     if let Some(old) = metadata(&target) {
-        share_like(&file, &old);
+        share_like(&file, &old, Access::Data);
     }
-    if rename(from, &file, &target)? {
+    if rename(from, &file, &target, Access::Data)? {
         return sync_directory(directory(&target));
     }
     deletion::remove(from)
@@ -275,11 +278,10 @@ fn metadata(path: &Path) -> Option<Metadata> {
 }
 
 /// Makes a temporary file. One that will be for the people of another is for nobody else until then.
-fn make(path: &Path, private: bool) -> io::Result<File> {
+fn make(path: &Path, access: Access) -> io::Result<File> {
     // What a former life has left may be for everybody.
     let _ = deletion::remove(path);
-    let mode = if private { 0o600 } else { 0o666 };
-    let create = || OpenOptions::new().write(true).read(true).create_new(true).mode(mode).open(path);
+    let create = || access.creating().write(true).read(true).create_new(true).open(path);
     let file = RESERVE.cover(path, Need::SmallFile(0), create)?;
     leftovers::claim(&file);
     Ok(file)
@@ -292,20 +294,25 @@ fn is_forbidden(error: &io::Error) -> bool {
 
 /// Gives the file a new name, in place of whatever has it. False: nothing can take that place, so it was written over, and the
 /// old name is still there.
-fn rename(from: &Path, file: &File, target: &Path) -> io::Result<bool> {
+fn rename(from: &Path, file: &File, target: &Path, access: Access) -> io::Result<bool> {
     match RESERVE.cover(target, Need::SmallFile(0), || deletion::rename(from, target)) {
         Ok(()) => Ok(true),
-        Err(why) if is_forbidden(&why) && metadata(target).is_some() => write_over(target, file, &why).map(|()| false),
+        Err(why) if is_forbidden(&why) && metadata(target).is_some() => {
+            write_over(target, file, access, &why).map(|()| false)
+        }
         Err(why) => Err(why),
     }
 }
 
 /// Writes one file's bytes over another's, for good. `why` nothing could take its place, the log is told; and that is the
 /// error where it cannot be written, either.
-fn write_over(target: &Path, file: &File, why: &io::Error) -> io::Result<()> {
+fn write_over(target: &Path, file: &File, access: Access, why: &io::Error) -> io::Result<()> {
     let Ok(over) = OpenOptions::new().write(true).open(target) else {
         return Err(io::Error::from_raw_os_error(why.raw_os_error().unwrap_or(libc::EACCES)));
     };
+    if matches!(access, Access::Closed | Access::Private) {
+        access::close(&over);
+    }
     static TOLD: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
     if TOLD.lock().insert(target.to_owned()) {
         log::warning(process::written_in_place(&target.display().to_string(), &errno::text(why)));
@@ -424,7 +431,7 @@ mod tests {
             replace_copy(&copy, &target, b"copy").unwrap();
             keep(&target, &dir.path().join("previous")).unwrap();
             replace(&target, b"new").unwrap();
-            for name in ["users.acl", "users.acl.saved", "previous"] {
+            for (name, wanted) in [("users.acl", wanted), ("users.acl.saved", wanted & 0o770), ("previous", wanted)] {
                 assert_eq!(mode(&dir.path().join(name)), wanted, "{name}");
             }
         }

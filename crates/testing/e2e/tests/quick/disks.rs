@@ -88,6 +88,67 @@ fn files_that_only_their_owner_may_read_stay_so() {
     }
 }
 
+fn mode(path: &Path) -> u32 {
+    std::fs::metadata(path).unwrap().mode() & 0o777
+}
+
+fn files_in(directory: &Path) -> Vec<std::path::PathBuf> {
+    let paths = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    paths.flat_map(|path| if path.is_dir() { files_in(&path) } else { vec![path] }).collect()
+}
+
+#[test]
+fn new_data_files_are_closed_to_other_users_and_existing_ones_keep_their_mode() {
+    e2e::rubellite_only!("modes of data files");
+    let mut server = Server::start(&["--appendonly", "yes", "--repl-diskless-sync-delay", "0"]);
+    server.run("SET key value");
+    server.run("SAVE");
+    server.cli(&["--rdb", server.file("backup.rdb").to_str().unwrap()]).success();
+    server.shut_down("");
+    let (dump, aof) = (server.file("dump.rdb"), server.file("appendonlydir"));
+    for file in files_in(&aof).iter().chain([&dump, &server.file("backup.rdb")]) {
+        assert_eq!(mode(file) & 0o007, 0, "{file:?}");
+        std::fs::set_permissions(file, Permissions::from_mode(0o644)).unwrap();
+        // As in a directory of Redis.
+        if file.extension().is_some_and(|it| !["rdb", "aof", "manifest"].iter().any(|known| it == *known)) {
+            std::fs::remove_file(file).unwrap();
+        }
+    }
+    server.boot();
+    server.run("SET key other");
+    server.run("SAVE");
+    rewrite(&server);
+    server.shut_down("");
+    for file in files_in(&aof).iter().chain([&dump]) {
+        assert_eq!(mode(file), 0o644, "{file:?}");
+    }
+}
+
+#[test]
+fn a_file_that_gains_a_secret_loses_the_rights_of_other_users() {
+    e2e::rubellite_only!("modes of files with secrets");
+    let text = "port PORT\nbind 127.0.0.1\naclfile users.acl\nmasterauth known\n";
+    let mut server = Server::prepare_file(&Program::ours(), "mine.conf", text);
+    std::fs::write(server.file("users.acl"), "user default on nopass ~* &* +@all\n").unwrap();
+    server.boot();
+    let sentinel = Server::sentinel(&Program::ours(), "port PORT\nbind 127.0.0.1\nsentinel monitor m 127.0.0.1 PORT 2");
+    for (process, name, save, secret) in [
+        (&server, "mine.conf", "CONFIG REWRITE", "CONFIG SET masterauth new"),
+        (&server, "users.acl", "ACL SAVE", "ACL SETUSER app >new"),
+        (&sentinel, "sentinel.conf", "SENTINEL FLUSHCONFIG", "SENTINEL SET m auth-pass new"),
+    ] {
+        let (mut client, file) = (process.connect(), process.file(name));
+        client.expect(save, "OK");
+        std::fs::set_permissions(&file, Permissions::from_mode(0o664)).unwrap();
+        client.expect(save, "OK");
+        assert_eq!(mode(&file), 0o664, "{name}");
+        client.expect(secret, "OK");
+        client.expect(save, "OK");
+        assert_eq!(mode(&file), 0o660, "{name}");
+    }
+    assert_eq!(mode(&sentinel.file("sentinel.conf.saved")), 0o660);
+}
+
 /// A server that cannot start: what it says last.
 fn last_words(folder: &Path, words: &[&str]) -> String {
     let mut command = Program::ours().server();

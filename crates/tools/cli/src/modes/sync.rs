@@ -7,9 +7,8 @@
 //!             *3\r\n$3\r\nSET …      the commands that follow
 //! ```
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::thread;
 use std::time::Duration;
@@ -128,7 +127,7 @@ pub fn save_rdb(session: &mut Session, path: &Path) -> Result<(), Failure> {
 }
 
 fn create(path: &Path) -> Result<File, Failure> {
-    let file = OpenOptions::new().create(true).write(true).truncate(true).mode(0o644).open(path);
+    let file = runtime::files::Access::Data.creating().write(true).truncate(true).open(path);
     file.map_err(|error| fatal(format_args!("Error opening '{}': {}", path.display(), client::os_text(&error))))
 }
 

@@ -55,7 +55,9 @@ pub(super) fn save(call: &mut Call<'_, '_>) -> Done {
     call.executor.server.files.acl_version.fetch_add(1, Ordering::Relaxed);
     let users = control.users.clone();
     call.reply_after(move |server| {
-        disk::write_file(&*server.disk, &path, &mut |write| lines.iter().all(|line| write(line))).map_err(|why| {
+        let (old, new) = (server.disk.read(&path).ok().flatten().unwrap_or_default(), lines.concat());
+        server.disk.replace_settings(&path, config::gains_secret(&old, &new), &new).map_err(|why| {
+            let why = log_text::snapshot::write_failed(&why.text);
             server.host.log(LogLevel::Warning, &log_text::acl::save_failed(&why));
             error::acl::SAVE_FAILED
         })?;
