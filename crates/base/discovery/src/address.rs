@@ -22,6 +22,11 @@ impl Address {
         Address::Unix(path.into())
     }
 
+    /// `None` for a Unix socket.
+    pub fn host(&self) -> Option<&str> {
+        if let Address::Tcp { host, .. } = self { Some(host) } else { None }
+    }
+
     /// `host:port`, as [`HostPort::parse`] reads it.
     pub fn parse(text: &str) -> Option<Self> {
         HostPort::parse(text).map(|HostPort { host, port }| Address::tcp(host, port))

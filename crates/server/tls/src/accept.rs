@@ -104,7 +104,7 @@ mod tests {
         let mut server = Session::server(Credentials::read(&settings, Proof::None, false).unwrap().clients);
         let mut choice = choose(&Wishes { protocols: None, ciphers: None, ciphersuites: None }).unwrap();
         Arc::make_mut(&mut choice.provider).kx_groups = groups.to_vec();
-        let mut client = Session::client(calling_config(&choice, None, None).unwrap(), None).unwrap();
+        let mut client = Session::client(calling_config(&choice, None, Default::default()).unwrap(), None).unwrap();
         while client.has_unsent() {
             let (mut said, mut answered) = (Vec::new(), Vec::new());
             while client.has_unsent() {

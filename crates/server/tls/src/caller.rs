@@ -10,7 +10,7 @@ use crate::choice::{Wishes, choose};
 use crate::identity::{self, Place};
 use crate::server::calling_config;
 use crate::session::Session;
-use crate::trust::Authorities;
+use crate::trust::{Authorities, ServerCheck, is_of_system};
 use crate::{Credentials, Error};
 
 /// The flags of the tools.
@@ -24,6 +24,8 @@ pub struct Flags {
     pub ca_folder: Option<PathBuf>,
     /// `--insecure`: whatever certificate the server shows is good.
     pub believes_all: bool,
+    /// For a link between servers, which checks no name even with the system's CAs.
+    pub is_link: bool,
     /// `--cert`
     pub cert_file: Option<PathBuf>,
     /// `--key`
@@ -39,6 +41,7 @@ pub struct Flags {
 pub struct Caller {
     config: Arc<ClientConfig>,
     name: Option<ServerName<'static>>,
+    checks_name: bool,
 }
 
 impl PartialEq for Caller {
@@ -76,15 +79,24 @@ impl Caller {
         };
         let name =
             flags.name.clone().map(ServerName::try_from).transpose().map_err(|_| "--sni is no name of a host")?;
-        Ok(Caller { config: calling_config(&choice, own, authorities.map(Arc::new))?, name })
+        let given = Vec::from_iter(flags.ca_file.iter().chain(&flags.ca_folder));
+        let is_public = given.is_empty() || given.iter().any(|path| is_of_system(path));
+        let checks_name = is_public && !flags.believes_all && !flags.is_link;
+        let check = ServerCheck { authorities: authorities.map(Arc::new), checks_name };
+        Ok(Caller { config: calling_config(&choice, own, check)?, name, checks_name })
     }
 
     /// The same, with `host` as the server name (SNI) if it is a DNS name.
     pub fn for_host(&self, host: &str) -> Caller {
-        Caller { config: self.config.clone(), name: ServerName::try_from(host.to_owned()).ok() }
+        Caller { name: ServerName::try_from(host.to_owned()).ok(), ..self.clone() }
     }
 
-    /// A session with a server that is called now.
+    /// A tool's session with `host`, which is the name to check unless `--sni` gives another.
+    pub fn session_with(&self, host: &str) -> Result<Session, Error> {
+        if self.checks_name && self.name.is_none() { self.for_host(host).session() } else { self.session() }
+    }
+
+    /// A session with a server that is called now. If a name must be checked and there is none, its handshake fails.
     pub fn session(&self) -> Result<Session, Error> {
         Session::client(self.config.clone(), self.name.clone())
     }
@@ -92,6 +104,6 @@ impl Caller {
 
 impl From<&Credentials> for Caller {
     fn from(credentials: &Credentials) -> Self {
-        Caller { config: credentials.calls.clone(), name: None }
+        Caller { config: credentials.calls.clone(), name: None, checks_name: false }
     }
 }

@@ -115,6 +115,10 @@ fn certificate(why: &CertificateError, f: &mut fmt::Formatter<'_>) -> fmt::Resul
         C::InvalidPurpose | C::InvalidPurposeContext { .. } => {
             "the certificate of the other side is not made for this use (extended key usage)"
         }
+        C::NotValidForNameContext { expected, .. } => {
+            let name = expected.to_str();
+            return write!(f, "the server's certificate is not for {name}: give the name that it has with --sni, or its private CA with --cacert");
+        }
         C::UnhandledCriticalExtension => "the certificate of the other side has an unknown critical extension",
         C::Other(why) => return write!(f, "the certificate of the other side is not accepted: {why}"),
         other => return write!(f, "the certificate of the other side is not accepted: {other}"),

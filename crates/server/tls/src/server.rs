@@ -99,7 +99,11 @@ impl Credentials {
         let clients = accepting(settings, &choice, &own, &authorities, proof)?;
         let servers = links.then(|| accepting(settings, &choice, &own, &authorities, Proof::Required)).transpose()?;
         let warnings = [&choice.warnings[..], &authorities.warnings].concat();
-        let calls = calling_config(&choice, Some(calling.unwrap_or(own)), Some(authorities.clone()))?;
+        let calls = calling_config(
+            &choice,
+            Some(calling.unwrap_or(own)),
+            ServerCheck { authorities: Some(authorities.clone()), checks_name: false },
+        )?;
         Ok(Credentials { clients, servers, calls, validity, warnings, authorities })
     }
 
@@ -112,7 +116,7 @@ impl Credentials {
     /// The same with a caller that trusts these [`Credentials::authorities`] instead.
     pub fn call_itself_trusting(&self, authorities: &[Vec<u8>]) -> Result<(), Error> {
         let (mut calling, authorities) = ((*self.calls).clone(), Some(Arc::new(Authorities::of_der(authorities))));
-        calling.dangerous().set_certificate_verifier(Arc::new(ServerCheck { authorities }));
+        calling.dangerous().set_certificate_verifier(Arc::new(ServerCheck { authorities, checks_name: false }));
         shake_hands(Arc::new(calling), &self.clients)
     }
 
@@ -167,13 +171,12 @@ fn accepting(
     })
 }
 
-/// For calling servers: as whom, and whom to believe; without authorities, everybody.
+/// For calling servers: as whom, and whom to believe.
 pub(crate) fn calling_config(
     choice: &Choice,
     own: Option<Arc<CertifiedKey>>,
-    authorities: Option<Arc<Authorities>>,
+    check: ServerCheck,
 ) -> Result<Arc<ClientConfig>, String> {
-    let check = ServerCheck { authorities };
     let builder = ClientConfig::builder_with_provider(choice.provider.clone()).with_protocol_versions(&choice.versions);
     let builder = builder
         .map_err(|_| "the versions of TLS and the ciphers do not fit each other".to_owned())?

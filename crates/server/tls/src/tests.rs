@@ -189,7 +189,8 @@ fn a_valid_certificate_is_refused_without_its_private_key() {
         for version in ["TLSv1.2", "TLSv1.3"] {
             let choice =
                 crate::choice::choose(&crate::choice::Wishes { protocols: Some(version), ..Default::default() });
-            let config = crate::server::calling_config(&choice.unwrap(), Some(identity.clone()), None).unwrap();
+            let config =
+                crate::server::calling_config(&choice.unwrap(), Some(identity.clone()), Default::default()).unwrap();
             let mut server = server(&Settings { ca_file: Some(valid.ca_file.clone()), ..settings() }, Proof::Required);
             let [_, result] = talk(&mut Session::client(config, None).unwrap(), &mut server);
             assert!(result.unwrap_err().contains("wrong signature"), "{name}, {version}");

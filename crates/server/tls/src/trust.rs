@@ -1,6 +1,7 @@
 //! The certificates of the CA file and directory, and the verifiers that `rustls` asks about a peer. [`crate::chain`] has the rules.
 //!
-//! As in Redis, Valkey and their tools, a server's certificate is not compared with the host name that was dialed.
+//! As in Redis and Valkey, a private CA vouches for every certificate that it has signed, whatever its name. The system's CAs sign
+//! certificates for anyone, so a tool that relies on them also checks the server's name.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,8 +9,8 @@ use std::sync::Arc;
 use der::Encode;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::NoClientAuth;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::server::{NoClientAuth, ParsedCertificate};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
 use crate::certificate::{Certificate, Validity};
@@ -24,6 +25,12 @@ const SYSTEM: [&str; 5] = [
     "/etc/ssl/cert.pem",
     "/usr/local/etc/openssl/cert.pem",
 ];
+
+/// Whether this is the system's file of CAs, or its directory of them, under any name.
+pub(crate) fn is_of_system(path: &Path) -> bool {
+    let mut known = SYSTEM.into_iter().chain(["/etc/ssl/certs", "/etc/pki/tls/certs"]);
+    path.canonicalize().is_ok_and(|path| known.any(|known| Path::new(known).canonicalize().is_ok_and(|it| it == path)))
+}
 
 /// The listed certificates.
 #[derive(Debug, Default)]
@@ -152,10 +159,11 @@ fn verify_handshake(
 }
 
 /// Verifies the certificate of a server.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct ServerCheck {
     /// `None` accepts every certificate.
     pub authorities: Option<Arc<Authorities>>,
+    pub checks_name: bool,
 }
 
 impl ServerCertVerifier for ServerCheck {
@@ -163,12 +171,15 @@ impl ServerCertVerifier for ServerCheck {
         &self,
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
+        name: &ServerName<'_>,
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if let Some(authorities) = &self.authorities {
             authorities.verify(end_entity, intermediates, Purpose::Server, now)?;
+        }
+        if self.checks_name {
+            rustls::client::verify_server_name(&ParsedCertificate::try_from(end_entity)?, name)?;
         }
         Ok(ServerCertVerified::assertion())
     }

@@ -293,7 +293,13 @@ pub const fn tls<D: AsMut<Server>>() -> [Flag<D>; 9] {
         value!("--cacertdir", "<dir>", "Directory of CA certificates to trust.", ca_folder, |v| Some(path(v))),
         value!("--cert", "<file>", "Client certificate (PEM).", cert_file, |v| Some(path(v))),
         value!("--key", "<file>", "Private key of the client certificate (PEM).", key_file, |v| Some(path(v))),
-        value!("--sni", "<host>", "Server name for TLS (SNI).", name, text),
+        value!(
+            "--sni",
+            "<host>",
+            "Server name for TLS (SNI). With the system's CAs, the certificate must have it.",
+            name,
+            text
+        ),
         Flag::new(
             &["--insecure"],
             None,

@@ -74,7 +74,9 @@ impl Target {
             Place::Tcp { address, multipath: true } => Stream::Tcp(connect_multipath(*address)?),
         };
         match self.security.caller()? {
-            Some(caller) => stream.secure(caller.session().map_err(io::Error::other)?),
+            Some(caller) => {
+                stream.secure(caller.session_with(self.name.host().unwrap_or_default()).map_err(io::Error::other)?)
+            }
             None => Ok(stream),
         }
     }

@@ -12,8 +12,12 @@ use crate::session::Session;
 
 /// Runs one command as often as the options want; then, if it subscribed, prints messages for ever.
 pub fn run(session: &mut Session, words: Vec<Vec<u8>>) -> Result<i32, Failure> {
-    // A failure to connect is told when the command is to be sent.
-    let _ = session.connect(false);
+    // A failure to connect is reported by a second attempt, when the command is to be sent. A refused certificate gets none.
+    let is_final = session.options.server.security != client::Security::Plain
+        && !crate::command::Words(&words).is_one_of(&["help", "?"]);
+    if session.connect(is_final).is_err() && is_final && session.link.is_none() {
+        return Ok(1);
+    }
     let mut words = if session.options.quoted_input {
         match words.iter().map(|word| unquote(word)).collect::<Option<_>>() {
             Some(words) => words,

@@ -31,7 +31,8 @@ pub(crate) fn connect(address: &Address, options: &Options) -> io::Result<Stream
         stream.set_timeouts(options.read_timeout, options.write_timeout)?;
         return Ok(stream);
     };
-    let mut stream = stream.secure(caller.session().map_err(io::Error::other)?)?;
+    let mut stream =
+        stream.secure(caller.session_with(address.host().unwrap_or_default()).map_err(io::Error::other)?)?;
     let patience = options.connect_timeout.or(options.read_timeout);
     stream.set_timeouts(patience, patience)?;
     if !stream.shake_hands()? {

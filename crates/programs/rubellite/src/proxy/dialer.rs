@@ -123,6 +123,7 @@ fn security(config: &Config) -> Result<Security, String> {
         ca_folder: path(&tls.ca_cert_dir),
         cert_file: path(&tls.client_cert_file),
         key_file: path(&tls.client_key_file),
+        is_link: true,
         ..Flags::default()
     };
     let caller = Mutex::new((Caller::new(&flags).map_err(|why| format!("upstream-tls: {why}"))?, super::now()));

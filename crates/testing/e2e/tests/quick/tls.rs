@@ -187,3 +187,27 @@ fn who_has_not_begun_his_handshake_is_not_pushed_out_by_a_crowd() {
     silent[0].write_all(b"PING\r\n").unwrap();
     server.wait_for_log("plaintext connection to a TLS port");
 }
+
+#[test]
+fn with_the_systems_cas_the_tools_check_the_name() {
+    e2e::rubellite_only!("the check of a server's name");
+    let (_server, port) = server(&["--tls-auth-clients", "no", "--bind", "127.0.0.1", "127.0.0.2"]);
+    let authority = text("authority.crt");
+    for (flags, is_accepted) in [
+        (&["-h", "localhost"][..], true),
+        (&["-h", "127.0.0.1"], true),
+        (&["-h", "127.0.0.2"], false),
+        (&["-h", "127.0.0.1", "--sni", "other.example"], false),
+        (&["-h", "127.0.0.2", "--sni", "localhost"], true),
+        (&["-h", "127.0.0.2", "--insecure"], true),
+        (&["-h", "127.0.0.2", "--cacert", &authority], true),
+    ] {
+        for (tool, words) in [("cli", &["PING"][..]), ("benchmark", &["-n", "1", "-c", "1", "PING"])] {
+            let mut command = e2e::Program::ours().tool(tool);
+            command.env("SSL_CERT_FILE", &authority).args(["--tls", "-p", &port.to_string()]).args(flags).args(words);
+            let output = e2e::Output::of(command);
+            assert_eq!(output.status.success(), is_accepted, "{tool} {flags:?}: {}", output.stderr);
+            assert_eq!(output.stderr.contains("certificate is not for"), !is_accepted, "{}", output.stderr);
+        }
+    }
+}
