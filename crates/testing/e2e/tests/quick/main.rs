@@ -27,6 +27,7 @@ mod defrag;
 mod disks;
 mod doctor;
 mod durability;
+mod entry_point;
 mod files;
 mod full_server;
 mod group;
