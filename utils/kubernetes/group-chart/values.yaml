@@ -15,6 +15,7 @@ auth:
   # Required: password or existingSecret.
   password: ""
   previousPassword: ""
+  # `helm install` generates one. A new installation by `helm template`, as under Argo CD, needs it here or in existingSecret.
   memberPassword: ""
   existingSecret: ""
   existingSecretPasswordKey: password

@@ -44,6 +44,8 @@ spec:
         - {name: MEMBERS, value: {{ include "rubellite.members" . | quote }}}
         - {name: DOMAIN, value: {{ include "rubellite.domain" . }}}
         - {name: INSTALLED_DOMAIN, valueFrom: {configMapKeyRef: {name: {{ include "rubellite.identityName" . }}, key: domain}}}
+        - name: GENERATED_MEMBER_PASSWORD
+          valueFrom: {secretKeyRef: {name: {{ include "rubellite.identityName" . }}, key: member-password, optional: true}}
         - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         {{- if ((.Values.resources).limits).memory }}
         - {name: MEMORY_LIMIT, valueFrom: {resourceFieldRef: {resource: limits.memory, divisor: "1"}}}

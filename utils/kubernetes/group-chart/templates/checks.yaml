@@ -53,7 +53,7 @@
 {{- end }}
 
 {{- $variables := list "CONFIGURATION" "USERS" "PASSWORD_KEY" "MEMBERS" "DOMAIN" "INSTALLED_DOMAIN" "POD_NAME" "MEMORY_LIMIT"
-  "MAXMEMORY_PERCENT" "FORMER_MAXMEMORY_PERCENT" "TLS_FLAGS" "HOST" "REDISCLI_AUTH" }}
+  "MAXMEMORY_PERCENT" "FORMER_MAXMEMORY_PERCENT" "TLS_FLAGS" "HOST" "REDISCLI_AUTH" "GENERATED_MEMBER_PASSWORD" }}
 {{- range .Values.extraEnvVars }}
   {{- if has .name $variables }}
     {{- fail (printf "extraEnvVars must not set %s, which the chart's scripts use" .name) }}

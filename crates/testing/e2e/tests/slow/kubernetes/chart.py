@@ -144,6 +144,11 @@ def chart_rendered() -> None:
 
     with release("rendered") as db:
         sync()
+        first = ["kubectl", "-n", db.namespace, "logs", "db-0"]
+        until("a refusal", lambda: "needs auth.memberPassword" in subprocess.run(first, capture_output=True, text=True).stdout)
+        db.values["auth"]["memberPassword"] = "the-password-of-the-members"
+        sync()
+        db.kubectl("delete", "pods", "--all")
         db.settle()
         before = db.processes()
         with db.writing("refused changes"):
@@ -316,11 +321,10 @@ def chart_tls() -> None:
         db.put_secret("tls", {name: (directory / name).read_text() for name in ("ca.crt", "tls.crt", "tls.key")})
         db.tls = ssl.create_default_context(cafile=directory / "ca.crt")
         db.apply(tls={"enabled": True, "existingSecret": "tls"})
-        derived = db.kubectl("exec", "db-0", "--", "cat", "/data/member-password").strip()
-        assert db.accepting("_member", derived) == 3
-        with db.writing("a new password, and so a new member password"):
+        generated = db.kubectl("exec", "db-0", "--", "cat", "/data/member-password").strip()
+        with db.writing("a new password, on which the member password does not depend"):
             db.apply(auth={"password": "second", "previousPassword": db.login})
-            until("the revocation", lambda: not db.accepting("_member", derived))
+        assert db.accepting("_member", generated) == 3
         assert db.accepting("default", "second") == 3
         assert "PONG" in db.cli("db-0", "PING")
 
