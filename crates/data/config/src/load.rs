@@ -32,7 +32,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     Server,
-    /// `sentinel` lines are handed out instead of refused; the defaults are port 26379 and no protected mode.
+    /// `sentinel` lines are handed out instead of refused; the default port is 26379.
     Sentinel,
 }
 
@@ -98,7 +98,6 @@ pub fn load_all(
     let mut loaded = Loaded::default();
     if mode == Mode::Sentinel {
         loaded.config.network.port = 26379;
-        loaded.config.network.protected_mode = false;
     }
     let mut loader = Loader {
         loaded,
@@ -117,6 +116,7 @@ pub fn load_all(
     }
     let Loader { mut loaded, included, secrets, stock, has_saved_rotation, .. } = loader;
     loaded.config.sources = Sources::new(included, &[&loaded.users, &loaded.sentinel], secrets);
+    loaded.config.sources.is_of_sentinel = mode == Mode::Sentinel;
     let unsaved = loaded.users.iter().filter(|line| matches!(line.place, Place::Arguments | Place::Stdin));
     let user_arguments = Vec::from_iter(unsaved.map(|line| line.words[1].clone())).into();
     loaded.config.sources.named =
