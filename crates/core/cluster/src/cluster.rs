@@ -25,6 +25,7 @@ use crate::epoch::Epochs;
 use crate::health::Health;
 use crate::id::{Epoch, NodeId};
 use crate::links::Links;
+use crate::login::Level;
 use crate::manual::Manual;
 use crate::membership::Blacklist;
 use crate::migration::Migrations;
@@ -54,6 +55,8 @@ pub struct Cluster {
     pub(crate) nodes: Nodes,
     pub(crate) slots: Slots,
     pub(crate) links: Links,
+    /// What a link must have proven before its packets count.
+    pub(crate) required: Level,
     pub(crate) epochs: Epochs,
     pub(crate) election: Election,
     pub(crate) nomination: Option<Nomination>,
@@ -130,6 +133,7 @@ impl Cluster {
             nodes: Nodes::new(me),
             slots: Slots::new(),
             links: Links::default(),
+            required: Level::Nothing,
             epochs: Epochs::default(),
             election: Election::default(),
             nomination: None,
@@ -175,6 +179,7 @@ impl Cluster {
         cluster.command(now, out, |cluster, t| {
             failure = cluster.load(t, saved).err();
             cluster.introduce();
+            cluster.update_required(t);
             cluster.todo.view = true;
         });
         match failure {
@@ -334,8 +339,14 @@ impl Cluster {
         if config.spread_primaries && !self.config.spread_primaries {
             self.spread.enable();
         }
+        let has_password = |config: &Config| config.login.as_ref().is_some_and(|login| login.passwords.is_some());
+        let gains_password = has_password(&config) && !has_password(&self.config);
         self.config = config;
-        self.turn(now, out, |cluster, _| {
+        self.turn(now, out, |cluster, t| {
+            if gains_password {
+                cluster.renew_links(t);
+            }
+            cluster.update_required(t);
             cluster.introduce();
             cluster.todo.state = true;
             cluster.todo.view = true;

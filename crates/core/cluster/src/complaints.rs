@@ -26,6 +26,8 @@ pub(crate) enum Complaint {
     Stranger(Key, NodeId),
     /// Bytes that are no packet.
     BadStream(Option<IpAddr>),
+    /// A peer that may not use the bus.
+    Refused(IpAddr),
 }
 
 /// What was said when, in ms.

@@ -4,6 +4,7 @@
 
 use newtypes::{BUS_PORT_OFFSET, LogLevel};
 
+use crate::login::Login;
 use crate::migration::MigrationConfig;
 use crate::node::Announced;
 
@@ -52,6 +53,8 @@ pub struct Config {
     /// The directive `cluster` is set, so every shard has a roster. Without a hostname in `announced`, the node starts with the one in
     /// `nodes.conf`.
     pub is_named: bool,
+    /// What each link proves first. Only a named cluster has it.
+    pub login: Option<Login>,
     /// This node lets every node of a shard vote: the cluster has a name, and `durability-min-copies` is at least 2.
     pub all_vote: bool,
     /// `cluster-spread-primaries`.
@@ -99,6 +102,7 @@ impl Default for Config {
             migration_barrier: 1,
             allow_replica_migration: true,
             is_named: false,
+            login: None,
             all_vote: false,
             spread_primaries: false,
             require_full_coverage: true,

@@ -100,12 +100,13 @@ impl Cluster {
                 out.push(b'\n');
             }
         }
+        let login = self.required_login().map(|level| format!(" {} {level}", crate::login::VAR));
         nodes_conf::finish(
             out,
             self.epochs.current,
             self.epochs.last_vote,
             self.synced_at(),
-            &(self.migrations.handovers.vars() + &self.source_var()),
+            &(self.migrations.handovers.vars() + &self.source_var() + &login.unwrap_or_default()),
         )
     }
 
@@ -274,6 +275,7 @@ impl Cluster {
             format!("cluster_my_epoch:{}", self.nodes.epoch_of(self.nodes.me)),
         ];
         lines.extend(self.voting_fields().iter().map(|(name, value)| format!("{name}:{value}")));
+        lines.extend(self.required_login().map(|level| format!("cluster_bus_login:{level}")));
         lines.extend(self.source_info());
         for (counts, way) in [(&self.stats.sent, "sent"), (&self.stats.received, "received")] {
             for (kind, count) in Kind::ALL.iter().zip(counts).filter(|(_, count)| **count > 0) {

@@ -30,6 +30,7 @@ mod heartbeat;
 mod id;
 mod links;
 mod load;
+mod login;
 mod manual;
 mod membership;
 mod migration;
@@ -69,6 +70,7 @@ pub use describe::{Asker, Link, Shard, ShardNode};
 pub use durability::{Candidacy, Participation};
 pub use heartbeat::AnnouncedClaim;
 pub use id::{Epoch, LinkId, NAME_LEN, NodeId, ShardId};
+pub use login::Login;
 pub use migration::{
     Barrier, CAPABILITY, Handover, Hold, JobInfo, JobName, JobState, MigrationConfig, OpenImport, OpenImports, Record,
     Report, RunningJob, SlotRanges, TYPES_CAPABILITY, Task,

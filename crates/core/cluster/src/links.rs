@@ -17,6 +17,7 @@ use crate::codec::frame::{KEPT, Limits};
 use crate::codec::{Flags, Framer, Kind};
 use crate::complaints::Complaint;
 use crate::id::LinkId;
+use crate::login::Stage;
 use crate::node::Key;
 use crate::turn::Turn;
 use bytes::Bytes;
@@ -28,8 +29,9 @@ use std::net::IpAddr;
 pub(crate) struct Link {
     pub node: Option<Key>,
     pub created: i64,
-    /// Whether it stands. An outbound link begins as a wish.
+    /// Whether packets may be sent on it: it is connected, and no challenge holds it up.
     pub up: bool,
+    pub stage: Stage,
     /// The expected node has answered on this outbound link.
     pub has_answered: bool,
     pub framer: Framer,
@@ -93,6 +95,7 @@ fn new(now: i64, node: Option<Key>) -> Link {
         node,
         created: now,
         up: false,
+        stage: Stage::Silent,
         has_answered: false,
         framer: Framer::default(),
         queued: 0,
@@ -150,10 +153,20 @@ impl Cluster {
             t.out.push(Action::Close { link: id });
             return;
         };
-        link.up = true;
         (link.peer, link.local) = (Some(peer), local);
+        if let Some(key) = link.node {
+            self.nodes[key].process.refused = None;
+        }
+        if self.call(t, id) {
+            self.greet(t, id);
+        }
+    }
+
+    /// Sends the first packet on an outbound link.
+    pub(crate) fn greet(&mut self, t: &mut Turn<'_>, id: LinkId) {
+        let Some(link) = self.links.get_mut(id) else { return };
+        link.up = true;
         let Some(key) = link.node else { return self.send_ping(t, id, Kind::Ping) };
-        self.nodes[key].process.refused = None;
         // A ping that was under way when the last link broke is still unanswered.
         let waiting = self.nodes[key].ping_sent;
         // Only an operator's MEET goes to whichever node is at an address.
@@ -224,10 +237,14 @@ impl Cluster {
         framer.feed(bytes);
         loop {
             let Some(link) = self.links.get(id) else { return };
-            let known = link.node.is_some_and(|key| !self.nodes[key].is_handshake());
+            let known = link.up && link.node.is_some_and(|key| !self.nodes[key].is_handshake());
             let limits = Limits { known, message: self.config.max_message };
             match framer.next(limits) {
-                Ok(Some(packet)) => self.packet(t, id, packet),
+                Ok(Some(packet)) => {
+                    if self.admit(t, id, packet) {
+                        self.packet(t, id, packet);
+                    }
+                }
                 Ok(None) => break,
                 Err(_) => {
                     let peer = link.peer;

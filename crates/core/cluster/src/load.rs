@@ -82,6 +82,7 @@ impl Cluster {
             }
         }
         self.slots.moved = None;
+        self.required = conf.required;
         self.source.clone_from(&conf.source);
         self.migrations.handovers = conf.handovers.clone();
         let failed = self.nodes.iter().filter(|(_, node)| node.has_failed()).map(|(key, _)| key).collect();

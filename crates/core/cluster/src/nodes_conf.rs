@@ -3,7 +3,7 @@
 //! ```text
 //!   <id> <ip>:<port>@<bus port>,<hostname>,<name>=<value>,… <flags> <primary or -> <ping> <pong> <epoch> <link> <slots> …
 //!   vars checksum <16 hex digits> [replicaSyncedAt <ms>] [slotsGranted|slotsReceived <handover>]… [slotsExported <ranges>]
-//!        [source|promotedFrom <host>:<port>] currentEpoch <n> lastVoteEpoch <n>
+//!        [source|promotedFrom <host>:<port>] [busLogin <level>] currentEpoch <n> lastVoteEpoch <n>
 //! ```
 //!
 //! Slots are `n`, `n-m`, and on this node's own line `[n->-id]` (being given) and `[n-<-id]` (being taken). The form is
@@ -20,6 +20,7 @@
 use crate::codec::Flags;
 use crate::codec::cursor::{is_address, is_auxiliary};
 use crate::id::{Epoch, NodeId, ShardId};
+use crate::login::{self, Level};
 use crate::migration::Handovers;
 use crate::node::{Address, Announced};
 use crate::source::Source;
@@ -38,6 +39,7 @@ pub(crate) struct NodesConf {
     pub synced_at: Option<UnixMillis>,
     pub handovers: Handovers,
     pub source: Option<Source>,
+    pub required: Level,
     pub migrating: BTreeMap<Slot, NodeId>,
     pub importing: BTreeMap<Slot, NodeId>,
 }
@@ -102,6 +104,7 @@ pub(crate) fn read(file: &[u8], tls: bool) -> Result<NodesConf, Damage> {
         synced_at: None,
         handovers: Handovers::default(),
         source: None,
+        required: Level::Nothing,
         migrating: BTreeMap::new(),
         importing: BTreeMap::new(),
     };
@@ -150,6 +153,8 @@ impl NodesConf {
                 self.synced_at = number(value).and_then(|ms| i64::try_from(ms).ok()).map(UnixMillis);
             } else if Source::is_var(name) {
                 self.source = Some(Source::parse(name, value).ok_or(None)?);
+            } else if name == login::VAR.as_bytes() {
+                self.required = Level::parse(value).ok_or(None)?;
             } else if name == CHECKSUM {
                 let told = std::str::from_utf8(value).ok().and_then(|text| u64::from_str_radix(text, 16).ok());
                 let field = [b" ", CHECKSUM, b" ", value].concat();

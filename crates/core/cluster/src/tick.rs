@@ -21,6 +21,7 @@ impl Cluster {
     pub(crate) fn tick(&mut self, t: &mut Turn<'_>) {
         self.ticks += 1;
         self.close_overfull(t);
+        self.update_required(t);
         for key in self.nodes.keys() {
             self.keep_connected(t, key);
         }

@@ -3,6 +3,7 @@
 mod chaos;
 mod failover;
 mod life;
+mod login;
 mod migration;
 mod named;
 mod net;

@@ -41,6 +41,8 @@ pub trait Process: Send + Sync {
     fn process(&self) -> &ProcessFacts;
     /// 64 random bits.
     fn entropy(&self) -> u64;
+    /// A random key.
+    fn secret(&self) -> [u8; 32];
     /// Bytes that the allocator has given out.
     fn used_memory(&self) -> usize;
     /// The bytes that count against `maxmemory`, given those that are declared. A test may pretend another number.

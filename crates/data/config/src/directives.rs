@@ -34,6 +34,8 @@ macro_rules! sections {
             pub membership: Option<group::Membership>,
             /// The bytes of memory and swap that the server's container may use, or 0. No directive gives it.
             pub container_memory: u64,
+            /// What the challenges of this process share. No directive gives it.
+            pub challenges: challenge::Context,
         }
 
         static TABLES: &[&[Directive]] = &[ $( $file::TABLE ),+ ];

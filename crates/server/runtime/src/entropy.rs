@@ -13,6 +13,13 @@ pub fn seed() -> u64 {
     u64::from_ne_bytes(bytes)
 }
 
+/// A random key.
+pub fn key() -> [u8; 32] {
+    let mut bytes = [0; 32];
+    fill(&mut bytes);
+    bytes
+}
+
 /// Forty random hexadecimal digits: a run id, a replication id, a node's name.
 pub fn hex_id() -> [u8; 40] {
     let mut bytes = [0; 20];

@@ -131,6 +131,10 @@ impl Process for TestHost {
         self.notes.drawn.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed)
     }
 
+    fn secret(&self) -> [u8; 32] {
+        [1; 32]
+    }
+
     fn used_memory(&self) -> usize {
         self.notes.memory.load(Ordering::Relaxed) + self.notes.data_memory.lock().as_ref().map_or(0, |bytes| bytes())
     }

@@ -15,7 +15,7 @@
 //!
 //! - [`frame`]: packets in a stream of bytes, with limits;
 //! - [`header`]: the full header; [`gossip`]: what a node says about others; [`extension`]: what it says about itself
-//!   beyond the header; [`packet`]: whole packets of all types;
+//!   beyond the header; [`packet`]: whole packets of all types; [`login`]: those of a named cluster's challenge;
 //! - [`flags`]: the bits that describe a node; [`cursor`]: reading without indexing.
 
 pub(crate) mod cursor;
@@ -24,6 +24,7 @@ pub(crate) mod flags;
 pub(crate) mod frame;
 pub(crate) mod gossip;
 pub(crate) mod header;
+pub(crate) mod login;
 pub(crate) mod packet;
 
 pub(crate) use extension::Extensions;

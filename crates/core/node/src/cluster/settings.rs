@@ -1,6 +1,6 @@
 //! What the directives tell the machine.
 
-use ::cluster::{Announced, Endpoint, MigrationConfig};
+use ::cluster::{Announced, Endpoint, Login, MigrationConfig};
 use config::Config;
 use config::Seed;
 use config::directives::cluster::EndpointType;
@@ -48,6 +48,12 @@ pub fn settings(config: &Config) -> ::cluster::Config {
         migration_barrier: u64::from(c.migration_barrier),
         allow_replica_migration: c.allow_replica_migration,
         is_named: c.name.is_some(),
+        login: c.name.clone().map(|name| Login {
+            name,
+            passwords: config.security.member_password.clone(),
+            is_optional: config.is_challenge_optional(),
+            context: config.challenges.clone(),
+        }),
         all_vote: c.name.is_some() && config.replication.durability_min_copies >= 2,
         spread_primaries: c.spread_primaries,
         require_full_coverage: c.require_full_coverage,

@@ -97,4 +97,12 @@ impl Config {
         let has_only_member = self.security.member_password.is_some() && self.replication.primaryauth.is_none();
         self.peer_logins().chain(has_only_member.then(Vec::new)).collect()
     }
+
+    /// Whether the administrator admits servers that lack the challenge, by spelling out their login in `primaryuser` and
+    /// `primaryauth`. Only a user who knows `member-password` can do that.
+    pub fn is_challenge_optional(&self) -> bool {
+        let password = self.security.member_password.as_deref().and_then(|both| challenge::passwords(both).next());
+        self.replication.primaryuser.as_deref() == Some(MEMBER_USER)
+            && self.replication.primaryauth.as_deref() == password
+    }
 }

@@ -179,6 +179,10 @@ impl Process for ProcessHost {
         entropy::seed()
     }
 
+    fn secret(&self) -> [u8; 32] {
+        entropy::key()
+    }
+
     fn used_memory(&self) -> usize {
         alloc::used() as usize
     }

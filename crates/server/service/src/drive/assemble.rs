@@ -57,6 +57,9 @@ pub fn shards_for(threads: usize) -> usize {
 /// Puts a server together. It has no data yet. The error is for the log.
 pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> {
     let Parts { mut config, declared, registry, threads, shards } = parts;
+    if !config.challenges.has_secret() {
+        Arc::make_mut(&mut config).challenges = challenge::Context::new(platform.host.secret());
+    }
     let monitor = DiskMonitor::install(&mut platform);
     if registry.mode() == Mode::Server {
         crate::shared::stock::at_start(&mut config, &platform)?;

@@ -21,6 +21,8 @@ pub(super) fn write(page: &mut Page<'_>) {
         );
         let voting = page.server.cluster.iter().flat_map(|node| node.ask(|machine| machine.voting_fields()));
         Vec::from_iter(voting).into_iter().for_each(|(name, value)| page.field(name, value));
+        let login = page.server.cluster.as_ref().and_then(|node| node.ask(|machine| machine.required_login()));
+        page.field("cluster_bus_login", login.unwrap_or_default());
     }
 }
 

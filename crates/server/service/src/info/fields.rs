@@ -307,6 +307,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("cluster_voting", "Who [votes](cluster.md#who-votes), as this node counts: all `nodes` of the shards with slots, or only their `primaries`."),
         ("cluster_voting_wanted", "The same by this node's own settings. One node with `primaries`, or without this field, decides for all."),
         ("cluster_voters cluster_voters_up", "The number of voters, and how many of them answer. `CLUSTER INFO` has these four fields too."),
+        ("cluster_bus_login", "In a named cluster, what a [bus link](../guide/security.md#the-cluster-bus) must prove: `password`, `name`, or `optional` during an upgrade."),
     ]),
     ("aside", &[
         ("cluster_slots_set_aside cluster_keys_set_aside",

@@ -162,6 +162,11 @@ impl Process for SimHost {
         self.desk.draw()
     }
 
+    /// No simulated host attacks a challenge, and a draw would change the recorded seeds.
+    fn secret(&self) -> [u8; 32] {
+        [1; 32]
+    }
+
     fn used_memory(&self) -> usize {
         1 << 20
     }

@@ -49,7 +49,11 @@ fn four_shards_that_are_rolled_back_halfway_while_slots_move_lose_no_write() {
     upgrade(&mut cluster.nodes, &[&load]);
     await_voting(&cluster, "nodes");
     move_slot(&cluster, &load, 13);
-    // One node of the last release takes the replicas' votes away again.
+    // One node of the last release, which the others must be told to admit, takes the replicas' votes away again.
+    for node in &cluster.nodes {
+        node.wait_for_info("cluster_bus_login", "password");
+        node.connect().expect(&format!("CONFIG SET primaryuser _member primaryauth {PASSWORD}"), "OK");
+    }
     let replica = cluster.replica_of(cluster.primaries()[0]);
     for (program, voting) in [(Program::released(), "primaries"), (Program::ours(), "nodes")] {
         restart_with(&mut cluster.nodes[replica], &program);
