@@ -57,6 +57,7 @@ pub struct Cluster {
     pub(crate) links: Links,
     /// What a link must have proven before its packets count.
     pub(crate) required: Level,
+    pub(crate) is_protected: bool,
     pub(crate) epochs: Epochs,
     pub(crate) election: Election,
     pub(crate) nomination: Option<Nomination>,
@@ -134,6 +135,7 @@ impl Cluster {
             slots: Slots::new(),
             links: Links::default(),
             required: Level::Nothing,
+            is_protected: false,
             epochs: Epochs::default(),
             election: Election::default(),
             nomination: None,
@@ -339,8 +341,7 @@ impl Cluster {
         if config.spread_primaries && !self.config.spread_primaries {
             self.spread.enable();
         }
-        let has_password = |config: &Config| config.login.as_ref().is_some_and(|login| login.passwords.is_some());
-        let gains_password = has_password(&config) && !has_password(&self.config);
+        let gains_password = config.has_password() && !self.config.has_password();
         self.config = config;
         self.turn(now, out, |cluster, t| {
             if gains_password {

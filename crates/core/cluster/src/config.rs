@@ -119,6 +119,11 @@ impl Default for Config {
 }
 
 impl Config {
+    /// Whether links prove a password.
+    pub(crate) fn has_password(&self) -> bool {
+        self.login.as_ref().is_some_and(|login| login.passwords.is_some())
+    }
+
     /// The clients' port that the bus port is counted from.
     fn base_port(&self) -> u16 {
         if self.tls_cluster { self.tls_port } else { self.port }

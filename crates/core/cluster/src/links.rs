@@ -124,6 +124,7 @@ impl Cluster {
         t.verbose(|| format!("Accepting cluster node connection from {peer}"));
         let link = Link { up: true, peer: Some(peer), local: Some(local), ..new(t.now, None) };
         self.links.table.insert(id, link);
+        self.passes_protected_mode(t, id);
     }
 
     /// Asks for a connection to a node whose address is known.
@@ -157,7 +158,7 @@ impl Cluster {
         if let Some(key) = link.node {
             self.nodes[key].process.refused = None;
         }
-        if self.call(t, id) {
+        if self.passes_protected_mode(t, id) && self.call(t, id) {
             self.greet(t, id);
         }
     }

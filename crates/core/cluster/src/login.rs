@@ -1,5 +1,5 @@
 //! Who may use the bus. In a named cluster, both ends of a link prove the name and `member-password` by a [`challenge`] before any
-//! packet counts. Other clusters keep the protocol of Redis, which has no login.
+//! packet counts. Other clusters keep the protocol of Redis, which has no login. Protected mode keeps every bus without a password on its host.
 //!
 //! ```text
 //!   outbound   Called ── its nonce ──► Proving ──── its proof ──► Proven
@@ -22,12 +22,15 @@ use crate::codec::login::Message;
 use crate::codec::{Flags, Header};
 use crate::complaints::Complaint;
 use crate::id::LinkId;
+use crate::links::Link;
 use crate::node::Node;
 use crate::turn::Turn;
 
 /// The name of the level in `nodes.conf`.
 pub(crate) const VAR: &str = "busLogin";
 const MISMATCH: &str = "it has another cluster name or member-password";
+const PROTECTED: &str = "protected mode admits no other host, because the default user has no password. Set one, or \
+                         set protected-mode no";
 
 /// What the nodes of a named cluster prove to each other.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -79,6 +82,21 @@ pub(crate) enum Stage {
 }
 
 impl Cluster {
+    /// Sets whether protected mode refuses clients on other hosts. It applies to the links that are opened from now on.
+    pub fn set_protected(&mut self, is_protected: bool) {
+        self.is_protected = is_protected;
+    }
+
+    /// Closes a new link that protected mode forbids. Returns whether the link stays.
+    pub(crate) fn passes_protected_mode(&mut self, t: &mut Turn<'_>, id: LinkId) -> bool {
+        let is_local = |link: &Link| link.peer == link.local || link.peer.is_some_and(|peer| peer.is_loopback());
+        let passes = !self.is_protected || self.config.has_password() || self.links.get(id).is_some_and(is_local);
+        if !passes {
+            self.refuse(t, id, PROTECTED);
+        }
+        passes
+    }
+
     /// Begins the challenge on a new outbound link, if there is one. Returns whether packets may be sent before its end.
     pub(crate) fn call(&mut self, t: &mut Turn<'_>, id: LinkId) -> bool {
         let Some(login) = &self.config.login else { return true };

@@ -127,3 +127,18 @@ fn an_upgrade_can_be_undone_until_its_last_node_and_then_only_by_the_administrat
     net.run(5 * TIMEOUT);
     assert!(is_whole(&mut net));
 }
+
+#[test]
+fn protected_mode_keeps_a_bus_without_a_password_on_its_host() {
+    for (own, is_open) in [(None, false), (login("shop", ""), false), (login("shop", "secret"), true)] {
+        let mut net = formed(own.clone());
+        net.nodes[2].cluster.set_protected(true);
+        assert_eq!(admits(&mut net, own), is_open);
+        assert_eq!(net.nodes[2].has_logged("protected mode admits no other host"), !is_open);
+        for (number, peer) in [(1000, "127.0.0.2".parse().unwrap()), (1001, net.nodes[2].ip)] {
+            let (now, local, mut out) = (net.clocks(), net.nodes[2].ip, Outbox::new());
+            net.nodes[2].cluster.handle(now, Event::Accepted { link: LinkId::inbound(number), peer, local }, &mut out);
+            assert!(!out.drain().any(|action| matches!(action, Action::Close { .. })), "{peer}");
+        }
+    }
+}

@@ -52,6 +52,7 @@ impl<'s> Bus<'s> {
     pub fn accepted(&mut self, peer: IpAddr, local: IpAddr) -> LinkId {
         self.accepted += 1;
         let link = LinkId::inbound(self.accepted);
+        self.server.update_protected_mode();
         self.server.node.tell(Event::Accepted { link, peer, local });
         link
     }
@@ -63,6 +64,7 @@ impl<'s> Bus<'s> {
         }
         self.server.node.tell(match event {
             LinkEvent::Connected { peer, local } => {
+                self.server.update_protected_mode();
                 Event::LinkUp { link, peer: peer.ip().to_canonical(), local: local.map(|ip| ip.to_canonical()) }
             }
             LinkEvent::Received(bytes) => Event::Received { link, bytes },

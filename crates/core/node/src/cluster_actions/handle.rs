@@ -46,6 +46,12 @@ impl<'s> BusHandle<'s> {
         })
     }
 
+    /// Gives the state machine the present state of protected mode, before it judges a new link.
+    pub fn update_protected_mode(&self) {
+        let is_protected = crate::run::admission::login::is_protected(&self.server.control.load());
+        self.node.with(|machine, _| machine.set_protected(is_protected));
+    }
+
     /// See [`Server::report_migration`].
     pub fn report_migration(&self, report: Report<'_>) {
         self.server.report_migration(report);

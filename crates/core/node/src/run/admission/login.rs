@@ -20,7 +20,7 @@ pub fn required(control: &Control, client: &Client) -> Error {
 }
 
 /// Whether protected mode applies to clients on other hosts.
-pub(super) fn is_protected(control: &Control) -> bool {
+pub(crate) fn is_protected(control: &Control) -> bool {
     control.config.network.protected_mode && control.users.default_user().nopass
 }
 
