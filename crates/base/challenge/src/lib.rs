@@ -22,9 +22,11 @@
 
 #![forbid(unsafe_code)]
 
+pub mod login;
+
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
@@ -44,6 +46,8 @@ pub enum Role {
 pub enum Subject<'a> {
     /// The bus of the cluster with this name.
     Bus(&'a [u8]),
+    /// A client port, as `_member`.
+    Login,
 }
 
 /// The nonces of one connection.
@@ -78,6 +82,7 @@ impl Challenge {
         let mac = keyed(password).chain_update(role).chain_update(self.caller).chain_update(self.listener);
         match subject {
             Subject::Bus(name) => mac.chain_update("bus\0").chain_update(name),
+            Subject::Login => mac.chain_update("login"),
         }
     }
 }
@@ -93,35 +98,54 @@ pub fn passwords(value: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 /// What all challenges of one process share. Clones refer to the same state. The default has predictable nonces, and suits only tests.
 #[derive(Clone, Default)]
-pub struct Context(Arc<Shared>);
+pub struct Context {
+    shared: Arc<Shared>,
+    has_fallback: bool,
+}
 
 #[derive(Default)]
 struct Shared {
     secret: Option<Token>,
     nonces: AtomicU64,
+    is_upgrading: AtomicBool,
 }
 
 impl Context {
     /// `secret` comes from the system's random generator.
     pub fn new(secret: Token) -> Context {
-        Context(Arc::new(Shared { secret: Some(secret), ..Shared::default() }))
+        Context { shared: Arc::new(Shared { secret: Some(secret), ..Shared::default() }), has_fallback: false }
     }
 
     pub fn has_secret(&self) -> bool {
-        self.0.secret.is_some()
+        self.shared.secret.is_some()
+    }
+
+    /// Sets whether this server's group or named cluster may still have servers of 0.9.0, which get the password itself.
+    pub fn set_upgrading(&self, is_upgrading: bool) {
+        self.shared.is_upgrading.store(is_upgrading, Ordering::Relaxed);
+    }
+
+    /// A clone whose logins may, if `has_fallback`, send the password in any case.
+    pub fn with_fallback(&self, has_fallback: bool) -> Context {
+        Context { has_fallback, ..self.clone() }
+    }
+
+    /// Whether a server that lacks the challenge gets the password itself.
+    pub fn may_fall_back(&self) -> bool {
+        self.has_fallback || self.shared.is_upgrading.load(Ordering::Relaxed)
     }
 
     /// A value that never repeats, and that no other process can predict.
     pub fn nonce(&self) -> Token {
-        let count = self.0.nonces.fetch_add(1, Ordering::Relaxed);
-        keyed(&self.0.secret.unwrap_or_default()).chain_update(count.to_be_bytes()).finalize().into_bytes().into()
+        let count = self.shared.nonces.fetch_add(1, Ordering::Relaxed);
+        keyed(&self.shared.secret.unwrap_or_default()).chain_update(count.to_be_bytes()).finalize().into_bytes().into()
     }
 }
 
-/// It is no setting, so it makes no difference between two configurations.
+/// The shared state is no setting, so it makes no difference between two configurations.
 impl PartialEq for Context {
-    fn eq(&self, _: &Context) -> bool {
-        true
+    fn eq(&self, other: &Context) -> bool {
+        self.has_fallback == other.has_fallback
     }
 }
 
@@ -151,6 +175,7 @@ mod tests {
         assert_eq!(verify(challenge, SHOP, Role::Caller, b"new"), None);
         assert_eq!(verify(challenge, SHOP, Role::Listener, b"old"), None);
         assert_eq!(verify(challenge, Subject::Bus(b"staging"), Role::Caller, b"old"), None);
+        assert_eq!(verify(challenge, Subject::Login, Role::Caller, b"old"), None);
         for other in [
             Challenge { caller: context.nonce(), ..challenge },
             Challenge { listener: context.nonce(), ..challenge },

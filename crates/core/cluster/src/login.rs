@@ -10,7 +10,7 @@
 //! lowers it. A new node knows no others, so it requires the most from the start. Only two changes pass through a lower level:
 //!
 //! - **An upgrade from 0.9.0, or the naming of a cluster.** The file has no level. A caller sends its ping right after its nonce, because
-//!   the listener may ignore the nonce. Packets without a proof count, but only from known nodes.
+//!   the listener may ignore the nonce. Packets without a proof count, but only from known nodes. Logins at client ports may fall back too.
 //! - **The first `member-password`.** Nodes that have it also prove and accept the name alone, until all have it.
 
 use challenge::{Challenge, Context, Role, Subject, Token};
@@ -198,6 +198,7 @@ impl Cluster {
             before if before >= own => own,
             before => self.nodes.iter().map(|(_, node)| proven(node)).fold(own, Level::min).max(before),
         };
+        login.context.set_upgrading(required == Level::Nothing);
         if std::mem::replace(&mut self.required, required) != required {
             t.notice(|| format!("The login on the cluster bus is now: {}", required.word()));
             self.todo.save_surely();

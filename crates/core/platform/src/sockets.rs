@@ -84,8 +84,10 @@ pub struct Peer {
     pub is_upstream: bool,
     /// `bind-source-addr`.
     pub source: Option<Vec<u8>>,
-    /// `AUTH` commands, encoded, which are tried until one succeeds. An empty one stands for no login.
-    pub logins: Vec<Vec<u8>>,
+    /// The arguments of each `AUTH` to try, until one succeeds. An empty one stands for no login.
+    pub logins: Vec<Vec<Vec<u8>>>,
+    /// For a login as `_member`.
+    pub context: challenge::Context,
 }
 
 /// One command for another node. It may be sent twice.
@@ -114,8 +116,10 @@ pub struct Order {
     pub source: Option<Vec<u8>>,
     /// How long connecting, and each read and write, may take.
     pub timeout: Duration,
-    /// AUTH, encoded; empty if the target asks for none.
-    pub auth: Vec<u8>,
+    /// The arguments of `AUTH`; empty if the target asks for none.
+    pub auth: Vec<Vec<u8>>,
+    /// For a login as `_member`.
+    pub context: challenge::Context,
     /// The database there.
     pub db: i64,
     /// One command for each key, encoded: RESTORE, or EXISTS.

@@ -162,6 +162,7 @@ impl<'s, L: Local> Follower<'s, L> {
         let (announced_host, announced_port) = config.announced_address();
         let settings = Settings {
             logins: config.peer_logins().collect(),
+            context: config.login_context(),
             shares_config: config.security.shared_config,
             port: if announced_port > 0 { announced_port } else { config.link_port() },
             ip: announced_host.map(<[u8]>::to_vec),

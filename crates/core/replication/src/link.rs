@@ -17,10 +17,10 @@
 //! Bytes go in, [`Action`]s come out, in order. Empty lines between replies are a primary's sign of life while it prepares
 //! its snapshot.
 
-use config::directives::security::MEMBER_USER;
+use challenge::login::{self, Attempt, Step};
 use journal::{History, ReplId, ReplOffset};
-use resp::encode;
 use resp::error::proxy::is_connection_limit;
+use resp::{Value, encode};
 
 /// The longest line of a primary.
 const MAX_LINE: usize = 64 * 1024;
@@ -34,6 +34,8 @@ const MARK: usize = 40;
 pub struct Settings {
     /// The arguments of `AUTH`, as [`config::Config::peer_logins`] gives them. Each is tried if the last is refused.
     pub logins: Vec<Vec<Vec<u8>>>,
+    /// For a login as `_member`.
+    pub context: challenge::Context,
     /// The port that clients of this replica use.
     pub port: u16,
     /// The address to announce, if it is not the connection's.
@@ -100,6 +102,7 @@ enum State {
     Auth {
         at: usize,
         is_open: bool,
+        attempt: Box<Attempt>,
     },
     /// So many replies to REPLCONF are to come.
     Conf(usize),
@@ -274,8 +277,13 @@ impl Link {
                 out.push(Action::Log(log_text::replica::PONG.to_owned()));
                 self.log_in(0, !refused, out);
             }
-            State::Auth { at, is_open } if refused => {
-                let (at, is_open) = (*at, *is_open);
+            State::Auth { at, is_open, attempt } => {
+                let (at, is_open, body) = (*at, *is_open, line[1..].to_vec());
+                let text = match attempt.answer(if refused { Value::Error(body) } else { Value::Simple(body) }) {
+                    Step::Send(command) => return send(out, &Vec::from_iter(command.iter().map(Vec::as_slice))),
+                    Step::Done(Value::Error(why)) => format!("-{}", String::from_utf8_lossy(&why)),
+                    Step::Done(_) => return self.introduce(out),
+                };
                 // Redis and Valkey do not know `_member`, and may need no login.
                 match self.is_member_login(at) {
                     is_member if at + 1 < self.settings.logins.len() || is_member && is_open => {
@@ -285,7 +293,6 @@ impl Link {
                     false => self.fail(log_text::replica::auth_refused(&text), out),
                 }
             }
-            State::Auth { .. } => self.introduce(out),
             // Who does not know an option does without it.
             State::Conf(left) => {
                 *left -= 1;
@@ -304,12 +311,13 @@ impl Link {
 
     fn log_in(&mut self, at: usize, is_open: bool, out: &mut Vec<Action>) {
         let Some(login) = self.settings.logins.get(at) else { return self.introduce(out) };
-        send(out, &[&b"AUTH"[..]].into_iter().chain(login.iter().map(Vec::as_slice)).collect::<Vec<_>>());
-        self.state = State::Auth { at, is_open };
+        let (attempt, command) = Attempt::begin(&self.settings.context, login);
+        send(out, &Vec::from_iter(command.iter().map(Vec::as_slice)));
+        self.state = State::Auth { at, is_open, attempt: Box::new(attempt) };
     }
 
     fn is_member_login(&self, at: usize) -> bool {
-        self.settings.logins.get(at).is_some_and(|login| login.len() == 2 && login[0] == MEMBER_USER)
+        self.settings.logins.get(at).is_some_and(|login| login::is_member(login))
     }
 
     fn introduce(&mut self, out: &mut Vec<Action>) {
@@ -634,8 +642,9 @@ mod tests {
         assert!(sent(&["_member a", "second"], "-NOAUTH\r\n-WRONGPASS\r\n").ends_with("second\r\n"));
         assert!(sent(&["_member a"], "+PONG\r\n-WRONGPASS\r\n").contains("REPLCONF"));
         let denied = String::from_utf8_lossy(resp::error::config::shared::MEMBER_ONLY.text()).into_owned();
-        assert!(sent(&["_member a"], &format!("-{denied}\r\n+OK\r\n")).contains("REPLCONF"));
-        assert!(sent(&["_member a"], "-LOADING\r\n+OK\r\n").contains("REPLCONF"));
+        assert!(sent(&["_member a"], &format!("-{denied}\r\n")).contains("CHALLENGE"));
+        assert!(sent(&["_member a"], "-LOADING\r\n").contains("CHALLENGE"));
+        assert!(sent(&["_member a"], "-NOAUTH\r\n-ERR syntax error\r\n").contains("was not sent"));
         assert!(sent(&["_member a"], "-NOAUTH\r\n-WRONGPASS\r\n").contains("'member-password'"));
         assert!(sent(&["second"], "+PONG\r\n-ERR\r\n").contains("'primaryauth'"));
     }

@@ -43,6 +43,8 @@ pub struct Client {
     pub auth: Auth,
     /// The user names in its certificate, while the server cannot admit them yet.
     pub pending_names: Option<Box<[Vec<u8>]>>,
+    /// The nonces of a login as `_member` that awaits its proof.
+    pub challenge: Option<Box<challenge::Challenge>>,
     /// The open transaction.
     pub multi: Option<Box<Multi>>,
     /// The watched keys.
@@ -158,6 +160,7 @@ impl Client {
             user: UserId::DEFAULT,
             auth: Auth { is_valid: authenticated, was_valid: authenticated },
             pending_names: None,
+            challenge: None,
             multi: None,
             watch: None,
             tracks: None,

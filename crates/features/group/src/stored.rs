@@ -35,6 +35,8 @@ pub struct Stored {
     pub is_dissolved: bool,
     /// It has not joined yet, and any data that it has are in the archive too.
     pub is_restored: bool,
+    /// No member runs 0.9.0 any more, so none gets `member-password` itself.
+    pub requires_challenge: bool,
     pub standbys: Standbys,
     /// The lines of its Sentinel, as in `sentinel.conf`.
     pub sentinel: Vec<String>,
@@ -56,6 +58,7 @@ impl Stored {
             has_shared_state: false,
             is_dissolved: false,
             is_restored: false,
+            requires_challenge: true,
             standbys: Standbys::default(),
             sentinel: Vec::new(),
         }
@@ -87,6 +90,7 @@ impl Stored {
             ("shared", flag(self.has_shared_state)),
             ("dissolved", flag(self.is_dissolved)),
             ("restored", flag(self.is_restored)),
+            ("challenge", flag(self.requires_challenge)),
         ];
         let standbys = self.standbys.addresses().iter().map(|address| ("standby", Some(address.to_string())));
         let items = items.into_iter().chain(standbys).filter_map(|(name, value)| Some(format!("{name} {}\n", value?)));
@@ -110,6 +114,7 @@ impl Stored {
             list,
             standbys,
             is_restored: is_set("restored"),
+            requires_challenge: is_set("challenge"),
             address: optional(item("address"), Endpoint::parse)?,
             upstream: optional(item("upstream"), Endpoint::parse)?,
             lineage: optional(item("lineage"), |text| text.parse().ok())?,

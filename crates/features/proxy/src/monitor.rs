@@ -97,7 +97,7 @@ pub struct Monitor {
 impl Monitor {
     pub fn new(shared: Arc<Shared>) -> Monitor {
         Monitor {
-            connections: Connections::new(shared.settings.login.clone()),
+            connections: Connections::new(shared.settings.login.clone(), shared.settings.context.clone()),
             listeners: BTreeMap::new(),
             probes: Probes::default(),
             view: Topology::default(),

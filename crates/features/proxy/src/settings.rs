@@ -19,6 +19,8 @@ pub struct Settings {
     pub(crate) name: Option<String>,
     /// The arguments of `AUTH` for reading the topology; empty without a password.
     pub(crate) login: Vec<Vec<u8>>,
+    /// For that login, if it is `_member`'s.
+    pub(crate) context: challenge::Context,
     pub(crate) timeout_ms: Option<u64>,
     pub(crate) failover_wait_ms: u64,
     pub(crate) reads_from_replicas: bool,
@@ -54,6 +56,7 @@ impl Settings {
             registry: Registry::new(Mode::Server),
             name: proxy.upstream_name.as_deref().map(|name| String::from_utf8_lossy(name).into_owned()),
             login: proxy.upstream_user.iter().chain(&proxy.upstream_password).cloned().collect(),
+            context: config.login_context(),
             timeout_ms: millis(proxy.upstream_timeout),
             failover_wait_ms: millis(proxy.failover_wait).unwrap_or(0),
             reads_from_replicas: proxy.read_from == ReadFrom::Replica,

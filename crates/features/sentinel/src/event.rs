@@ -178,6 +178,8 @@ pub struct Own {
     pub requirepass: Vec<u8>,
     /// `member-password`, which authenticates us wherever there is no `auth-pass` or `sentinel-pass`.
     pub member_password: Option<Vec<u8>>,
+    /// For those logins.
+    pub context: challenge::Context,
     pub log_level: Option<LogLevel>,
 }
 

@@ -21,6 +21,7 @@ use crate::instance::{Credentials, InstanceId, Kind, Ms};
 use crate::machine::Sentinel;
 use crate::text::text;
 use authority::offset_report::{OFFSET_CHANNEL, OffsetReport};
+use challenge::login::{Attempt, Step};
 use newtypes::LogLevel;
 use resp::Value;
 use std::collections::{BTreeMap, VecDeque};
@@ -68,6 +69,7 @@ enum Stage {
     Greeting {
         /// How many passwords have been refused.
         refused: usize,
+        attempt: Option<Box<Attempt>>,
     },
     Ready,
 }
@@ -369,7 +371,7 @@ impl Sentinel {
         }
         let wire = link.wire(kind);
         wire.since = now;
-        wire.stage = Stage::Greeting { refused: 0 };
+        wire.stage = Stage::Greeting { refused: 0, attempt: None };
         self.authenticate(id, kind, 0, out);
     }
 
@@ -383,10 +385,14 @@ impl Sentinel {
         let Some(password) = passwords.into_iter().nth(refused) else {
             return self.introduce(id, kind, out);
         };
-        self.link_mut(id).wire(kind).stage = Stage::Greeting { refused };
-        let mut args = vec![self.renamed(id, "AUTH")];
-        args.extend(auth.user);
-        args.push(password);
+        let (attempt, args) =
+            Attempt::begin(&self.own.context, &Vec::from_iter(auth.user.into_iter().chain([password])));
+        self.link_mut(id).wire(kind).stage = Stage::Greeting { refused, attempt: Some(Box::new(attempt)) };
+        self.send_auth(id, kind, args, out);
+    }
+
+    fn send_auth(&mut self, id: InstanceId, kind: ConnKind, mut args: Vec<Vec<u8>>, out: &mut Outbox) {
+        args[0] = self.renamed(id, "AUTH");
         self.transmit(id, kind, args, Asked::Auth, out);
     }
 
@@ -405,8 +411,14 @@ impl Sentinel {
         Credentials { user: None, password: shared, former: None }
     }
 
-    fn auth_answered(&mut self, id: InstanceId, kind: ConnKind, value: &Value, out: &mut Outbox) {
-        let Stage::Greeting { refused } = self.link_mut(id).wire(kind).stage else { return };
+    fn auth_answered(&mut self, id: InstanceId, kind: ConnKind, value: Value, out: &mut Outbox) {
+        let Stage::Greeting { refused, attempt: Some(attempt) } = &mut self.link_mut(id).wire(kind).stage else {
+            return;
+        };
+        let (refused, value) = match attempt.answer(value) {
+            Step::Send(args) => return self.send_auth(id, kind, args, out),
+            Step::Done(value) => (*refused, value),
+        };
         let Some(error) = value.as_error() else {
             if refused > 0 {
                 let link = self.link_mut(id);
@@ -547,7 +559,7 @@ impl Sentinel {
         // Whoever asked may be gone, while the link serves the same Sentinel in another group.
         let asker = self.instances.contains_key(&who).then_some(who);
         match (what, asker) {
-            (Asked::Auth, _) => self.auth_answered(id, kind, &value, out),
+            (Asked::Auth, _) => self.auth_answered(id, kind, value, out),
             (Asked::Myid, _) => self.myid_answered(id, &value, out),
             (Asked::Ping, _) => self.ping_answered(id, &value, sent, out),
             (Asked::Pause, Some(who)) => {

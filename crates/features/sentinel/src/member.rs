@@ -52,6 +52,8 @@ pub struct Membership {
     pub down_after_ms: u32,
     /// `member-password`.
     pub password: Option<Vec<u8>>,
+    /// That of its server's logins.
+    pub context: challenge::Context,
     /// Counts only until this Sentinel has a view and knows a roster.
     pub view: Option<View>,
     /// The members that have answered as such, each with the ID of its Sentinel.
@@ -102,6 +104,7 @@ impl Sentinel {
         self.announce_ip = Some(given.address.host.clone());
         self.announce_port = given.address.port.saturating_add(SENTINEL_PORT_OFFSET);
         self.own.member_password.clone_from(&given.password);
+        self.own.context.clone_from(&given.context);
         if let Some(view) = &given.view {
             self.take_view(&given.list, view, out);
         }

@@ -16,6 +16,7 @@ fn membership(numbers: &[u8], primary: u8) -> Membership {
         address: at(numbers[0]),
         down_after_ms: 2_000,
         password: None,
+        context: Default::default(),
         view: Some(View { primary: at(primary), epoch: 0 }),
         members: numbers.iter().map(|number| (at(*number), None)).collect(),
         is_retiring: false,

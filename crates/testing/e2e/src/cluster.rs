@@ -28,9 +28,11 @@ pub fn manager(program: &Program, line: &str) -> Command {
 
 /// Runs our manager with the password and the TLS flags that this node needs.
 fn manage_at(node: &Server, line: &str) -> Output {
-    let mut command = manager(&Program::ours(), line);
-    command.args(if node.access.tls { tls::client_flags() } else { Vec::new() });
     let user = node.access.login.iter().map(|(user, _)| *user).find(|user| *user != "default");
+    // Ours sends the password of `_member` to no earlier release.
+    let program = if user == Some("_member") { node.program.clone() } else { Program::ours() };
+    let mut command = manager(&program, line);
+    command.args(if node.access.tls { tls::client_flags() } else { Vec::new() });
     command.args(user.into_iter().flat_map(|user| ["--user", user]));
     command.envs(node.access.login.iter().map(|(_, password)| ("REDISCLI_AUTH", password)));
     Output::of(command)
@@ -67,7 +69,9 @@ pub fn wait_for_agreement<'s>(nodes: impl IntoIterator<Item = &'s Server>) {
             && !node.read("INFO replication").text().contains("master_link_status:down");
         is_ready.then_some(slots)
     };
-    let check = || manage_at(nodes[0], &format!("check {}", nodes[0].address()));
+    // In a mixed cluster, only the earlier release's manager can log in as `_member` everywhere.
+    let earlier = nodes.iter().copied().find(|node| node.program.folder() != Program::ours().folder());
+    let check = || manage_at(earlier.unwrap_or(nodes[0]), &format!("check {}", nodes[0].address()));
     wait::until(
         || format!("{} nodes to agree: {:#?}\n{}", nodes.len(), Vec::from_iter(nodes.iter().map(view)), check().stdout),
         || {

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 /// A running server, or one that has ended and may be started again with the same folder, port and arguments.
 pub struct Server {
-    program: Program,
+    pub(crate) program: Program,
     pub(crate) port: u16,
     arguments: Vec<String>,
     pub(crate) access: Access,

@@ -38,7 +38,7 @@ pub use flag::{Action, Ended, Flag, Table, path};
 pub use grammar::{Failure, Grammar, Parsed, similar};
 pub use help::wrap;
 pub use invocation::invocation;
-pub use server::{Login, Server, tls};
+pub use server::{Fallback, Login, Server, tls};
 pub use values::{Arguments, Flags};
 
 /// A word of a command line as bytes.

@@ -13,10 +13,10 @@ use std::time::Duration;
 use client::{Address, Client, Options, os_text};
 use cluster_admin::layout::Layout;
 use config::directives::tls::AuthClients;
-use config::{Config, Included, Mode, Place, Reason, Surroundings};
+use config::{Config, GROUP_PORT_OFFSET, Included, Mode, Place, Reason, SENTINEL_PORT_OFFSET, Surroundings};
 use discovery::{Fields, Kind};
 
-use crate::Server;
+use crate::{Fallback, Server};
 
 pub const VARIABLE: &str = "RUBELLITE_CONFIG";
 const MEMBER: &[u8] = b"_member";
@@ -143,6 +143,7 @@ impl Profile {
             Some(_) => None,
         };
         server.password = server.password.take().or(password.map(<[u8]>::to_vec));
+        server.fallback = Fallback::At(self.all_ports());
         if self.uses_tls() && server.socket.is_none() {
             server.require_tls();
         }
@@ -199,6 +200,17 @@ impl Profile {
             (server.host, server.port) = (host.clone(), *port);
         }
         Ok(())
+    }
+
+    /// [`Profile::addresses`], with the ports beside each: of a member's group and Sentinel, or of a node's proxy.
+    fn all_ports(&self) -> Vec<Address> {
+        let beside = |address: Address| {
+            [0, GROUP_PORT_OFFSET, SENTINEL_PORT_OFFSET].map(|offset| match &address {
+                Address::Tcp { host, port } => Address::tcp(host, port.saturating_add(offset)),
+                Address::Unix(_) => address.clone(),
+            })
+        };
+        self.addresses().unwrap_or_default().into_iter().flat_map(beside).collect()
     }
 
     /// Whether the servers know each other by their TLS ports, or have no other.

@@ -1,7 +1,10 @@
 //! Where the server is, and who asks: the flags that all tools share.
 
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 
+use challenge::Context;
+use challenge::login::UNSUPPORTED;
 use client::{Address, Caller, Client, Error, Security};
 use tls::Flags;
 
@@ -25,11 +28,41 @@ pub struct Server {
     pub multipath: bool,
     pub user: Option<Vec<u8>>,
     pub password: Option<Vec<u8>>,
+    pub fallback: Fallback,
     pub db: i64,
     /// After `--tls`, no connection can be made until [`Server::prepare`] has succeeded.
     pub security: Security,
     /// The other flags of TLS.
     pub tls: Flags,
+}
+
+/// Where a server of 0.9.0, which lacks the challenge, gets the password of `_member` itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Fallback {
+    At(Vec<Address>),
+    /// In the whole deployment that the user has named.
+    Anywhere,
+}
+
+impl Fallback {
+    fn covers(&self, peer: Option<SocketAddr>) -> bool {
+        let leads_to = |address: &Address, peer: SocketAddr| match address {
+            Address::Tcp { host, port } if *port == peer.port() => {
+                (host.as_str(), *port).to_socket_addrs().is_ok_and(|mut all| all.any(|it| it.ip() == peer.ip()))
+            }
+            _ => false,
+        };
+        match self {
+            Fallback::At(addresses) => peer.is_some_and(|peer| addresses.iter().any(|it| leads_to(it, peer))),
+            Fallback::Anywhere => true,
+        }
+    }
+}
+
+/// Whether a server may be Rubellite. Redis lacks this subcommand, and so does Valkey, which says so only if it needs no login.
+fn may_be_rubellite(client: &mut Client) -> Result<bool, Error> {
+    let reply = client.call(&["ACL", "LOGINS", "probe"])?;
+    Ok(reply.as_error().is_some_and(|text| !text.starts_with(b"ERR unknown")))
 }
 
 /// What a server answers to who says who he is.
@@ -64,6 +97,7 @@ impl Default for Server {
             multipath: false,
             user: None,
             password: None,
+            fallback: Fallback::At(Vec::new()),
             db: 0,
             security: Security::Plain,
             tls: Flags::default(),
@@ -141,7 +175,14 @@ impl Server {
     /// Says who we are, where there is a password.
     pub fn log_in(&self, client: &mut Client) -> Result<Login, Error> {
         let Some(words) = self.authentication() else { return Ok(Login::Done) };
-        client.call(&words).map(|reply| Login::of(&reply))
+        let mut reply = client.log_in(&Context::new(runtime::entropy::key()), &words[1..])?;
+        if reply.as_error() == Some(UNSUPPORTED)
+            && self.fallback.covers(client.stream().peer_addr().ok().flatten())
+            && may_be_rubellite(client)?
+        {
+            reply = client.call(&words)?;
+        }
+        Ok(Login::of(&reply))
     }
 
     /// The flags. `{scheme}` in their help stands for the scheme of connection strings.

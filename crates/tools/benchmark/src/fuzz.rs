@@ -151,9 +151,7 @@ impl Session<'_> {
         let unreachable =
             |error: client::Error| failure(format!("Could not connect to server at {}: {error}", self.entry));
         let mut client = Client::connect(self.entry, &options).map_err(unreachable)?;
-        if let Some(words) = self.options.server.authentication() {
-            client.call(&words).map_err(unreachable)?;
-        }
+        self.options.server.log_in(&mut client).map_err(unreachable)?;
         Ok(client)
     }
 

@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use arguments::Login;
 use client::{Address, Client, Security, Stream, Value};
 use mio::net::{TcpStream, UnixStream};
 #[cfg(target_os = "linux")]
@@ -50,9 +51,11 @@ impl Target {
             (_, Ok(None)) => unreachable!("a TCP address gives a TCP connection"),
             (_, Err(error)) => return Err(unreachable(&client::os_text(&error))),
         };
-        if let Some(words) = options.server.authentication() {
-            let reply = client.call(&words).map_err(|error| unreachable(&error))?;
-            refuse_error(name, &reply)?;
+        // The connections of the load send a plain `AUTH`, to a server that has passed this login.
+        if let Login::Needless(text) | Login::Refused(text) =
+            options.server.log_in(&mut client).map_err(|error| unreachable(&error))?
+        {
+            refuse_error(name, &client::Value::Error(text.into_bytes()))?;
         }
         Ok((Target { name: name.clone(), place, security: link.security }, client))
     }

@@ -3,6 +3,8 @@
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 
+use challenge::Context;
+use challenge::login::{Attempt, Step};
 use resp::value::Limits;
 use resp::{Decoder, Value, encode};
 use runtime::Stream;
@@ -45,6 +47,17 @@ impl Client {
     pub fn call<S: AsRef<[u8]>>(&mut self, arguments: &[S]) -> Result<Value, Error> {
         self.queue(arguments);
         self.reply()
+    }
+
+    /// Logs in with these arguments of `AUTH`, and returns the reply. `_member` does so by the challenge.
+    pub fn log_in(&mut self, context: &Context, login: &[Vec<u8>]) -> Result<Value, Error> {
+        let (mut attempt, mut command) = Attempt::begin(context, login);
+        loop {
+            match attempt.answer(self.call(&command)?) {
+                Step::Send(next) => command = next,
+                Step::Done(reply) => return Ok(reply),
+            }
+        }
     }
 
     /// Sends all commands and returns their replies, in order.

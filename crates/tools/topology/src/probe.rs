@@ -18,8 +18,7 @@ pub const HEALTHY_REPLICAS: &str = "healthy_replicas";
 
 /// For the connections of `operate`, whose commands may take longer than a probe.
 pub fn access(node: &Node, files: &Files) -> operate::Result<Access> {
-    let (user, password) = files.login();
-    let mut server = arguments::Server { port: node.port, user, password, ..arguments::Server::default() };
+    let mut server = login(node, files);
     if let Some(flags) = files.tls() {
         server.tls = flags;
         server.require_tls();
@@ -36,10 +35,14 @@ pub fn connect(node: &Node, files: &Files) -> Option<Client> {
         ..Options::new(files.tls().map_or(Security::Plain, |flags| Security::tls(Caller::new(&flags))))
     };
     let mut client = Client::connect(&Address::tcp("127.0.0.1", node.port), &options).ok()?;
-    if let (user, Some(password)) = files.login() {
-        client.call(&Vec::from_iter([b"AUTH".to_vec()].into_iter().chain(user).chain([password]))).ok()?;
-    }
+    login(node, files).log_in(&mut client).ok()?;
     Some(client)
+}
+
+/// The directory is the profile of its own nodes.
+fn login(node: &Node, files: &Files) -> arguments::Server {
+    let ((user, password), fallback) = (files.login(), arguments::Fallback::Anywhere);
+    arguments::Server { port: node.port, user, password, fallback, ..arguments::Server::default() }
 }
 
 /// A node's `INFO`, with the state and the slot count from a cluster node's `CLUSTER INFO`.

@@ -161,7 +161,7 @@ impl Cluster {
                 self.fail_export(t, job, export, &reason);
             }
             Report::Received { link, bytes } if link == own.id => {
-                let heard = own.receive(bytes).map_err(|_| "Protocol error in the target's reply".to_owned());
+                let heard = own.receive(t, bytes).map_err(|_| "Protocol error in the target's reply".to_owned());
                 let heard =
                     heard.and_then(|all| all.iter().try_for_each(|reply| self.hear_reply(t, job, export, reply)));
                 if let Err(reason) = heard {

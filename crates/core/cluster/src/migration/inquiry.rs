@@ -156,7 +156,7 @@ impl Cluster {
                 return None;
             }
             Report::Received { link, bytes } if link == attempt.link.id => {
-                if let Ok(replies) = attempt.link.receive(bytes) {
+                if let Ok(replies) = attempt.link.receive(t, bytes) {
                     if attempt.link.awaits_login {
                         let is_refused = !replies.first()?.is_ok();
                         // After the last refusal, the replies to the questions say what is wrong.

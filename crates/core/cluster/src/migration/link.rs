@@ -1,6 +1,7 @@
 //! A connection to another node's client port, and the replies that arrive on it.
 
 use bytes::Bytes;
+use challenge::login::{Attempt, Step};
 use resp::value::{Decoder, Limits, Value};
 
 use super::Task;
@@ -21,6 +22,7 @@ pub(super) struct Link {
     reply_len: usize,
     /// How many logins have been tried.
     logins: usize,
+    attempt: Option<Box<Attempt>>,
     /// The next reply is that to `AUTH`.
     pub awaits_login: bool,
 }
@@ -37,8 +39,8 @@ impl Link {
         t.task(Task::Close { link: self.id });
     }
 
-    /// The replies that `bytes` complete.
-    pub fn receive(&mut self, bytes: &[u8]) -> Result<Vec<Value>, Malformed> {
+    /// The replies that `bytes` complete. All steps of a login count as one `AUTH`.
+    pub fn receive(&mut self, t: &mut Turn<'_>, bytes: &[u8]) -> Result<Vec<Value>, Malformed> {
         self.input.extend_from_slice(bytes);
         let (mut replies, mut at) = (Vec::new(), 0);
         loop {
@@ -46,7 +48,16 @@ impl Link {
             at += used;
             self.reply_len += used;
             let Some(reply) = reply else { break };
-            replies.push(reply);
+            match self.attempt.take() {
+                None => replies.push(reply),
+                Some(mut attempt) => match attempt.answer(reply) {
+                    Step::Done(reply) => replies.push(reply),
+                    Step::Send(command) => {
+                        self.send(t, encode(&command));
+                        self.attempt = Some(attempt);
+                    }
+                },
+            }
             self.reply_len = 0;
         }
         self.input.drain(..at);
@@ -66,6 +77,7 @@ impl Cluster {
             decoder: Box::new(Decoder::new(Limits::default())),
             reply_len: 0,
             logins: 0,
+            attempt: None,
             awaits_login: false,
         }
     }
@@ -74,7 +86,9 @@ impl Cluster {
     pub(super) fn authenticate(&self, t: &mut Turn<'_>, link: &mut Link) -> bool {
         let login = self.config.migration.credentials.get(link.logins).filter(|login| !login.is_empty());
         if let Some(login) = login {
-            link.send(t, encode(&[&[b"AUTH".to_vec()], &login[..]].concat()));
+            let (attempt, command) = Attempt::begin(&self.config.migration.context, login);
+            link.send(t, encode(&command));
+            link.attempt = Some(Box::new(attempt));
         }
         link.logins += 1;
         link.awaits_login = login.is_some();

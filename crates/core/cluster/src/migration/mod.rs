@@ -59,6 +59,7 @@ use crate::turn::{Now, Turn};
 pub struct MigrationConfig {
     /// The arguments of each `AUTH` to try, from `member-password` and `primaryauth`. An empty one means no login.
     pub credentials: Vec<Vec<Vec<u8>>>,
+    pub context: challenge::Context,
     /// `repl-timeout`, in milliseconds.
     pub timeout_ms: i64,
     /// `slot-migration-max-failover-repl-bytes`.
@@ -69,7 +70,13 @@ pub struct MigrationConfig {
 
 impl Default for MigrationConfig {
     fn default() -> Self {
-        MigrationConfig { credentials: Vec::new(), timeout_ms: 60_000, max_backlog_at_pause: 0, log_max_len: 1000 }
+        MigrationConfig {
+            credentials: Vec::new(),
+            context: challenge::Context::default(),
+            timeout_ms: 60_000,
+            max_backlog_at_pause: 0,
+            log_max_len: 1000,
+        }
     }
 }
 

@@ -475,18 +475,15 @@ fn ask(host: &dyn Host, control: &Control, aside: &Aside, question: Question) {
     let Question { host: owner, port, db, slots, names, .. } = question;
     let mut requests = Vec::new();
     names.iter().for_each(|name| encode::command(&mut requests, &[b"EXISTS", &name[..]]));
-    let mut auth = Vec::new();
     let (logins, failures) = (control.config.peer_logins_or_none(), aside.failures.clone());
     let turn = failures.load(Ordering::Relaxed) % logins.len().max(1);
-    if let Some(login) = logins.into_iter().nth(turn).filter(|login| !login.is_empty()) {
-        encode::command(&mut auth, &[vec![b"AUTH".to_vec()], login].concat());
-    }
     let order = Order {
         host: owner,
         port: port.to_string().into_bytes(),
         source: control.config.network.bind_source_addr.clone(),
         timeout: PATIENCE,
-        auth,
+        auth: logins.into_iter().nth(turn).unwrap_or_default(),
+        context: control.config.login_context(),
         db: i64::from(db),
         requests,
         keys: names.len(),

@@ -65,6 +65,7 @@ pub fn settings(config: &Config) -> ::cluster::Config {
         max_message: config.clients.proto_max_bulk_len,
         migration: MigrationConfig {
             credentials: config.peer_logins_or_none(),
+            context: config.login_context(),
             timeout_ms: i64::from(config.replication.repl_timeout) * 1000,
             max_backlog_at_pause: u64::try_from(c.slot_migration_max_failover_repl_bytes).unwrap_or(u64::MAX),
             log_max_len: usize::try_from(c.slot_migration_log_max_len).unwrap_or(usize::MAX),

@@ -53,6 +53,8 @@ pub struct Delivered {
 pub struct Delivery {
     /// What is to be said.
     pub order: Order,
+    /// The `AUTH` before the keys. A driver that logs in by itself clears it.
+    pub auth: Vec<u8>,
     select: Vec<u8>,
     /// Replies that are awaited before those to the keys.
     preface: usize,
@@ -67,7 +69,12 @@ pub struct Delivery {
 impl Delivery {
     /// The delivery of this order, to which no connection has been made.
     pub fn new(order: Order) -> Self {
+        let mut auth = Vec::new();
+        if !order.auth.is_empty() {
+            encode::command(&mut auth, &[&[b"AUTH".to_vec()], &order.auth[..]].concat());
+        }
         Delivery {
+            auth,
             acknowledged: Vec::with_capacity(order.keys),
             order,
             select: Vec::new(),
@@ -84,9 +91,9 @@ impl Delivery {
         if selected != Some(self.order.db) {
             encode::command(&mut self.select, &[b"SELECT", self.order.db.to_string().as_bytes()]);
         }
-        self.preface = usize::from(!self.order.auth.is_empty()) + usize::from(!self.select.is_empty());
+        self.preface = usize::from(!self.auth.is_empty()) + usize::from(!self.select.is_empty());
         (self.refusal, self.is_valid) = (None, true);
-        [&self.order.auth, &self.select, &self.order.requests, if self.order.asks_position { POSITION } else { &[] }]
+        [&self.auth, &self.select, &self.order.requests, if self.order.asks_position { POSITION } else { &[] }]
     }
 
     /// Takes a reply in; `Some` when it was the last one.

@@ -103,6 +103,11 @@ impl Config {
     pub fn is_challenge_optional(&self) -> bool {
         let password = self.security.member_password.as_deref().and_then(|both| challenge::passwords(both).next());
         self.replication.primaryuser.as_deref() == Some(MEMBER_USER)
-            && self.replication.primaryauth.as_deref() == password
+            && (password.is_none() || self.replication.primaryauth.as_deref() == password)
+    }
+
+    /// For the logins of [`Config::peer_logins`].
+    pub fn login_context(&self) -> challenge::Context {
+        self.challenges.with_fallback(self.is_challenge_optional())
     }
 }

@@ -37,29 +37,22 @@ pub fn has_slots(view: &View) -> bool {
     Slot::all().any(|slot| view.is_my_shards(slot))
 }
 
-/// The `AUTH` commands for another node: those of a replica, or else `requirepass`.
-pub fn logins(config: &Config) -> Vec<Vec<u8>> {
+/// How to reach another node. The logins are those of a replica, or else `requirepass`.
+pub fn at(config: &Config, host: String, port: u16, is_upstream: bool) -> Peer {
     let own = config.security.requirepass.iter().filter(|_| config.replication.primaryauth.is_none());
-    let command = |login: Vec<Vec<u8>>| {
-        let user = (login.len() == 1).then(|| b"default".to_vec());
-        let mut bytes = Vec::new();
-        encode::command(&mut bytes, &[vec![b"AUTH".to_vec()], Vec::from_iter(user), login].concat());
-        bytes
-    };
+    let with_user =
+        |login: Vec<Vec<u8>>| [Vec::from_iter((login.len() == 1).then(|| b"default".to_vec())), login].concat();
     // A node that does not know `_member` may need no password.
     let none = config.security.member_password.iter().map(|_| Vec::new());
-    config.peer_logins().chain(own.map(|password| vec![password.clone()])).map(command).chain(none).collect()
+    let logins = config.peer_logins().chain(own.map(|password| vec![password.clone()])).map(with_user).chain(none);
+    let (source, context) = (config.network.bind_source_addr.clone(), config.login_context());
+    Peer { host, port, is_upstream, source, logins: logins.collect(), context }
 }
 
 /// How to reach a node of the cluster.
 pub fn peer(config: &Config, node: &ViewNode) -> Peer {
-    Peer {
-        host: String::from_utf8_lossy(&node.ip).into_owned(),
-        port: if config.tls.cluster { node.tls_port } else { node.port },
-        is_upstream: false,
-        source: config.network.bind_source_addr.clone(),
-        logins: logins(config),
-    }
+    let port = if config.tls.cluster { node.tls_port } else { node.port };
+    at(config, String::from_utf8_lossy(&node.ip).into_owned(), port, false)
 }
 
 /// How long a node may be silent that has no long work to do.

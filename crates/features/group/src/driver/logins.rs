@@ -45,6 +45,7 @@ pub(super) fn config(server: &Config) -> Config {
     (config.network.port, config.tls.port) = if has_tls { (0, port) } else { (port, 0) };
     (config.network.unixsocket, config.network.timeout) = (None, 0);
     config.security.member_password.clone_from(&server.security.member_password);
+    config.challenges.clone_from(&server.challenges);
     config.general.extended_redis_compatibility = server.general.extended_redis_compatibility;
     config.general.dir.clone_from(&server.general.dir);
     let clients = &mut config.clients;

@@ -11,6 +11,7 @@
 mod file;
 mod logins;
 mod sentinel;
+mod upgrade;
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -93,6 +94,9 @@ struct Inner {
     announce_at: u64,
     /// Its Sentinel has found that the directory was rolled back, and the copy has yet to give up its ID.
     is_rolled_back: bool,
+    /// The addresses whose last answer shows the challenge, and whether any has ever required it.
+    upgraded: Vec<Endpoint>,
+    has_upgrade_ended: bool,
 }
 
 /// Fails if a server with these directives, users and commands cannot be a member. The error names the cause.
@@ -202,6 +206,7 @@ impl Group {
             address,
             down_after_ms: config.group.down_after,
             password: config.security.member_password.clone(),
+            context: config.login_context(),
             view: decision.view.clone(),
             members: decision.members.clone(),
             is_retiring: decision.is_retiring,
@@ -230,6 +235,7 @@ impl Group {
 
     /// Asks the addresses that are due. `peer` says how to connect and log in.
     pub fn poll(self: &Arc<Self>, now: u64, host: &Arc<dyn Host>, config: &Config, peer: impl Fn(&Endpoint) -> Peer) {
+        self.update_fallback(config);
         let mut inner = self.inner.lock();
         let Some(list) = inner.decision.list.clone() else { return };
         let due = inner.member.due(now, &list);
@@ -252,6 +258,7 @@ impl Group {
                 let mut inner = group.inner.lock();
                 inner.failures.retain(|(failed, _)| !failed.is(&address));
                 inner.failures.extend(reply.as_ref().err().map(|error| (address.clone(), error.to_string())));
+                inner.note_login(&address, &reply);
                 inner.member.answered(&address, answer(reply));
                 inner.has_news = true;
                 drop(inner);

@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use challenge::Context;
+use challenge::login::{self, Attempt, Step};
 use discovery::Address;
 use resp::{Decoder, Value};
 
@@ -30,7 +32,9 @@ pub struct Connection {
     decoder: Decoder,
     input: Vec<u8>,
     /// The reply to `AUTH` is still to come.
-    is_logging_in: bool,
+    attempt: Option<Attempt>,
+    /// The commands that wait for the end of a challenge.
+    held: Vec<Action>,
     /// Why `AUTH` failed. That matters only if the server then demands it.
     pub login_error: Option<String>,
     /// The server has accepted the login or demanded one. An open server would only log each further attempt.
@@ -50,13 +54,21 @@ pub struct Connections {
     last_id: ConnId,
     /// The arguments of `AUTH`.
     login: Vec<Vec<u8>>,
+    context: Context,
     /// The result of [`Connections::refusals`] has changed.
     pub have_refusals_changed: bool,
 }
 
 impl Connections {
-    pub fn new(login: Vec<Vec<u8>>) -> Connections {
-        Connections { actions: Vec::new(), open: BTreeMap::new(), last_id: 0, login, have_refusals_changed: false }
+    pub fn new(login: Vec<Vec<u8>>, context: Context) -> Connections {
+        Connections {
+            actions: Vec::new(),
+            open: BTreeMap::new(),
+            last_id: 0,
+            login,
+            context,
+            have_refusals_changed: false,
+        }
     }
 
     pub fn get(&self, id: ConnId) -> Option<&Connection> {
@@ -71,8 +83,8 @@ impl Connections {
         self.last_id += 1;
         let id = self.last_id;
         self.actions.push(Action::Connect(id, address.clone()));
-        let (decoder, input, is_logging_in, login_error, needs_login, logged_in_at) = Default::default();
-        let connection = Connection { address, decoder, input, is_logging_in, login_error, needs_login, logged_in_at };
+        let (decoder, input, attempt, held, login_error, needs_login, logged_in_at) = Default::default();
+        let connection = Connection { address, decoder, input, attempt, held, login_error, needs_login, logged_in_at };
         self.open.insert(id, connection);
         self.log_in(id);
         id
@@ -80,15 +92,16 @@ impl Connections {
 
     fn log_in(&mut self, id: ConnId) {
         let Some(connection) = self.open.get_mut(&id).filter(|_| !self.login.is_empty()) else { return };
-        connection.is_logging_in = true;
-        self.send(id, &[&[b"AUTH".to_vec()], &self.login[..]].concat());
+        let (attempt, command) = Attempt::begin(&self.context, &self.login);
+        connection.attempt = Some(attempt);
+        self.actions.push(Action::Send(id, link::request(&command)));
     }
 
     /// Repeats the login if that is due. No reply to [`Connections::send`] may be outstanding.
     pub fn renew_login(&mut self, id: ConnId, now: u64) {
         let Some(connection) = self.open.get_mut(&id) else { return };
         let is_due = now >= *connection.logged_in_at.get_or_insert(now) + RENEW_LOGIN_MS;
-        if is_due && connection.needs_login && !connection.is_logging_in {
+        if is_due && connection.needs_login && connection.attempt.is_none() {
             connection.logged_in_at = Some(now);
             self.log_in(id);
         }
@@ -101,7 +114,8 @@ impl Connections {
     }
 
     pub fn send(&mut self, id: ConnId, words: &[impl AsRef<[u8]>]) {
-        self.actions.push(Action::Send(id, link::request(words)));
+        let challenged = self.open.get_mut(&id).filter(|it| it.attempt.is_some() && login::is_member(&self.login));
+        challenged.map_or(&mut self.actions, |it| &mut it.held).push(Action::Send(id, link::request(words)));
     }
 
     pub fn close(&mut self, id: ConnId) {
@@ -124,8 +138,20 @@ impl Connections {
             let (used, value) = connection.decoder.decode(&connection.input).map_err(|_| Malformed)?;
             connection.input.drain(..used);
             let Some(value) = value else { return Ok(None) };
-            let (was_refused, is_login) = (connection.is_refused(), std::mem::take(&mut connection.is_logging_in));
+            let step = match &mut connection.attempt {
+                Some(attempt) => attempt.answer(value),
+                None => Step::Done(value),
+            };
+            let value = match step {
+                Step::Done(value) => value,
+                Step::Send(command) => {
+                    self.actions.push(Action::Send(id, link::request(&command)));
+                    continue;
+                }
+            };
+            let (was_refused, is_login) = (connection.is_refused(), connection.attempt.take().is_some());
             if is_login {
+                self.actions.append(&mut connection.held);
                 connection.login_error = value.as_error().map(|error| String::from_utf8_lossy(error).into_owned());
             }
             connection.needs_login |= value.as_error().map_or(is_login, |error| error.starts_with(b"NOAUTH"));
@@ -145,7 +171,7 @@ mod tests {
 
     /// After these first replies: whether the login is repeated later, and whether it then counts as refused.
     fn renewal(first: &str, second: &str) -> (bool, bool) {
-        let mut connections = Connections::new(vec![b"secret".to_vec()]);
+        let mut connections = Connections::new(vec![b"secret".to_vec()], Context::default());
         let id = connections.open(Address::tcp("h", 1));
         let answer = |connections: &mut Connections, replies: &str| {
             connections.received(id, replies.as_bytes());

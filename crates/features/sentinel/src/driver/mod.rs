@@ -351,6 +351,7 @@ pub fn own(config: &Config) -> crate::Own {
         port: config.link_port(),
         requirepass: config.security.requirepass.clone().unwrap_or_default(),
         member_password: config.security.member_password.clone(),
+        context: config.login_context(),
         log_level: Some(config.general.loglevel),
     }
 }

@@ -108,6 +108,7 @@ fn load(line: &CommandLine) -> Result<(Config, Registry, Vec<String>), String> {
     let loaded =
         config::load_all(&line.texts(&text, &stdin), Mode::Server, &mut Files).map_err(|e| e.message(VERSION))?;
     let (mut config, mut users) = (loaded.config, loaded.users);
+    config.challenges = challenge::Context::new(entropy::key());
     if config.cluster.name.is_some() {
         config = node_file::derive(&config, line)?;
         users.retain(|user| user.place == Place::Arguments);

@@ -33,7 +33,7 @@ const MOST_KEPT: usize = 64;
 const MOST_THREADS: usize = 16;
 
 /// Host, port, user and source address: connections of one user are not for another.
-type Target = (Vec<u8>, Vec<u8>, Vec<u8>, Option<Vec<u8>>);
+type Target = (Vec<u8>, Vec<u8>, Vec<Vec<u8>>, Option<Vec<u8>>);
 
 /// See the head of this file.
 pub struct Migrator {
@@ -83,6 +83,10 @@ impl Migrator {
 impl Connections {
     fn send(&self, order: Order) -> Sent {
         let mut delivery = Delivery::new(order);
+        // `_member` logs in by the challenge, once on each connection.
+        if challenge::login::is_member(&delivery.order.auth) {
+            delivery.auth.clear();
+        }
         loop {
             let mut kept = match self.connection(&delivery.order) {
                 Ok(kept) => kept,
@@ -123,7 +127,12 @@ impl Connections {
             ErrorKind::ConnectionRefused => error::keys::MIGRATE_WRITING,
             _ => error::keys::MIGRATE_CONNECT,
         })?;
-        Ok(Kept { client: Client::over(stream, Limits::default()), db: None, used: Instant::now() })
+        let mut client = Client::over(stream, Limits::default());
+        if challenge::login::is_member(&order.auth) {
+            let reply = client.log_in(&order.context, &order.auth).map_err(|_| error::keys::MIGRATE_READING)?;
+            reply.as_error().map_or(Ok(()), |text| Err(error::keys::migrate_target(text)))?;
+        }
+        Ok(Kept { client, db: None, used: Instant::now() })
     }
 
     fn keep(&self, order: &Order, mut kept: Kept) {
@@ -191,6 +200,7 @@ mod tests {
             source: None,
             timeout: Duration::from_millis(500),
             auth: Vec::new(),
+            context: challenge::Context::default(),
             db: 9,
             requests: restores,
             keys,

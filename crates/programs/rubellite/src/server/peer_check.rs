@@ -31,6 +31,9 @@ const BAD_LOGIN: u8 = 1;
 const ANONYMOUS: u8 = 2;
 const LOGGED_IN: u8 = 3;
 
+const WITHOUT_CHALLENGE: &str = "It lacks the challenge. Until all servers are upgraded, give each server and Sentinel \
+                                 primaryuser _member, and the member-password as primaryauth";
+
 /// A peer that has answered the running server.
 pub struct Visit {
     link: String,
@@ -138,12 +141,24 @@ fn visit(link: &str, address: &Endpoint, config: &Config) -> io::Result<Option<(
         _ => (config.peer_logins_or_none(), "member-password, or primaryuser and primaryauth"),
     };
     let (mut client, anonymous) = (Client::over(stream, Limits::default()), logins.is_empty().then(Vec::new));
+    let context = challenge::Context::new(runtime::entropy::key()).with_fallback(config.is_challenge_optional());
+    let mut advice = format!("Check {directives}");
     for login in logins.into_iter().chain(anonymous) {
-        let (command, reached) = if login.is_empty() { ("PING", ANONYMOUS) } else { ("AUTH", LOGGED_IN) };
-        let reply = client.call(&[vec![command.into()], login].concat()).map_err(|error| match error {
+        let (reply, reached) = match login.is_empty() {
+            true => (client.call(&["PING"]), ANONYMOUS),
+            false => (client.log_in(&context, &login), LOGGED_IN),
+        };
+        let reply = reply.map_err(|error| match error {
             client::Error::Io(error) => error,
             _ => ErrorKind::Other.into(),
         })?;
+        if reply.as_error() == Some(challenge::login::UNSUPPORTED) {
+            // Their state files decide whether these fall back.
+            if config.group.list.is_some() || config.cluster.name.is_some() {
+                return Ok(None);
+            }
+            advice = WITHOUT_CHALLENGE.to_owned();
+        }
         match reply.as_error().map(String::from_utf8_lossy) {
             None => return Ok(Some((reached, String::new()))),
             Some(text) if text.contains("plaintext") => {
@@ -153,5 +168,5 @@ fn visit(link: &str, address: &Endpoint, config: &Config) -> io::Result<Option<(
             Some(_) => return Ok(None),
         }
     }
-    Ok(Some((BAD_LOGIN, format!("would refuse the next login. Check {directives}"))))
+    Ok(Some((BAD_LOGIN, format!("would refuse the next login. {advice}"))))
 }

@@ -120,7 +120,7 @@ fn connect(peer: &Peer) -> io::Result<Client> {
         if login.is_empty() {
             return Ok(client);
         }
-        let Value::Error(text) = exchange(&mut client, login)? else { return Ok(client) };
+        let Value::Error(text) = client.log_in(&peer.context, login).map_err(io_error)? else { return Ok(client) };
         refusal.get_or_insert(String::from_utf8_lossy(&text).into_owned());
     }
     refusal.map_or(Ok(client), |why| Err(io::Error::new(io::ErrorKind::PermissionDenied, why)))
@@ -137,10 +137,14 @@ fn with_addresses(error: io::Error, host: &str) -> io::Error {
 
 fn exchange(client: &mut Client, command: &[u8]) -> PeerReply {
     client.queue_raw(command);
-    client.flush().and_then(|()| client.reply()).map_err(|error| match error {
+    client.flush().and_then(|()| client.reply()).map_err(io_error)
+}
+
+fn io_error(error: client::Error) -> io::Error {
+    match error {
         client::Error::TimedOut => io::ErrorKind::TimedOut.into(),
         error => io::Error::other(error.to_string()),
-    })
+    }
 }
 
 #[cfg(test)]
@@ -154,7 +158,7 @@ mod tests {
     fn a_connection_is_reused_only_up_to_the_age_that_a_request_allows() {
         let (listener, idle) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::default());
         let port = listener.local_addr().unwrap().port();
-        let peer = || Peer { host: "127.0.0.1".to_owned(), port, is_upstream: false, source: None, logins: Vec::new() };
+        let peer = || Peer { host: "127.0.0.1".to_owned(), port, ..Peer::default() };
         for (max_age, is_reused) in [(Duration::MAX, true), (Duration::ZERO, false)] {
             keep(&idle, peer(), Connection { client: connect(&peer()).unwrap(), opened: Instant::now() }, MAX_IDLE);
             assert_eq!(take(&idle, &peer(), max_age).is_some(), is_reused);
@@ -167,8 +171,7 @@ mod tests {
         let (listener, idle) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::default());
         let port = listener.local_addr().unwrap().port();
         for _ in 0..2 {
-            let peer =
-                Peer { host: "127.0.0.1".to_owned(), port, is_upstream: false, source: None, logins: Vec::new() };
+            let peer = Peer { host: "127.0.0.1".to_owned(), port, ..Peer::default() };
             let client = connect(&peer).unwrap();
             keep(&idle, peer, Connection { client, opened: Instant::now() }, Duration::from_millis(1));
             let (mut accepted, _) = listener.accept().unwrap();

@@ -76,7 +76,8 @@ pub fn now() -> Now {
 
 /// A machine as the lines of its file say.
 pub fn machine(loaded: &config::Loaded) -> Result<sentinel::Sentinel, config::LineError> {
-    let own = sentinel::driver::own(&loaded.config);
+    let challenges = challenge::Context::new(runtime::entropy::key());
+    let own = sentinel::driver::own(&Config { challenges, ..loaded.config.clone() });
     sentinel::Sentinel::new(&loaded.sentinel, own, runtime::entropy::seed(), now(), &mut AtStart)
 }
 

@@ -68,7 +68,13 @@ fn set_db(client: &mut Client, db: DbIndex) {
 }
 
 /// Lets a client in as a user, or says why not. `verb` is how it asked.
-fn authenticate(executor: &mut Executor<'_>, client: &mut Client, user: &[u8], password: &[u8], verb: &[u8]) -> Done {
+pub(super) fn authenticate(
+    executor: &mut Executor<'_>,
+    client: &mut Client,
+    user: &[u8],
+    password: &[u8],
+    verb: &[u8],
+) -> Done {
     let control = executor.control();
     let needs_lease = control.users.member_named(user).is_none() && login::check(executor.server, &control, client)?;
     match control.users.authenticate(user, password) {
@@ -98,6 +104,7 @@ fn auth(call: &mut Call<'_, '_>) -> Done {
             (acl::DEFAULT_USER, call.args.at(1))
         }
         3 => (call.args.at(1), call.args.at(2)),
+        _ if call.args.at(1) == challenge::login::USER => return super::member_login::step(call),
         _ => return Err(error::common::SYNTAX),
     };
     authenticate(call.executor, call.client, user, password, call.args.at(0))?;

@@ -132,17 +132,14 @@ fn encode_keys(call: &mut Call<'_, '_>, options: &Options<'_>) -> Option<Prepare
     if names.is_empty() {
         return None;
     }
-    let mut auth = Vec::new();
-    if !options.auth.is_empty() {
-        let words: Vec<&[u8]> = std::iter::once(&b"AUTH"[..]).chain(options.auth.iter().copied()).collect();
-        encode::command(&mut auth, &words);
-    }
+    let config = call.executor.server.control.load().config.clone();
     let order = Order {
         host: call.args.at(1).to_vec(),
         port: call.args.at(2).to_vec(),
-        source: call.executor.server.control.load().config.network.bind_source_addr.clone(),
+        source: config.network.bind_source_addr.clone(),
         timeout: options.timeout,
-        auth,
+        auth: options.auth.iter().map(|word| word.to_vec()).collect(),
+        context: config.login_context(),
         db: options.db,
         requests: restores,
         keys: names.len(),

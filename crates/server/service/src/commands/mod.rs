@@ -27,6 +27,7 @@ pub mod help;
 pub mod himport;
 pub mod hotkeys;
 mod latency;
+mod member_login;
 pub mod memory;
 pub mod migrate;
 mod module;

@@ -79,6 +79,7 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     if group.as_ref().is_some_and(|(group, _)| group.with(|it| it.membership().is_some_and(|it| it.is_standalone))) {
         shared.expect_founding();
     }
+    group.iter().for_each(|(group, _)| group.update_fallback(&control.config));
     // The last directives may change what commands depend on.
     let control = control.with_config(control.config.clone());
     let has_data = registry.mode() == Mode::Server;

@@ -24,7 +24,7 @@ use node::run::Executor;
 use node::run::execution::busy::NoOtherClients;
 use node::server::{LogLevel, Server};
 use parking_lot::Mutex;
-use platform::sockets::{Peer, PeerReply, PeerRequest};
+use platform::sockets::{PeerReply, PeerRequest};
 use replication::stream::{Batch, Cutter};
 use resp::Value;
 use roster::{Reign, TailRequest};
@@ -56,9 +56,8 @@ impl Feature for Levelling {
 
 /// A request to another copy of this server's data, over a new connection.
 pub(crate) fn request_to_copy(config: &Config, (host, port): (&str, u16), words: &[&str], ms: u64) -> PeerRequest {
-    let (source, mut logins) = (config.network.bind_source_addr.clone(), peers::logins(config));
-    logins.push(Vec::new());
-    let peer = Peer { host: host.to_owned(), port, is_upstream: true, source, logins };
+    let mut peer = peers::at(config, host.to_owned(), port, true);
+    peer.logins.push(Vec::new());
     PeerRequest { max_age: Duration::ZERO, ..peers::request_to(peer, words, Duration::from_millis(ms)) }
 }
 

@@ -357,6 +357,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("group_damaged_files", "The [damaged files](group.md#damaged-files) that its start has found, until it has rejoined."),
         ("group_relayed_clients", "Connections that the group port relays to the leader."),
         ("group_sentinel_id", "The ID of its Sentinel; empty while that is not running."),
+        ("group_login", "`challenge`, or `optional` while a member of 0.9.0 would [get `member-password` itself](../guide/security.md#servers-of-090)."),
         ("group_report", "For the other members. Its format may change."),
         ("group_server_run_id", "On the Sentinel port: the `run_id` of the server in the same process."),
     ]),

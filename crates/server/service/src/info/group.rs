@@ -43,5 +43,6 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("group_damaged_files", crate::group::Damage::of(server).map(|it| it.files()).unwrap_or_default());
     page.field("group_relayed_clients", crate::group::port::relayed_clients(server));
     page.field("group_sentinel_id", group.sentinel().map(|sentinel| sentinel.id).unwrap_or_default());
+    page.field("group_login", if config.login_context().may_fall_back() { "optional" } else { "challenge" });
     page.field("group_report", report.map(|report| report.to_string()).unwrap_or_default());
 }

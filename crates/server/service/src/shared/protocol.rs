@@ -122,16 +122,15 @@ impl Answer {
 /// A replica's primary.
 pub(crate) fn upstream(control: &Control) -> Option<Peer> {
     let (Role::Replica { host, port, .. }, config) = (&control.role, &control.config) else { return None };
-    let (source, mut logins) = (config.network.bind_source_addr.clone(), peers::logins(config));
+    let mut peer = peers::at(config, host.clone(), *port, true);
     // The primary may need no password although this node has one.
-    logins.push(Vec::new());
-    Some(Peer { host: host.clone(), port: *port, is_upstream: true, source, logins })
+    peer.logins.push(Vec::new());
+    Some(peer)
 }
 
 /// A member of this node's group.
 pub(crate) fn member(config: &Config, address: &Endpoint) -> Peer {
-    let (host, source) = (String::from_utf8_lossy(&address.host).into_owned(), config.network.bind_source_addr.clone());
-    Peer { host, port: address.port, is_upstream: true, source, logins: peers::logins(config) }
+    peers::at(config, String::from_utf8_lossy(&address.host).into_owned(), address.port, true)
 }
 
 /// Sends a command in the background.

@@ -39,6 +39,7 @@ mod housekeeping;
 mod indexes;
 mod info_format;
 mod long_values;
+mod member_login;
 mod memory;
 mod memory_owners;
 mod migrate;

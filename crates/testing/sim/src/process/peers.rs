@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{Error, ErrorKind};
 
+use challenge::login::{Attempt, Step};
 use platform::sockets::{PeerReply, PeerRequest};
 use resp::value::{Decoder, Limits};
 
@@ -17,6 +18,7 @@ pub(super) type Done = Box<dyn FnOnce(PeerReply) + Send>;
 struct Pending {
     /// Its `logins` are those that have not been answered. The command follows when there are none.
     request: PeerRequest,
+    attempt: Option<Attempt>,
     done: Done,
     input: Vec<u8>,
     decoder: Decoder,
@@ -29,14 +31,26 @@ impl Pending {
         if peer.logins.first().is_some_and(Vec::is_empty) {
             peer.logins.clear();
         }
-        u.send(conn, CALLER, peer.logins.first().unwrap_or(command).clone());
+        let (attempt, login) = peer.logins.first().map(|login| Attempt::begin(&peer.context, login)).unzip();
+        self.attempt = attempt;
+        u.send(conn, CALLER, login.map_or_else(|| command.clone(), |login| encoded(&login)));
     }
 
     fn received(&mut self, conn: ConnId, bytes: &[u8], u: &mut Universe) -> Option<PeerReply> {
         self.input.extend_from_slice(bytes);
         let (used, reply) = self.decoder.decode(&self.input).expect("a server sends replies");
         self.input.drain(..used);
-        let (reply, logins) = (reply?, &mut self.request.peer.logins);
+        let reply = match self.attempt.as_mut() {
+            None => reply?,
+            Some(attempt) => match attempt.answer(reply?) {
+                Step::Done(reply) => reply,
+                Step::Send(command) => {
+                    u.send(conn, CALLER, encoded(&command));
+                    return None;
+                }
+            },
+        };
+        let logins = &mut self.request.peer.logins;
         match (logins.len(), reply.as_error()) {
             (0, _) => return Some(Ok(reply)),
             (1, Some(why)) => {
@@ -48,6 +62,12 @@ impl Pending {
         self.send_next(conn, u);
         None
     }
+}
+
+fn encoded(command: &[Vec<u8>]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    resp::encode::command(&mut bytes, command);
+    bytes
 }
 
 /// The requests in flight.
@@ -62,7 +82,14 @@ impl Peers {
         let (conn, until) = (u.connect(pid, to, request.peer.port), u.now + request.timeout.as_micros() as Micros);
         self.0.insert(
             conn,
-            Pending { request, done, input: Vec::new(), decoder: Decoder::new(Limits::default()), until },
+            Pending {
+                request,
+                attempt: None,
+                done,
+                input: Vec::new(),
+                decoder: Decoder::new(Limits::default()),
+                until,
+            },
         );
     }
 

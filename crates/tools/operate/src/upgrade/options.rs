@@ -94,7 +94,9 @@ pub fn read(mut arguments: Arguments) -> Result<Request, String> {
         (None, is_named) if is_named || Profile::is_set() => {
             let service = Hooks::of(&mut arguments)?.service.map(|text| Hook { option: "--service", text });
             let hook = arguments.value("--restart").map(|text| Hook { option: "--restart", text }).or(service);
-            Target::Servers(Box::new(Access::from_arguments(&mut arguments, Duration::from_secs(10))?), hook)
+            let mut access = Access::from_arguments(&mut arguments, Duration::from_secs(10))?;
+            access.server.fallback = ::arguments::Fallback::Anywhere;
+            Target::Servers(Box::new(access), hook)
         }
         _ if let Some(flag) = given => return Err(format!("{flag} is for servers that are named as HOST:PORT")),
         (folder, _) => Target::Folder(folder.unwrap_or_else(|| directory::DEFAULT.into())),

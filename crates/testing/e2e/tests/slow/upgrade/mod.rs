@@ -93,16 +93,16 @@ fn the_earlier_releases_build() {
 
 #[test]
 fn a_group_of_three_that_is_rolled_back_halfway_loses_no_write() {
-    roll_group_back_and_upgrade(3);
+    roll_group_back_and_upgrade(Builder::of(&Program::released()).shared(PASSWORD), 3);
 }
 
 #[test]
 fn a_group_of_five_that_is_rolled_back_halfway_loses_no_write() {
-    roll_group_back_and_upgrade(5);
+    roll_group_back_and_upgrade(Builder::of(&Program::released()), 5);
 }
 
-fn roll_group_back_and_upgrade(size: usize) {
-    let mut group = Builder::of(&Program::released()).members(size);
+fn roll_group_back_and_upgrade(released: Builder, size: usize) {
+    let mut group = released.members(size);
     let mut load = start_load(Endpoint::servers(&group.servers), "key");
     // A majority is upgraded, the primary last.
     let first = group.settle();
@@ -115,6 +115,7 @@ fn roll_group_back_and_upgrade(size: usize) {
     let upgraded = group.servers.iter_mut().filter(|it| it.info("rubellite_source_id") == ours);
     switch_to(&Program::released(), upgraded, &[&load]);
     upgrade(&mut group.servers, &[&load]);
+    group.servers.iter().for_each(|member| member.wait_for_info("group_login", "challenge"));
     // The group still survives the loss of a minority with its primary.
     let primary = group.settle();
     (primary..).take(size / 2).for_each(|at| group.servers[at % size].kill());
@@ -132,6 +133,15 @@ fn a_durable_sentinel_group_loses_no_write() {
         .iter()
         .for_each(|it| it.connect().expect("SENTINEL SET myprimary down-after-milliseconds 3000", "OK"));
     group.kill_primary();
+    load.finish();
+}
+
+#[test]
+fn a_sentinel_group_with_a_member_password_loses_no_write_if_it_admits_the_old_login() {
+    let lines = format!("primaryuser _member; primaryauth {PASSWORD}");
+    let mut group = released().durable().shared(PASSWORD).config(&lines).sentinel_config(&lines).group(2, 3);
+    let mut load = start_load(Endpoint::sentinels(&group), "key");
+    upgrade_group(&mut group, &[&load]);
     load.finish();
 }
 
@@ -183,6 +193,8 @@ fn roll_cluster_back_and_upgrade(mut cluster: Cluster) {
     switch_to(&Program::released(), upgraded, &[&load]);
     // The second attempt finds files that both releases have written.
     upgrade(&mut cluster.nodes, &[&load]);
+    let named = cluster.nodes.iter().filter(|node| node.read("INFO cluster").to_string().contains("cluster_name"));
+    named.for_each(|node| node.wait_for_info("cluster_bus_login", "password"));
     cluster.nodes.iter().for_each(|node| node.connect().expect("CONFIG SET cluster-node-timeout 3000", "OK"));
     // Any of its replicas may take over.
     let primary = cluster.owner("key");

@@ -34,7 +34,8 @@ fn an_edit_reaches_released_members_and_survives_a_rollback() {
 
 #[test]
 fn released_members_keep_a_directive_that_they_lack() {
-    let mut group = Builder::of(&Program::rubellite_0_6()).shared("between").plan_members(3);
+    let old = Builder::of(&Program::rubellite_0_6()).shared("between");
+    let mut group = old.config("primaryuser _member; primaryauth between").plan_members(3);
     group.servers[0].set_program(&Program::ours());
     group.servers.iter_mut().for_each(|it| include(it, ""));
     group.servers.iter_mut().for_each(Server::boot);
