@@ -39,7 +39,7 @@ pub use flag::{Action, Ended, Flag, Table, path};
 pub use grammar::{Failure, Grammar, Parsed, similar};
 pub use help::wrap;
 pub use invocation::invocation;
-pub use server::{Login, Server, tls};
+pub use server::{Fallback, Login, Server, tls};
 pub use title::without_passwords;
 pub use values::{Arguments, Flags};
 

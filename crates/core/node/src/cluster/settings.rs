@@ -1,6 +1,6 @@
 //! What the directives tell the machine.
 
-use ::cluster::{Announced, Endpoint, MigrationConfig};
+use ::cluster::{Announced, Endpoint, Login, MigrationConfig};
 use config::Config;
 use config::Seed;
 use config::directives::cluster::EndpointType;
@@ -48,6 +48,12 @@ pub fn settings(config: &Config) -> ::cluster::Config {
         migration_barrier: u64::from(c.migration_barrier),
         allow_replica_migration: c.allow_replica_migration,
         is_named: c.name.is_some(),
+        login: c.name.clone().map(|name| Login {
+            name,
+            passwords: config.security.member_password.clone(),
+            is_optional: config.is_challenge_optional(),
+            context: config.challenges.clone(),
+        }),
         all_vote: c.name.is_some() && config.replication.durability_min_copies >= 2,
         spread_primaries: c.spread_primaries,
         require_full_coverage: c.require_full_coverage,
@@ -59,6 +65,7 @@ pub fn settings(config: &Config) -> ::cluster::Config {
         max_message: config.clients.proto_max_bulk_len,
         migration: MigrationConfig {
             credentials: config.peer_logins_or_none(),
+            context: config.login_context(),
             timeout_ms: i64::from(config.replication.repl_timeout) * 1000,
             max_backlog_at_pause: u64::try_from(c.slot_migration_max_failover_repl_bytes).unwrap_or(u64::MAX),
             log_max_len: usize::try_from(c.slot_migration_log_max_len).unwrap_or(usize::MAX),

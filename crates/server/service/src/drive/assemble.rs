@@ -58,6 +58,9 @@ pub fn shards_for(threads: usize) -> usize {
 /// Puts a server together. It has no data yet. The error is for the log.
 pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> {
     let Parts { mut config, declared, registry, threads, shards } = parts;
+    if !config.challenges.has_secret() {
+        Arc::make_mut(&mut config).challenges = challenge::Context::new(platform.host.secret());
+    }
     let monitor = DiskMonitor::install(&mut platform);
     if registry.mode() == Mode::Server {
         crate::shared::stock::at_start(&mut config, &platform)?;
@@ -78,6 +81,7 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     if group.as_ref().is_some_and(|(group, _)| group.with(|it| it.membership().is_some_and(|it| it.is_standalone))) {
         shared.expect_founding();
     }
+    group.iter().for_each(|(group, _)| group.update_fallback(&control.config));
     // The last directives may change what commands depend on.
     let control = control.with_config(control.config.clone());
     let has_data = registry.mode() == Mode::Server;
