@@ -459,10 +459,11 @@ mod tests {
         for (old, new) in [("long and longer", "short"), ("short", "long and longer"), ("", "some"), ("some", "")] {
             std::fs::write(&target, old).unwrap();
             std::fs::write(&other, new).unwrap();
-            write_over(&target, &File::open(&other).unwrap(), &why).unwrap();
+            write_over(&target, &File::open(&other).unwrap(), Access::Data, &why).unwrap();
             assert_eq!(std::fs::read_to_string(&target).unwrap(), new);
         }
-        let missing = write_over(&dir.path().join("none"), &File::open(&other).unwrap(), &why).unwrap_err();
+        let missing =
+            write_over(&dir.path().join("none"), &File::open(&other).unwrap(), Access::Data, &why).unwrap_err();
         assert_eq!(missing.raw_os_error(), Some(libc::EBUSY), "the reason is why it was to be written over");
     }
 }
