@@ -133,7 +133,7 @@ impl Cluster {
 
     fn hear_challenge(&mut self, t: &mut Turn<'_>, id: LinkId, stage: Stage, message: Message<'_>) {
         let Some(login) = self.config.login.clone() else { return };
-        let name_alone = (login.passwords.is_none() || self.required == Level::Name).then_some(&b""[..]);
+        let name_alone = (login.passwords.is_none() || self.required <= Level::Name).then_some(&b""[..]);
         let passwords = login.passwords.as_deref().into_iter().flat_map(challenge::passwords).chain(name_alone);
         let subject = Subject::Bus(&login.name);
         match (stage, message) {

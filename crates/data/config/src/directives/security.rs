@@ -106,11 +106,12 @@ impl Config {
     }
 
     /// Whether the administrator admits servers that lack the challenge, by spelling out their login in `primaryuser` and
-    /// `primaryauth`. Only a user who knows `member-password` can do that.
+    /// `primaryauth`. Only a user who knows `member-password` can do that. Without one there is no secret to protect, and any
+    /// `primaryuser` counts: the operator sets its own, and names a cluster one pod at a time.
     pub fn is_challenge_optional(&self) -> bool {
         let password = self.security.member_password.as_deref().and_then(|both| challenge::passwords(both).next());
-        self.replication.primaryuser.as_deref() == Some(MEMBER_USER)
-            && (password.is_none() || self.replication.primaryauth.as_deref() == password)
+        let (user, auth) = (self.replication.primaryuser.as_deref(), self.replication.primaryauth.as_deref());
+        if password.is_some() { user == Some(MEMBER_USER) && auth == password } else { user.is_some() }
     }
 
     /// For the logins of [`Config::peer_logins`].
