@@ -169,7 +169,7 @@ registry! {
         identity: Identity::None,
     }
     REVOKED {
-        name: "<dbfilename or appendfilename>.revoked",
+        name: "<dbfilename, or the AOF's directory and name>.revoked",
         feature: "Users",
         contents: "The users that a command has deleted, disabled or deprived of a password, while their lines are unchanged. Its mode is 0600",
         format: Format::Sealed(Envelope { name: "rubellite-revoked", version: 1 }),

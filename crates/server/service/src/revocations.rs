@@ -70,14 +70,20 @@ impl Revocations {
         let stored =
             paths.iter().rev().find_map(|path| state_file::read(disk, &*platform.host, &REVOKED, path, decode));
         let mut records = stored.clone().unwrap_or_default();
-        records.retain(|it| own.named(&it.user.name).is_some_and(|user| fingerprint(user) == it.line));
+        let has_ended = |it: &mut Record| own.named(&it.user.name).is_none_or(|user| fingerprint(user) != it.line);
+        for Record { user, .. } in records.extract_if(.., has_ended) {
+            let name = user.name.escape_ascii();
+            platform.warning(format!(
+                "The revocation of the user '{name}' has ended, because its rules have changed or are gone"
+            ));
+        }
         for Record { user, .. } in records.iter().filter(|_| !are_shared) {
             let declared = control.users.declare(std::slice::from_ref(user), vocabulary(&first, registry));
             let users = declared.ok().filter(|_| !user.rules.is_empty()).or_else(|| control.users.without(&user.name));
             users.into_iter().for_each(|users| control.users = Arc::new(users));
             let name = user.name.escape_ascii();
             platform
-                .warning(format!("The user '{name}' stays as an ACL command has left it, until its line is edited"));
+                .warning(format!("The user '{name}' stays as an ACL command has left it. To undo that, change its rules, or stop the server and delete its *.revoked files"));
         }
         let fixed = own.iter().filter(|user| first.sources.has_user_argument(&user.name)).cloned().collect();
         let revocations = Revocations { first, fixed, state: Mutex::new(State { records, ..State::default() }) };
@@ -150,7 +156,6 @@ impl Revocations {
             if body.is_empty() {
                 disk.remove(path);
             } else if !disk.read(path).is_ok_and(|old| old.as_ref() == Some(&text)) {
-                path.parent().filter(|it| !it.is_empty()).map(|it| disk.make_folder(it)).transpose()?;
                 let mut file = disk.create(path, Making { is_private: true, ..Making::default() })?;
                 file.write(&text)?;
                 file.commit()?;
@@ -205,9 +210,10 @@ fn fingerprint(user: &User) -> Vec<u8> {
     PasswordHash::of(&user.acl_line()).hex()
 }
 
-/// A copy beside the snapshot and one beside the AOF, so that either can be turned off.
+/// A copy for the snapshot and one for the AOF, so that either can be turned off. Both are in `dir`, because backups and
+/// restores copy the AOF's directory whole.
 fn paths(config: &Config) -> impl Iterator<Item = PathBuf> {
     let snapshot = (!config.snapshot.save.is_empty()).then(|| disk::path(&config.snapshot.dbfilename).to_owned());
-    let aof = || disk::path(&config.aof.appenddirname).join(disk::path(&config.aof.appendfilename));
+    let aof = || disk::path(&[&config.aof.appenddirname[..], &config.aof.appendfilename[..]].join(&b'.')).to_owned();
     snapshot.into_iter().chain(config.aof.appendonly.then(aof)).map(|data| REVOKED.beside(&data))
 }
