@@ -91,6 +91,12 @@ impl Told {
         self.settings.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_slice())
     }
 
+    /// Whether it admits clients without the `requirepass` that it has. Rubellite would require it at a start.
+    pub fn ignores_requirepass(&self) -> bool {
+        self.setting("requirepass").is_some_and(|password| !password.is_empty())
+            && self.users.iter().any(|user| user.starts_with(b"user default on nopass"))
+    }
+
     /// Its working directory.
     pub fn dir(&self) -> &Path {
         Path::new(OsStr::from_bytes(self.setting("dir").unwrap_or_default()))
@@ -183,6 +189,13 @@ pub fn translate(told: &Told) -> Settings {
     }
     if let Some((_, password)) = told.settings.iter().find(|(name, value)| name == "requirepass" && !value.is_empty()) {
         config.security.requirepass = Some(password.clone());
+    }
+    if told.ignores_requirepass() {
+        findings.push(Finding::blocker(
+            "requirepass is set, but the default user needs no password",
+            "Rubellite would require it, and so lock out the clients that do not send it",
+            "remove requirepass from the file and run CONFIG SET requirepass \"\", or give the password to all clients and set it again",
+        ));
     }
     findings.extend(written.iter().filter_map(|name| in_vain(name, &config)));
     findings.extend(files(&told.file));
@@ -360,6 +373,19 @@ mod tests {
             hidden: Some(Hidden::default()),
             ..Told::default()
         }
+    }
+
+    #[test]
+    fn a_password_that_the_source_does_not_require_is_reported() {
+        let is_reported = |password, user| {
+            let findings = translate(&told(&[("requirepass", password)], &[user], "")).findings;
+            findings.iter().any(|finding| finding.what.starts_with("requirepass is set"))
+        };
+        let (open, closed) = ("user default on nopass ~* +@all", "user default off ~* +@all");
+        assert_eq!(
+            [is_reported("stale", open), is_reported("", open), is_reported("old", closed)],
+            [true, false, false]
+        );
     }
 
     #[test]

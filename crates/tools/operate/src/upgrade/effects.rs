@@ -80,6 +80,13 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
                 bytes(now.used as i64)
             ));
         }
+        if told.ignores_requirepass() {
+            text.push_str(&format!(
+                "\nWarning: {} ignores its requirepass now, and will require it after a restart. Remove it, or first give it to all \
+                 clients, replicas and Sentinels.\n",
+                members.0[at].name
+            ));
+        }
         if unsaved.is_empty() {
             continue;
         }
