@@ -9,6 +9,7 @@
 
 use std::fs::File;
 use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::Path;
 use std::thread;
 use std::time::Duration;
@@ -127,7 +128,12 @@ pub fn save_rdb(session: &mut Session, path: &Path) -> Result<(), Failure> {
 }
 
 fn create(path: &Path) -> Result<File, Failure> {
+    let is_new = !path.exists();
     let file = runtime::files::Access::Data.creating().write(true).truncate(true).open(path);
+    // After `sudo`, the server that owns the directory must still be able to read it. Other users may not change the group.
+    if is_new && let (Ok(file), Ok(directory)) = (&file, path.with_file_name(".").metadata()) {
+        let _ = fchown(file, None, Some(directory.gid()));
+    }
     file.map_err(|error| fatal(format_args!("Error opening '{}': {}", path.display(), client::os_text(&error))))
 }
 
