@@ -8,16 +8,12 @@
 //! To 0.9.0, Redis and Valkey the first is a syntax error. Any host can claim that, so only the caller's own [`Context`] decides
 //! whether `AUTH _member <password>` follows.
 
-use resp::Value;
+use resp::{Value, error};
 
 use crate::{Challenge, Context, Role, Subject, Token, passwords};
 
 /// The user that `member-password` defines.
 pub const USER: &[u8] = b"_member";
-/// The refusal of a server without the challenge. Like the next one, it has the code that such a server gives to an unknown user.
-pub const UNSUPPORTED: &[u8] = b"WRONGPASS The password of _member was not sent, because this server lacks the \
-                                 challenge. It runs Rubellite 0.9.0 or another program";
-const UNPROVEN: &[u8] = b"WRONGPASS This server has not proven that it has the member-password";
 
 /// The caller's side of one login, as any user.
 pub struct Attempt {
@@ -59,13 +55,15 @@ impl Attempt {
 
     pub fn answer(&mut self, reply: Value) -> Step {
         let passwords = self.login.last().into_iter().flat_map(|both| passwords(both));
-        let lacks_challenge = reply.as_error() == Some(b"ERR syntax error");
+        let lacks_challenge = reply.as_error() == Some(error::common::SYNTAX.text());
         match (self.stage, reply.as_bytes().and_then(parse)) {
             (Stage::Called(_), _) if lacks_challenge && self.may_fall_back => {
                 self.stage = Stage::Plain;
                 Step::Send(self.plain())
             }
-            (Stage::Called(_), _) if lacks_challenge => Step::Done(Value::Error(UNSUPPORTED.to_vec())),
+            (Stage::Called(_), _) if lacks_challenge => {
+                Step::Done(Value::Error(error::acl::LACKS_CHALLENGE.text().to_vec()))
+            }
             (stage, _) if matches!(stage, Stage::Plain) || reply.as_error().is_some() => Step::Done(reply),
             (Stage::Called(caller), Some(listener)) => {
                 let challenge = Challenge { caller, listener };
@@ -77,7 +75,7 @@ impl Attempt {
             {
                 Step::Done(Value::Simple(b"OK".to_vec()))
             }
-            _ => Step::Done(Value::Error(UNPROVEN.to_vec())),
+            _ => Step::Done(Value::Error(error::acl::UNPROVEN.text().to_vec())),
         }
     }
 

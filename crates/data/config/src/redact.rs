@@ -22,7 +22,7 @@ pub(crate) fn line(text: &[u8]) -> Vec<u8> {
 
 fn secret_start(text: &[u8]) -> Option<usize> {
     // Each word with its end. Any punctuation separates, as in `masterauth=...`.
-    let parts = text.split(|byte| !byte.is_ascii_alphanumeric() && !b"-_".contains(byte));
+    let parts = text.split(|byte| !byte.is_ascii_alphanumeric() && !b"-_.".contains(byte));
     let parts = parts.scan(0, |next, part| {
         *next += part.len() + 1;
         Some((*next - 1, part[part.iter().take_while(|byte| **byte == b'-').count()..].to_ascii_lowercase()))
@@ -33,7 +33,7 @@ fn secret_start(text: &[u8]) -> Option<usize> {
     if is_sensitive(&name) || suggest::nearest(&name) == Some("user") {
         return Some(end);
     }
-    if !is_known && !text.get(end).map_or(name.iter().all(u8::is_ascii_alphabetic), |next| b" \t=:.".contains(next)) {
+    if !is_known && !text.get(end).map_or(name.iter().all(u8::is_ascii_alphabetic), |next| b" \t=:".contains(next)) {
         // It may be a password on a line of its own.
         return Some(0);
     }

@@ -4,8 +4,9 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 
 use challenge::Context;
-use challenge::login::UNSUPPORTED;
 use client::{Address, Caller, Client, Error, Security};
+use resp::error::acl::LACKS_CHALLENGE;
+use resp::error::common::is_unknown_command;
 use tls::Flags;
 
 use crate::flag::{Action, Flag, path};
@@ -62,7 +63,7 @@ impl Fallback {
 /// Whether a server may be Rubellite. Redis lacks this subcommand, and so does Valkey, which says so only if it needs no login.
 fn may_be_rubellite(client: &mut Client) -> Result<bool, Error> {
     let reply = client.call(&["ACL", "LOGINS", "probe"])?;
-    Ok(reply.as_error().is_some_and(|text| !text.starts_with(b"ERR unknown")))
+    Ok(reply.as_error().is_some_and(|text| !is_unknown_command(text)))
 }
 
 /// What a server answers to who says who he is.
@@ -176,7 +177,7 @@ impl Server {
     pub fn log_in(&self, client: &mut Client) -> Result<Login, Error> {
         let Some(words) = self.authentication() else { return Ok(Login::Done) };
         let mut reply = client.log_in(&Context::new(runtime::entropy::key()), &words[1..])?;
-        if reply.as_error() == Some(UNSUPPORTED)
+        if reply.as_error() == Some(LACKS_CHALLENGE.text())
             && self.fallback.covers(client.stream().peer_addr().ok().flatten())
             && may_be_rubellite(client)?
         {

@@ -24,7 +24,7 @@ use crate::unmet::Unmet;
 use arguments::number::leading_int;
 
 /// A command by name and arguments. Names are compared without regard to case.
-pub(crate) struct Words<'a>(pub &'a [Vec<u8>]);
+struct Words<'a>(&'a [Vec<u8>]);
 
 impl Words<'_> {
     fn is(&self, names: &[&str]) -> bool {
@@ -32,7 +32,7 @@ impl Words<'_> {
             && names.iter().zip(self.0).all(|(name, word)| word.eq_ignore_ascii_case(name.as_bytes()))
     }
 
-    pub(crate) fn is_one_of(&self, names: &[&str]) -> bool {
+    fn is_one_of(&self, names: &[&str]) -> bool {
         names.iter().any(|name| self.is(&[name]))
     }
 

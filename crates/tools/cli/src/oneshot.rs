@@ -13,8 +13,8 @@ use crate::session::Session;
 /// Runs one command as often as the options want; then, if it subscribed, prints messages for ever.
 pub fn run(session: &mut Session, words: Vec<Vec<u8>>) -> Result<i32, Failure> {
     // A failure to connect is reported by a second attempt, when the command is to be sent. A refused certificate gets none.
-    let is_final = session.options.server.security != client::Security::Plain
-        && !crate::command::Words(&words).is_one_of(&["help", "?"]);
+    let is_help = words.first().is_some_and(|name| name.eq_ignore_ascii_case(b"help") || name == b"?");
+    let is_final = session.options.server.security != client::Security::Plain && !is_help;
     if session.connect(is_final).is_err() && is_final && session.link.is_none() {
         return Ok(1);
     }

@@ -4,6 +4,12 @@ use super::{Error, cut, cut_to, formatted, naming};
 
 // --- AUTH
 pub const WRONGPASS: Error = Error::fixed("WRONGPASS invalid username-password pair or user is disabled.");
+/// A caller's own verdicts on a login as `_member`. They have the code that a server gives to an unknown user.
+pub const LACKS_CHALLENGE: Error = Error::fixed(
+    "WRONGPASS The password of _member was not sent, because this server lacks the challenge. It runs Rubellite 0.9.0 or \
+     another program",
+);
+pub const UNPROVEN: Error = Error::fixed("WRONGPASS This server has not proven that it has the member-password");
 pub const AUTH_WITHOUT_PASSWORD: Error = Error::fixed(
     "ERR AUTH <password> called without any password configured for the default user. Are you sure your \
      configuration is correct?",

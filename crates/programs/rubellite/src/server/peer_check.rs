@@ -152,7 +152,7 @@ fn visit(link: &str, address: &Endpoint, config: &Config) -> io::Result<Option<(
             client::Error::Io(error) => error,
             _ => ErrorKind::Other.into(),
         })?;
-        if reply.as_error() == Some(challenge::login::UNSUPPORTED) {
+        if reply.as_error() == Some(resp::error::acl::LACKS_CHALLENGE.text()) {
             // Their state files decide whether these fall back.
             if config.group.list.is_some() || config.cluster.name.is_some() {
                 return Ok(None);
