@@ -217,7 +217,8 @@ impl World<'_> {
         let majority = sides.find(is_majority).unwrap_or_default();
         let mut sample = Vec::new();
         for pid in (0..self.servers).map(|n| Pid(n as u16)) {
-            let is_removed = !self.group.lists().any(|list| list.contains(&pid));
+            // A host may have lost its seat although the operator has no reply yet.
+            let is_removed = self.group.lists().last().is_none_or(|newest| !newest.contains(&pid));
             if !is_removed || self.availability.hosts.contains(pid) {
                 sample.push((pid, Facts { is_in_majority: majority.contains(&pid), is_removed, ..self.facts(pid) }));
             }
