@@ -122,6 +122,10 @@ impl Cluster {
         if me.replica_of != Some(key) {
             self.become_replica(t, key, true, true);
             self.todo.save_and_judge();
+            if self.config.is_named {
+                // After a power failure it would be a primary with keys and no slots, which no layout can use.
+                self.todo.save_surely();
+            }
             self.todo.broadcast = true;
         }
         Ok(())
