@@ -31,7 +31,7 @@ impl Network<LinkId> for Recorder {
 #[test]
 fn a_node_that_ends_by_a_fault_sends_nothing_more() {
     for (exit_code, packets) in [(0, 1), (1, 0)] {
-        let mut node = Node::start("cluster-enabled yes");
+        let mut node = Node::start("cluster-enabled yes\nprotected-mode no");
         let client = node.connect();
         assert_eq!(node.say(client, "CLUSTER MEET 10.0.0.9 7000"), "+OK\r\n");
         let mut executor = Executor::new(node.server, crate::commands::table(), 1);

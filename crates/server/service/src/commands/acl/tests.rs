@@ -122,12 +122,14 @@ fn the_default_user_is_written_only_if_requirepass_does_not_describe_it() {
         ("CONFIG SET requirepass new", false),
         ("ACL SETUSER default >second", true),
         ("ACL SETUSER default <second -flushall", true),
-        ("ACL SETUSER default +@all nopass", true),
+        ("ACL SETUSER default +@all nopass", false),
     ] {
         assert_eq!(node.say(a, command), "+OK\r\n");
         assert_eq!(node.say(a, "CONFIG REWRITE"), "+OK\r\n");
         let text = String::from_utf8(node.disk.get(CONFIG_FILE).unwrap()).unwrap();
         assert_eq!(text.contains("user default"), has_line, "{command}: {text}");
+        // A start would require it of the open user.
+        assert_eq!(text.contains("requirepass"), !command.ends_with("nopass"), "{command}: {text}");
     }
 }
 
