@@ -94,9 +94,8 @@ struct Inner {
     announce_at: u64,
     /// Its Sentinel has found that the directory was rolled back, and the copy has yet to give up its ID.
     is_rolled_back: bool,
-    /// The addresses whose last answer shows the challenge, and whether any has ever required it.
+    /// The addresses whose last answer shows the challenge.
     upgraded: Vec<Endpoint>,
-    has_upgrade_ended: bool,
 }
 
 /// Fails if a server with these directives, users and commands cannot be a member. The error names the cause.

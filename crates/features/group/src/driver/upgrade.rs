@@ -1,7 +1,7 @@
 //! Until when a server of a group may send `member-password` to a member that lacks the [challenge](challenge::login).
 //!
 //! A member whose `group.state` is from 0.9.0 may, until all members have the challenge at the same time. The file records that. A
-//! standby has no such file, so each of its processes may until a member has reached that point. A new member never may.
+//! new member never may, nor does a standby, which has no such file.
 
 use config::{Config, Endpoint};
 use platform::sockets::PeerReply;
@@ -15,7 +15,6 @@ impl Inner {
         let login = authority::dataset::fields(info).find(|(name, _)| *name == b"group_login");
         self.upgraded.retain(|known| !known.is(address));
         self.upgraded.extend(login.map(|_| address.clone()));
-        self.has_upgrade_ended |= login.is_some_and(|(_, value)| value == b"challenge");
     }
 }
 
@@ -25,12 +24,9 @@ impl Group {
         let Some(list) = &config.group.list else { return };
         let inner = &mut *self.inner.lock();
         let has_ended = list.members.iter().all(|member| inner.upgraded.iter().any(|known| known.is(member)));
-        config.challenges.set_upgrading(match &mut inner.member.stored {
-            Some(stored) => {
-                stored.requires_challenge = (stored.requires_challenge || has_ended) && !config.is_challenge_optional();
-                !stored.requires_challenge
-            }
-            None => config.replication.replicaof.is_some() && !inner.has_upgrade_ended,
-        });
+        config.challenges.set_upgrading(inner.member.stored.as_mut().is_some_and(|stored| {
+            stored.requires_challenge = (stored.requires_challenge || has_ended) && !config.is_challenge_optional();
+            !stored.requires_challenge
+        }));
     }
 }

@@ -154,7 +154,7 @@ fn visit(link: &str, address: &Endpoint, config: &Config) -> io::Result<Option<(
         })?;
         if reply.as_error() == Some(resp::error::acl::LACKS_CHALLENGE.text()) {
             // Their state files decide whether these fall back.
-            if config.group.list.is_some() || config.cluster.name.is_some() {
+            if link == MEMBER || config.cluster.name.is_some() {
                 return Ok(None);
             }
             advice = WITHOUT_CHALLENGE.to_owned();

@@ -93,6 +93,17 @@ fn a_member_does_not_fall_back_at_the_address_of_another_even_after_a_restart() 
 }
 
 #[test]
+fn a_standby_does_not_fall_back_at_the_address_of_a_former_member() {
+    e2e::rubellite_only!("groups");
+    let members = [0; 3].map(Stranger::at);
+    let list = members.each_ref().map(|member| format!("127.0.0.1:{}", member.port)).join(" ");
+    let text =
+        format!("port PORT\nmember-password {PASSWORD}\ngroup shop {list}\nreplicaof 127.0.0.1 {}\n", members[0].port);
+    let _standby = Server::configured(&Program::ours(), "redis.conf", &text);
+    assert!(!members[0].gets_password(3));
+}
+
+#[test]
 fn a_tool_falls_back_only_at_an_address_of_its_profile() {
     e2e::rubellite_only!("profiles");
     let (listed, other, folder) = (Stranger::at(0), Stranger::at(0), tempfile::tempdir().unwrap());
