@@ -117,8 +117,11 @@ impl Cluster {
             let named = || Header::read(&mut Cursor(packet)).and_then(|(header, ..)| self.nodes.find(&header.sender));
             link.node.or_else(named).is_some_and(|key| !self.nodes[key].is_handshake())
         };
+        // While the login is optional, the name alone is enough only for a known node that still lacks the password.
+        let needs_no_password = login.passwords.is_none() || login.is_optional || self.required > Level::Nothing;
         match link.stage {
-            Stage::Proven(level) if level >= self.required => return true,
+            Stage::Proven(Level::Password) => return true,
+            Stage::Proven(level) if level >= self.required && (needs_no_password || is_known()) => return true,
             Stage::Silent | Stage::Called(_)
                 if self.required == Level::Nothing && (login.is_optional || is_known()) =>
             {

@@ -15,6 +15,8 @@ use std::collections::VecDeque;
 use crate::cluster::Cluster;
 use crate::codec::{Flags, Header};
 use crate::id::LinkId;
+use crate::links::Link;
+use crate::login::Stage;
 use crate::node::{Address, Key, Node};
 use crate::turn::Turn;
 
@@ -56,11 +58,13 @@ impl Cluster {
         if t.now - self.seek.last < timeout {
             return;
         }
-        // What the last search opened is done: an answer would have come.
+        // The links of the last search would have had an answer by now, and a caller would have proven itself.
+        let is_unproven = |link: &Link| self.config.login.is_some() && !matches!(link.stage, Stage::Proven(_));
         let stale: Vec<LinkId> = self
             .links
             .iter()
-            .filter(|(id, link)| !id.is_inbound() && link.node.is_none() && t.now - link.created >= timeout)
+            .filter(|(id, link)| !id.is_inbound() || is_unproven(link))
+            .filter(|(_, link)| link.node.is_none() && t.now - link.created >= timeout)
             .map(|(id, _)| id)
             .collect();
         stale.into_iter().for_each(|id| self.close(t, id));

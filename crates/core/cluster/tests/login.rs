@@ -112,7 +112,9 @@ fn an_upgrade_can_be_undone_until_its_last_node_and_then_only_by_the_administrat
         assert!(is_whole(&mut net));
     }
     assert_eq!(levels(&net), [Some("optional"), None, Some("optional")]);
-    assert!(!admits(&mut net, None) && !admits(&mut net, login("staging", "secret")));
+    for stranger in [None, login("staging", "secret"), login("shop", "")] {
+        assert!(!admits(&mut net, stranger.clone()), "{stranger:?}");
+    }
     restart(&mut net, 1, new());
     assert!(is_whole(&mut net));
     assert_eq!(levels(&net), [Some("password"); 3]);
@@ -141,4 +143,17 @@ fn protected_mode_keeps_a_bus_without_a_password_on_its_host() {
             assert!(!out.drain().any(|action| matches!(action, Action::Close { .. })), "{peer}");
         }
     }
+}
+
+#[test]
+fn a_caller_that_proves_nothing_is_disconnected() {
+    let mut net = formed(login("shop", "secret"));
+    let (now, node, link) = (net.clocks(), &mut net.nodes[2], LinkId::inbound(1000));
+    let mut out = Outbox::new();
+    node.cluster.handle(now, Event::Accepted { link, peer: node.ip, local: node.ip }, &mut out);
+    let closes = (1..3 * TIMEOUT / 100).any(|tick| {
+        node.cluster.handle(cluster::Now { monotonic: now.monotonic + tick * 100, ..now }, Event::Timer, &mut out);
+        out.drain().any(|action| action == Action::Close { link })
+    });
+    assert!(closes);
 }
