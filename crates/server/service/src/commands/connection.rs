@@ -84,6 +84,9 @@ pub(super) fn authenticate(
                 executor.hold_for_lease();
             }
             client.auth.set(true);
+            if id == acl::UserId::DEFAULT && !control.users.default_user().nopass {
+                client.info.set(Flag::Guest, false);
+            }
             client.pending_names = None;
             executor.server.clients.become_user(client, id, user);
             Ok(())

@@ -6,7 +6,6 @@ use resp::args::OwnedArgs;
 use resp::error::{self, Error};
 use session::{Client, Flag};
 
-use super::login;
 use crate::control::Control;
 use crate::server::Server;
 
@@ -28,10 +27,10 @@ pub const DISCOVERY: &[&str] = &[
 
 const VOTING: [&str; 2] = ["sentinel|is-master-down-by-addr", "sentinel|is-primary-down-by-addr"];
 
-/// Whether this client is a guest. A login as the default user changes nothing, because any password would do.
+/// Whether this client is a guest. It stays one until it logs in as another user, or with a password that the default user has got since.
 #[inline]
 pub fn is_guest(control: &Control, client: &Client) -> bool {
-    client.info.is(Flag::Guest) && client.user == acl::UserId::DEFAULT && login::is_protected(control)
+    client.info.is(Flag::Guest) && client.user == acl::UserId::DEFAULT && control.config.network.protected_mode
 }
 
 /// Whether a guest may run this command.

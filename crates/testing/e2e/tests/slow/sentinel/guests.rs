@@ -31,6 +31,11 @@ fn another_host_discovers_but_does_not_administer() {
     let hello = format!("PUBLISH __sentinel__:hello 127.0.0.1,1,{:040},0,m,127.0.0.1,{},0", 1, sentinel.port());
     guest.expect(&hello, "(integer) 0");
 
+    let mut admin = Connection::open_at(SocketAddr::from((hosts.host(0).ip, sentinel.port()))).expect("an open port");
+    ["AUTH admin secret", "ACL SETUSER default >later"].iter().for_each(|line| admin.expect(line, "OK"));
+    assert!(guest.run("SENTINEL CONFIG GET *").to_string().contains("DENIED This Sentinel"));
+    ["AUTH later", "SENTINEL SET m quorum 1"].iter().for_each(|line| guest.expect(line, "OK"));
+
     guest.expect("AUTH admin secret", "OK");
     guest.expect(&hello, "(integer) 1");
     guest.expect("SENTINEL REMOVE m", "OK");
