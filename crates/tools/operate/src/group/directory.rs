@@ -29,7 +29,8 @@ const NODE_FILES: [&str; 4] = ["", ".previous", ".aside", ".witness"];
 const STATE_FILES: &str =
     "shared.state* shared.receipt* archive.id archive.ticket sentinels-*.conf durability-*.state* group.state*";
 /// The lines of `group.state` that hold for the restored group too.
-const LASTING: [&str; 6] = ["list ", "address ", "commanded ", "password ", "no-save-points ", "standby "];
+const LASTING: [&str; 7] =
+    ["list ", "address ", "commanded ", "password ", "no-save-points ", "standby ", "challenge "];
 
 /// A `shared.state`. The numbers of two versions are comparable if their origin is the same.
 pub struct SharedState {
@@ -158,13 +159,23 @@ impl<'a> Directory<'a> {
         }
         let Some(restored) = restored else { return Ok(()) };
         let files = [("archive.id", None), ("archive.ticket", None), ("dump.rdb", Some(&*self.paths[1]))];
-        for (name, there) in files.into_iter().chain(self.node_file().map(|there| ("nodes.conf", Some(there)))) {
+        for (name, there) in files {
             let path = restored.join(name);
             let opened = File::open(&path).and_then(|file| Ok((file.metadata()?.len(), file)));
             let (len, file) = opened.map_err(Error::file(&path))?;
             self.shell.upload(&self.at, &format!("{}/new/{}", self.work, there.unwrap_or(name)), len, file)?;
         }
-        Ok(())
+        self.node_file().map_or(Ok(()), |name| self.add_node_file(name, &restored.join("nodes.conf")))
+    }
+
+    /// The restored file keeps the login that the bus requires now. Without one it would pass for a file of 0.9.0.
+    fn add_node_file(&self, name: &str, restored: &Path) -> Result<()> {
+        let former = self.shell.read(&self.at, &format!("{}/{name}", self.paths[0]))?;
+        let former = String::from_utf8_lossy(&former);
+        let level = former.split_ascii_whitespace().skip_while(|word| *word != "busLogin").nth(1);
+        let login = level.map(|level| format!(" busLogin {level}")).unwrap_or_default();
+        let text = std::fs::read_to_string(restored).map_err(Error::file(restored))?;
+        self.add(name, format!("{}{login}\n", text.trim_end()).into_bytes())
     }
 
     fn add_group_state(&self, list: &str, is_founder: bool) -> Result<()> {

@@ -85,6 +85,9 @@ fn a_restore_resumes_and_is_never_repeated_over_new_writes() {
             }
         } else if step.starts_with("make") {
             later.get_or_insert_with(|| cluster.load("later"));
+        } else if step.starts_with("start") {
+            let mut files = cluster.servers.iter().filter_map(|it| std::fs::read_to_string(it.file("nodes.conf")).ok());
+            assert!(files.all(|text| text.contains("busLogin password")));
         }
         assert_none_is_missing(cluster, "kept");
     });

@@ -116,6 +116,10 @@ fn a_restore_resumes_and_is_never_repeated_over_new_writes() {
             }
         } else if step.starts_with("make") {
             later.get_or_insert_with(|| group.load("later"));
+        } else if step.starts_with("start") {
+            for server in &group.servers[..STANDBY] {
+                assert!(std::fs::read_to_string(server.file("group.state")).unwrap().contains("challenge yes"));
+            }
         }
     });
     assert_eq!((steps.len(), exchanges), (6, 2), "{steps:?}");
