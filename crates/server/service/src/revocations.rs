@@ -65,8 +65,10 @@ impl Revocations {
         platform: &Platform,
     ) -> Revocations {
         let (first, disk) = (control.config.clone(), &*platform.disk);
-        let mut paths = Vec::from_iter(paths(&first));
-        paths.sort_by_key(|path| disk.stamp(path).map(|stamp| stamp.modified));
+        // The file of the other kind of persistence is the last resort: that kind may have been on until this start.
+        let own_paths = Vec::from_iter(paths(&first));
+        let mut paths = Vec::from_iter(all_paths(&first).into_iter().filter(|_| !own_paths.is_empty()));
+        paths.sort_by_key(|path| (own_paths.contains(path), disk.stamp(path).map(|stamp| stamp.modified)));
         let stored =
             paths.iter().rev().find_map(|path| state_file::read(disk, &*platform.host, &REVOKED, path, decode));
         let mut records = stored.clone().unwrap_or_default();
@@ -152,8 +154,11 @@ impl Revocations {
     fn write(&self, disk: &dyn Disk, config: &Config) -> Result<(), String> {
         let body: String = self.state.lock().records.iter().map(Record::encode).collect();
         let text = REVOKED.envelope().seal(&body).into_bytes();
+        let paths = BTreeSet::from_iter(paths(&self.first).chain(paths(config)));
+        // Then an empty record must stay, or the next start would read that file.
+        let has_other = all_paths(config).iter().any(|path| !paths.contains(path) && disk.len(path).is_some());
         let write = |path: &PathBuf| {
-            if body.is_empty() {
+            if body.is_empty() && !has_other {
                 disk.remove(path);
             } else if !disk.read(path).is_ok_and(|old| old.as_ref() == Some(&text)) {
                 let mut file = disk.create(path, Making { is_private: true, ..Making::default() })?;
@@ -162,7 +167,6 @@ impl Revocations {
             }
             disk::Result::Ok(())
         };
-        let paths = BTreeSet::from_iter(paths(&self.first).chain(paths(config)));
         let written =
             paths.iter().map(|path| write(path).map_err(|why| format!("cannot write {}: {why}", path.display())));
         // A failure does not keep the other copies from being written.
@@ -212,8 +216,13 @@ fn fingerprint(user: &User) -> Vec<u8> {
 
 /// A copy for the snapshot and one for the AOF, so that either can be turned off. Both are in `dir`, because backups and
 /// restores copy the AOF's directory whole.
+fn all_paths(config: &Config) -> [PathBuf; 2] {
+    let aof = [&config.aof.appenddirname[..], &config.aof.appendfilename[..]].join(&b'.');
+    [&config.snapshot.dbfilename[..], &aof].map(|data| REVOKED.beside(disk::path(data)))
+}
+
+/// Those of the kinds of persistence that are on.
 fn paths(config: &Config) -> impl Iterator<Item = PathBuf> {
-    let snapshot = (!config.snapshot.save.is_empty()).then(|| disk::path(&config.snapshot.dbfilename).to_owned());
-    let aof = || disk::path(&[&config.aof.appenddirname[..], &config.aof.appendfilename[..]].join(&b'.')).to_owned();
-    snapshot.into_iter().chain(config.aof.appendonly.then(aof)).map(|data| REVOKED.beside(&data))
+    let are_on = [!config.snapshot.save.is_empty(), config.aof.appendonly];
+    all_paths(config).into_iter().zip(are_on).filter_map(|(path, is_on)| is_on.then_some(path))
 }

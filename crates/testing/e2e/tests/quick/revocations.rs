@@ -82,6 +82,17 @@ fn a_revocation_outlasts_a_change_of_the_configuration() {
 }
 
 #[test]
+fn a_revocation_outlasts_a_switch_from_snapshots_to_an_aof_until_it_is_undone() {
+    e2e::rubellite_only!("revocations");
+    let mut server = start("aclfile users.acl");
+    change(&server, "ACL DELUSER app");
+    server.add_arguments(&["--save", "", "--appendonly", "yes"]);
+    assert!(valid_after_restart(&mut server).is_empty());
+    change(&server, "ACL LOAD");
+    assert_eq!(valid_after_restart(&mut server), ["old", "other"]);
+}
+
+#[test]
 fn a_second_server_in_the_directory_has_its_own_revocations() {
     e2e::rubellite_only!("revocations");
     let mut first = start("aclfile users.acl");
