@@ -136,7 +136,14 @@ impl Cluster {
 
     fn hear_challenge(&mut self, t: &mut Turn<'_>, id: LinkId, stage: Stage, message: Message<'_>) {
         let Some(login) = self.config.login.clone() else { return };
-        let name_alone = (login.passwords.is_none() || self.required <= Level::Name).then_some(&b""[..]);
+        // An unknown caller is refused at its first packet. An unknown listener would receive one first.
+        let callee = self.links.get(id).and_then(|link| link.node);
+        let may_be_known = id.is_inbound() || callee.is_some_and(|key| !self.nodes[key].is_handshake());
+        let takes_name = match self.required {
+            Level::Nothing => may_be_known || login.is_optional,
+            required => required == Level::Name,
+        };
+        let name_alone = (login.passwords.is_none() || takes_name).then_some(&b""[..]);
         let passwords = login.passwords.as_deref().into_iter().flat_map(challenge::passwords).chain(name_alone);
         let subject = Subject::Bus(&login.name);
         match (stage, message) {

@@ -95,7 +95,9 @@ fn a_member_does_not_fall_back_at_the_address_of_another_even_after_a_restart() 
 #[test]
 fn a_standby_does_not_fall_back_at_the_address_of_a_former_member() {
     e2e::rubellite_only!("groups");
-    let members = [0; 3].map(Stranger::at);
+    let mut group = Builder::ours().shared(PASSWORD).members(3);
+    group.servers.iter_mut().for_each(Server::kill);
+    let members = [0, 1, 2].map(|at| Stranger::at(group.servers[at].port()));
     let list = members.each_ref().map(|member| format!("127.0.0.1:{}", member.port)).join(" ");
     let text =
         format!("port PORT\nmember-password {PASSWORD}\ngroup shop {list}\nreplicaof 127.0.0.1 {}\n", members[0].port);
