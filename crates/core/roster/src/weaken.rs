@@ -137,7 +137,7 @@ pub enum Rule {
     Successor,
     /// A repair, or the claim of a replaced primary, closes a reopened import without giving the slot to the shard's leader.
     ReopenedImport,
-    /// Only gossip tells the source's replicas that a slot has left, and a target deletes an inherited import.
+    /// The replicas of the source learn only by gossip that a slot has left, and a target deletes an inherited import.
     Export,
     /// A successor inherits every slot that a node remembers of the demoted primary.
     Inherit,

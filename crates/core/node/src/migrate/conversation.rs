@@ -53,7 +53,7 @@ pub struct Delivered {
 pub struct Delivery {
     /// What is to be said.
     pub order: Order,
-    /// The `AUTH` before the keys. A driver that logs in by itself clears it.
+    /// The `AUTH` before the keys. Empty if the driver performs the login.
     pub auth: Vec<u8>,
     select: Vec<u8>,
     /// Replies that are awaited before those to the keys.

@@ -1,7 +1,7 @@
 //! A `member-password` that a rotation has ended stays retired, although an outdated file still has it.
 //!
 //! The directive is local, so each node keeps these tags in its own baseline. During a rotation, that also has a tag of
-//! both words together, by which a start tells them from a passphrase.
+//! both words together, by which a start distinguishes them from a passphrase.
 
 use std::sync::Arc;
 
