@@ -101,7 +101,8 @@ fn a_standby_does_not_fall_back_at_the_address_of_a_former_member() {
     let list = members.each_ref().map(|member| format!("127.0.0.1:{}", member.port)).join(" ");
     let text =
         format!("port PORT\nmember-password {PASSWORD}\ngroup shop {list}\nreplicaof 127.0.0.1 {}\n", members[0].port);
-    let _standby = Server::configured(&Program::ours(), "redis.conf", &text);
+    let mut standby = Server::prepare_member_file("redis.conf", &text);
+    standby.boot();
     assert!(!members[0].gets_password(3));
 }
 
