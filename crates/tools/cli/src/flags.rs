@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use arguments::{Ended, Flag, Server, Table, bytes};
 use client::Family;
 
-use crate::options::{Mode, Options, Protocol, StdinArgument};
+use crate::options::{KeySize, Mode, Options, Protocol, StdinArgument};
 use crate::vocabulary::Vocabulary;
 
 const SERVER: &[Flag<Draft>] = &Server::flags();
@@ -99,6 +99,9 @@ fn finish(draft: Draft, command: Vec<Vec<u8>>) -> Result<Parsed, String> {
     };
     if asks_for_rdb(true) && asks_for_rdb(false) {
         return Err("Option --functions-rdb and --rdb are mutually exclusive.".to_owned());
+    }
+    if options.by_prefix && !options.modes.iter().any(|mode| matches!(mode, Mode::BigKeys(KeySize::Memory(_)))) {
+        return Err("Option --by-prefix requires --memkeys.".to_owned());
     }
     options.stdin_argument = match (draft.last_from_stdin, draft.tag_from_stdin) {
         (true, Some(_)) => return Err(exclusive("-x", "-X")),

@@ -44,6 +44,7 @@ mod oneshot;
 mod options;
 mod oversize;
 mod preferences;
+mod prefixes;
 mod quoted;
 mod repl;
 mod screen;
@@ -58,6 +59,7 @@ use arguments::profile::Profile;
 
 pub use crate::input::ask_password;
 pub use crate::manager::{BalanceError, check_spread, slot_memory, spread_by_memory};
+pub use crate::prefixes::{Prefixes, Usage};
 use crate::screen::complain;
 use failure::Failure;
 use flags::Parsed;

@@ -111,6 +111,9 @@ pub struct Options {
     pub verbose: bool,
     pub pattern: Option<Vec<u8>>,
     pub count: i64,
+    /// Whether `--memkeys` also groups the keys by their prefix, which ends with `separator`.
+    pub by_prefix: bool,
+    pub separator: Vec<u8>,
     /// Where `--keystats` begins to scan.
     pub cursor: u64,
     /// How many of the largest keys `--keystats` shows.
@@ -146,6 +149,8 @@ impl Options {
             verbose: false,
             pattern: None,
             count: 10,
+            by_prefix: false,
+            separator: b":".to_vec(),
             cursor: 0,
             top: 10,
             pipe_timeout: Duration::from_secs(30),

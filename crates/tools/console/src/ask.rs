@@ -39,7 +39,9 @@ pub fn run(target: &Target<'_>, permit: &Permit, line: &[u8], wants_confirmation
         && (replaced.is_empty() || link.call(&[&[&b"EXISTS"[..]], &replaced[..]].concat())?.as_int() != Some(0))
     {
         let name = row.map_or_else(|| legible(&words[0]).0, |row| row.fullname.replace('|', " "));
-        let reach = reach::describe(&watch.board(), &place, row, &keys(row, &words));
+        let size = if name == "flushdb" { link.call(&["DBSIZE"])?.as_int() } else { None };
+        let database = size.map(|keys| reach::Database { number: target.database, keys });
+        let reach = reach::describe(&watch.board(), &place, row, &keys(row, &words), database);
         let confirm = json!({ "command": name.to_uppercase(), "effect": effect, "summary": row.map(|row| row.summary), "reach": reach });
         return Ok(json!({ "confirm": confirm, "node": place, "history": link.history }));
     }

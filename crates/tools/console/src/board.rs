@@ -55,6 +55,8 @@ pub struct Board {
     promoted: BTreeMap<String, u64>,
     /// For each former primary, the replica that was promoted in its place, and has not restarted as a primary.
     successors: BTreeMap<String, String>,
+    /// The promotions of the last minute that have not replaced their primary, with their times.
+    detached: Vec<(u64, TakeOver)>,
     pub timeline: Timeline,
     /// Whether servers were found beyond the limit.
     pub is_partial: bool,
@@ -108,6 +110,7 @@ impl Board {
         let Some(node) = self.nodes.get_mut(place) else { return News { is_over: true, ..News::default() } };
         if let Some(why) = server.failure() {
             self.lose(now, place, why);
+            self.note_failovers(now);
             return News { is_over: self.forget(now, place), ..News::default() };
         }
         let listed = server.listed_address();
@@ -146,11 +149,38 @@ impl Board {
         self.note_lag(place);
         self.note_beliefs(now, place);
         if let Some(it) = take_over {
-            self.timeline
-                .take_over(now, TakeOver { elections: self.elections(place), patience: self.patience(&it.old), ..it });
+            self.timeline.detach(now, &it);
+            let it = TakeOver { elections: self.elections(place), patience: self.patience(&it.old), ..it };
+            self.detached.push((now, it));
         }
+        self.note_failovers(now);
         self.note_slots(now);
         News { found: self.neighbours(now, place), is_over: false }
+    }
+
+    /// A promotion is a failover if the old primary has not answered since, or has been replaced. A later reading may show that.
+    fn note_failovers(&mut self, now: u64) {
+        for (at, it) in std::mem::take(&mut self.detached) {
+            let seen = self.nodes.get(&it.old).filter(|old| !old.is_up() && old.seen <= at).map(|old| old.seen);
+            if seen.is_some() || self.has_replaced(&it.new, &it.old) {
+                self.timeline.take_over(at, TakeOver { seen, ..it });
+            } else if now.saturating_sub(at) < FORGET {
+                self.detached.push((at, it));
+            }
+        }
+    }
+
+    /// Whether `old` replicates `new`, or a group, a cluster or the Sentinels of `old` have made `new` their primary.
+    fn has_replaced(&self, new: &str, old: &str) -> bool {
+        let is_chosen = |it: &Server| it.is_member() || it.myself().is_some_and(|own| !own.slots.is_empty());
+        let names_new = |view: &&Fields| view.address("ip", "port").is_some_and(|it| self.place(&it) == new);
+        let has_switched = |sentinel: &Server| {
+            let mut of_old = sentinel.instances.iter().filter(|(_, it)| self.place(&it.address) == old);
+            of_old.any(|(name, _)| sentinel.watched.iter().filter(names_new).any(|view| view.is("name", name)))
+        };
+        self.nodes.get(old).is_some_and(|node| matches!(&node.role, Role::Replica(of) if of == new))
+            || self.nodes.get(new).is_some_and(|node| is_chosen(&node.server))
+            || self.nodes.values().any(|node| has_switched(&node.server))
     }
 
     /// Makes `place` an alias.
@@ -282,11 +312,10 @@ impl Board {
         }
         match (&node.role, &role) {
             (Role::Replica(old), Role::Primary) => {
-                let (old, primary) = (old.clone(), self.nodes.get(old));
-                let seen = primary.filter(|primary| !primary.is_up()).map(|primary| primary.seen);
+                let old = old.clone();
                 self.promoted.insert(place.to_owned(), now);
                 self.successors.insert(old.clone(), place.to_owned());
-                return Some(TakeOver { new: place.to_owned(), old, seen, before, ..TakeOver::default() });
+                return Some(TakeOver { new: place.to_owned(), old, before, ..TakeOver::default() });
             }
             (Role::Primary, Role::Replica(of)) => {
                 add(Weight::Note, format!("{place} became a replica"), &before, &format!("replica of {of}"));
@@ -437,6 +466,25 @@ pub mod tests {
             ["h:1 is unreachable", "Failover: h:2 replaced h:1", "h:1 restarted", "h:1 became a replica"]
         );
         assert_eq!(board.timeline.events[1].before, "replica of h:1");
+    }
+
+    #[test]
+    fn a_promotion_is_a_failover_only_if_the_primary_gives_way() {
+        let primary = || reading(1, "run_id:a role:master");
+        let replica = || reading(1, "run_id:a role:slave master_host:h master_port:2");
+        let (detached, failover) = ("h:2 was detached from h:1", "Failover: h:2 replaced h:1");
+        for (readings, expect) in [
+            (vec![(2000, primary())], vec![detached]),
+            (vec![(2000, primary()), (3000, gone(1))], vec![detached, "h:1 is unreachable"]),
+            (vec![(2 * FORGET, primary()), (3 * FORGET, replica())], vec![detached, "h:1 became a replica"]),
+            (vec![(2000, primary()), (3000, replica())], vec!["h:1 became a replica", failover]),
+            (vec![(2000, gone(1))], vec!["h:1 is unreachable", failover]),
+        ] {
+            let mut board = board();
+            board.add(1000, reading(2, "run_id:b role:master"));
+            readings.into_iter().for_each(|(at, server)| drop(board.add(at, server)));
+            assert_eq!(titles(&board), expect);
+        }
     }
 
     #[test]

@@ -86,9 +86,10 @@ fn cluster(board: &Board) -> Option<Dataset> {
     let members = board.nodes.values().filter(|node| board.slots.has_node(node));
     let nodes = BTreeSet::from_iter(members.map(|node| node.place.clone()));
     let primaries = owners.iter().filter(|place| nodes.contains(**place) && serves(board, place));
+    let name = nodes.iter().find_map(|place| board.nodes.get(place)?.server.info.get("cluster_name"));
     board.slots.is_cluster().then(|| Dataset {
         id: format!("cluster:{}", board.slots.cluster),
-        name: "cluster".to_owned(),
+        name: name.map_or("cluster".to_owned(), |name| format!("cluster {name}")),
         is_cluster: true,
         has_members: true,
         expected: owners.iter().map(ToString::to_string).collect(),
@@ -227,6 +228,14 @@ mod tests {
             (gone(1), "h:2"),
             (reading(1, "role:master group_state:removed group_name:shop"), "h:1"),
         ]);
+    }
+
+    #[test]
+    fn a_named_cluster_has_its_name() {
+        let nodes = Vec::from_iter(cluster_admin::Node::parse("a h:1@0 myself,master - 0 0 1 connected 0-16383"));
+        let mut board = Board::default();
+        board.add(1000, Server { nodes, ..reading(1, "role:master cluster_enabled:1 cluster_name:shop") });
+        assert_eq!(all(&board)[0].name, "cluster shop");
     }
 
     #[test]

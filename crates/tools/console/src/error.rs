@@ -39,10 +39,12 @@ pub enum Error {
     #[error("The type {0} belongs to a module. Use the module's commands in Prompt to read it.")]
     ModuleType(String),
 
-    #[error("The console is read-only. Start it with --write, or log in with write access.")]
-    ReadOnly,
-    #[error("{0} {1}, and the console is read-only. Start it with --write.")]
-    NeedsWrite(String, &'static str),
+    #[error("The console is read-only. {0}.")]
+    ReadOnly(&'static str),
+    #[error("{0} {1}, and the console is read-only. {2}.")]
+    NeedsWrite(String, &'static str, &'static str),
+    #[error("Prompt does not keep a connection. Instead of SELECT, use the Database field beside the command.")]
+    Select,
     #[error("{0} needs a persistent connection, which Prompt does not keep. Use the Live view or rubellite cli.")]
     NeedsConnection(String),
     #[error("{0} is not a monitored node")]
@@ -67,6 +69,8 @@ pub enum Error {
     NotClusterPrimary(String),
     #[error("{0} is no longer a reachable primary. Restart the search.")]
     ScanInterrupted(String),
+    #[error("The totals of this scan are no longer kept. Restart the search.")]
+    ScanExpired,
     #[error("The primary {0} is unreachable, so its keys can be neither counted nor deleted.")]
     PrimaryMissing(String),
     #[error("A primary or its slots have changed since the count began. Cancel, and count again.")]

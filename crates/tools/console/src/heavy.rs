@@ -1,14 +1,16 @@
 //! Which keys take most of the memory, and which most of the time.
 //!
-//! Memory: all keys are weighed in pages, as in any search (`keys.rs`), and the heaviest of each page are told; the page keeps the heaviest
-//! of all, and rests between its questions as long as they took. Time: nobody records it all the time, so servers are asked to count for
-//! some seconds (`HOTKEYS`, which ends by itself). Where there is no such command, an LFU policy has counted how often keys are used.
+//! Memory: all keys are measured in pages, as in any search (`keys.rs`). A reply has the largest keys of its page, and the browser
+//! keeps as many of all replies, so it misses none. Time: the servers count for some seconds (`HOTKEYS`, which ends by itself).
+//! Without that command, the counters of an LFU policy show how often keys are used.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
 use std::time::Duration;
 
 use client::Value;
+use discovery::Fields;
 use serde_json::{Value as Json, json};
 
 use crate::error::Error;
@@ -17,8 +19,12 @@ use crate::keys::{Search, details, refuse_command, walk};
 use crate::link::Link;
 use crate::target::Target;
 
-/// Keys that are told.
+/// Rows in the list of hot keys, and in that of the largest keys.
 const SHOWN: usize = 20;
+const LARGEST: usize = 100;
+
+/// Databases whose LFU counters are read.
+const DATABASES: usize = 16;
 
 /// Keys that are weighed at once.
 const AT_ONCE: usize = 500;
@@ -29,39 +35,64 @@ const SECONDS: u64 = 5;
 /// Letters of a name.
 const NAME: usize = 2048;
 
-/// The heaviest keys of the next page.
+/// The largest keys of the next page.
 pub fn largest(target: &Target<'_>, search: &Search<'_>) -> Result<Json, Error> {
-    let (heaviest, after, looked) = ranked(target, search, &["MEMORY", "USAGE"])?;
+    let (heaviest, Page { after, looked, refused }) = ranked(target, search, &["MEMORY", "USAGE"])?;
     let mut keys = Vec::new();
     for (place, own) in by_place(heaviest) {
         keys.extend(details(&mut target.connect(&place)?, own)?);
     }
-    Ok(json!({ "keys": keys, "after": after, "looked": looked }))
+    Ok(json!({ "keys": keys, "limit": LARGEST, "after": after, "looked": looked, "refused": refused }))
 }
 
-/// A number with whose key it is, and where that is.
-type Ranked = (i64, String, Vec<u8>);
+pub struct Page {
+    /// Where the next page begins.
+    pub after: Option<String>,
+    pub looked: u64,
+    /// Keys that the user may not read, or that have moved.
+    pub refused: usize,
+}
 
-/// The keys of a page to which a question has the greatest numbers as its answer.
-fn ranked(target: &Target<'_>, search: &Search<'_>, ask: &[&str]) -> Result<(Vec<Ranked>, Option<String>, u64), Error> {
-    let mut all: Vec<Ranked> = Vec::new();
+/// Runs `command` on each key of a page, and passes the node, the key and the integer reply to `take`.
+pub fn measure(
+    target: &Target<'_>,
+    search: &Search<'_>,
+    command: &[&str],
+    mut take: impl FnMut(&str, Vec<u8>, u64),
+) -> Result<Page, Error> {
+    let mut refused = 0;
     let (after, looked) = walk(target, search, AT_ONCE, |client, keys| {
-        let words = |key: &Vec<u8>| ask.iter().map(|word| word.as_bytes().to_vec()).chain([key.clone()]).collect();
+        let words = |key: &Vec<u8>| command.iter().map(|word| word.as_bytes().to_vec()).chain([key.clone()]).collect();
         let words: Vec<Vec<Vec<u8>>> = keys.iter().map(words).collect();
         let replies = client.pipeline(&words)?;
         refuse_command(&replies)?;
-        let numbers = keys.into_iter().zip(&replies);
-        all.extend(numbers.filter_map(|(key, reply)| Some((reply.as_int()?, client.place.clone(), key))));
-        all.sort_by(|one, other| other.cmp(one));
-        all.truncate(SHOWN);
+        refused += replies.iter().filter_map(Value::as_error).count();
+        for (key, number) in keys.into_iter().zip(&replies).filter_map(|(key, reply)| Some((key, reply.as_int()?))) {
+            take(&client.place, key, number.max(0) as u64);
+        }
         Ok(false)
     })?;
-    Ok((all, after, looked))
+    Ok(Page { after, looked, refused })
 }
 
-fn by_place(ranked: Vec<Ranked>) -> BTreeMap<String, Vec<Vec<u8>>> {
+/// A number, a node and a key.
+type Ranked = (u64, String, Vec<u8>);
+
+/// The keys of a page for which `command` returns the greatest numbers.
+fn ranked(target: &Target<'_>, search: &Search<'_>, command: &[&str]) -> Result<(BTreeSet<Ranked>, Page), Error> {
+    let mut all = BTreeSet::new();
+    let page = measure(target, search, command, |place, key, number| {
+        all.insert((number, place.to_owned(), key));
+        if all.len() > LARGEST {
+            all.pop_first();
+        }
+    })?;
+    Ok((all, page))
+}
+
+fn by_place(ranked: BTreeSet<Ranked>) -> BTreeMap<String, Vec<Vec<u8>>> {
     let mut all: BTreeMap<String, Vec<Vec<u8>>> = BTreeMap::new();
-    ranked.into_iter().for_each(|(_, place, key)| all.entry(place).or_default().push(key));
+    ranked.into_iter().rev().for_each(|(_, place, key)| all.entry(place).or_default().push(key));
     all
 }
 
@@ -86,7 +117,7 @@ pub fn busiest(target: &Target<'_>) -> Result<Json, Error> {
         counting.push((place, client, refused.is_none()));
     }
     thread::sleep(Duration::from_secs(SECONDS) + Duration::from_millis(50));
-    let mut rows: Vec<(String, Vec<u8>, Cost)> = Vec::new();
+    let mut rows: Vec<(String, Vec<u8>, Cost, Vec<i64>)> = Vec::new();
     let (mut all, mut millis) = (0_u64, 0);
     for (place, mut client, is_ours) in counting {
         let counted = Counted::read(&client.call(&["HOTKEYS", "GET"])?);
@@ -95,20 +126,42 @@ pub fn busiest(target: &Target<'_>) -> Result<Json, Error> {
         }
         let Some(counted) = counted else { continue };
         (all, millis) = (all.saturating_add(counted.micros), millis.max(counted.millis));
-        rows.extend(counted.keys.into_iter().map(|(key, cost)| (place.clone(), key, cost)));
+        let found = locate(&mut client, &Vec::from_iter(counted.keys.keys()))?;
+        rows.extend(counted.keys.into_iter().zip(found).map(|((key, cost), found)| (place.clone(), key, cost, found)));
     }
-    rows.sort_by_key(|(_, _, cost)| std::cmp::Reverse((cost.micros, cost.bytes)));
+    rows.sort_by_key(|(_, _, cost, _)| Reverse((cost.micros, cost.bytes)));
     let seconds = millis as f64 / 1000.0;
-    let row = |(place, key, cost): (String, Vec<u8>, Cost)| {
+    let row = |(place, key, cost, databases): (String, Vec<u8>, Cost, Vec<i64>)| {
         json!({
             "id": json::hex(&key),
             "key": json::bytes(&key, NAME),
             "node": place,
+            "databases": databases,
             "share": cost.micros.map(|micros| micros as f64 / all.max(1) as f64),
             "bytes": cost.bytes.map(|bytes| bytes as f64 / seconds.max(0.001)),
         })
     };
     Ok(json!({ "seconds": seconds, "keys": Json::from_iter(rows.into_iter().take(SHOWN).map(row)) }))
+}
+
+/// The databases that have keys.
+fn databases(link: &mut Link) -> Result<Vec<i64>, Error> {
+    let info = Fields::of_info(&link.ask(&["INFO", "keyspace"])?);
+    let all = BTreeSet::from_iter(info.numbered("db").filter_map(|(number, _)| number.parse().ok()));
+    Ok(Vec::from_iter(all))
+}
+
+/// For each name, the databases that may have such a key, because `HOTKEYS` reports only names. `link` is in database 0.
+fn locate(link: &mut Link, keys: &[&Vec<u8>]) -> Result<Vec<Vec<i64>>, Error> {
+    let mut found = vec![Vec::new(); keys.len()];
+    for database in databases(link)? {
+        let is_selected = database == 0 || link.call(&["SELECT", &database.to_string()])?.as_error().is_none();
+        let replies = link.pipeline(&Vec::from_iter(keys.iter().map(|key| vec![&b"EXISTS"[..], key])))?;
+        for (own, reply) in found.iter_mut().zip(replies) {
+            own.extend((!is_selected || reply.as_int() != Some(0)).then_some(database));
+        }
+    }
+    Ok(found)
 }
 
 /// What a key has cost; nothing where it was not among those with the most.
@@ -154,17 +207,35 @@ impl Counted {
     }
 }
 
-/// The keys with the greatest counters of an LFU policy, among as many as can be looked at in a moment.
+/// The keys with the greatest counters of an LFU policy, among as many of each database as can be read in a moment.
 fn most_used(target: &Target<'_>) -> Result<Json, Error> {
     let has_counters =
         target.watch.board().nodes.values().any(|node| node.server.info.text("maxmemory_policy").contains("lfu"));
     if !has_counters {
         return Err(Error::NoHotKeys);
     }
-    let (used, after, looked) = ranked(target, &Search::default(), &["OBJECT", "FREQ"])?;
-    let row = |(count, place, key): Ranked| json!({ "id": json::hex(&key), "key": json::bytes(&key, NAME), "node": place, "counter": count });
-    let rows = Json::from_iter(used.into_iter().map(row));
-    Ok(json!({ "keys": rows, "looked": looked, "all": after.is_none() }))
+    let mut numbers = BTreeSet::new();
+    for place in target.places()? {
+        numbers.extend(databases(&mut target.connect(&place)?)?);
+    }
+    let (mut used, mut looked, mut is_all) = (BTreeSet::new(), 0, numbers.len() <= DATABASES);
+    for database in numbers.into_iter().take(DATABASES) {
+        match ranked(&Target { database, ..*target }, &Search::default(), &["OBJECT", "FREQ"]) {
+            Ok((keys, page)) => {
+                used.extend(keys.into_iter().map(|key| (key, database)));
+                (looked, is_all) = (looked + page.looked, is_all && page.after.is_none());
+            }
+            // The user may lack SELECT, or the right to this database.
+            Err(Error::Refused(_)) if !used.is_empty() => is_all = false,
+            Err(why) => return Err(why),
+        }
+    }
+    let row = |((count, place, key), database): (Ranked, i64)| {
+        let (id, key) = (json::hex(&key), json::bytes(&key, NAME));
+        json!({ "id": id, "key": key, "node": place, "databases": [database], "counter": count })
+    };
+    let rows = Json::from_iter(used.into_iter().rev().take(SHOWN).map(row));
+    Ok(json!({ "keys": rows, "looked": looked, "all": is_all }))
 }
 
 #[cfg(test)]

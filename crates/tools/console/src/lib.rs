@@ -63,6 +63,7 @@ mod pages;
 mod pattern;
 mod permit;
 mod plans;
+mod prefixes;
 mod purge;
 mod reach;
 mod series;

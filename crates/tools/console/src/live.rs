@@ -8,6 +8,7 @@
 //! 1. A reader never waits for the page, which would fill the server's output buffer. Old lines are dropped and counted instead.
 //! 2. A feed ends by itself: after its duration, after [`MAX_BYTES`], or when the page has stopped polling.
 //! 3. Its connections are the console user's, so the server applies that user's ACL rules.
+//! 4. A feed of all primaries ends when the dataset has a new one, and the page then starts another.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -67,6 +68,8 @@ struct Feed {
     polled: Instant,
     /// Why it has ended.
     end: Option<String>,
+    /// The nodes that are watched, if they should be all primaries.
+    primaries: Option<Vec<String>>,
 }
 
 struct Line {
@@ -91,7 +94,8 @@ impl Feeds {
             _ => return Err(Error::Parameter("source", "must be commands, channels or shard")),
         };
         // A published message reaches every node of a cluster, but commands and keyspace notifications are local.
-        let places = match source == "commands" || channel.starts_with("__key") {
+        let is_local = source == "commands" || channel.starts_with("__key");
+        let places = match is_local {
             true => target.places()?,
             false => vec![target.owner((source == "shard").then_some(channel.as_bytes()))?],
         };
@@ -104,7 +108,9 @@ impl Feeds {
         let open = |place: &String| Reader::open(target.watch, place, &command, filter);
         let readers = places.iter().map(open).collect::<Result<Vec<_>, _>>()?;
         let (lines, deadline, polled) = (VecDeque::new(), Instant::now() + duration, Instant::now());
-        let feed = Arc::new(Mutex::new(Feed { lines, received: 0, matched: 0, bytes: 0, deadline, polled, end: None }));
+        let primaries = (is_local && target.node.is_empty()).then(|| places.clone());
+        let feed = Feed { lines, received: 0, matched: 0, bytes: 0, deadline, polled, end: None, primaries };
+        let feed = Arc::new(Mutex::new(feed));
         let id = String::from_utf8_lossy(&runtime::entropy::hex_id()).into_owned();
         let mut feeds = lock(&self.0);
         feeds.retain(|_, feed| lock(feed).polled.elapsed() < IDLE_TIME);
@@ -122,11 +128,17 @@ impl Feeds {
     }
 
     /// The lines since the last poll. A feed is forgotten once its end has been reported.
-    pub fn poll(&self, id: &str, should_stop: bool) -> Result<Json, Error> {
+    pub fn poll(&self, target: &Target<'_>, id: &str, should_stop: bool) -> Result<Json, Error> {
         let shared = lock(&self.0).get(id).cloned().ok_or(Error::NoFeed)?;
+        let current = target.places().unwrap_or_default();
         let mut feed = lock(&shared);
         if !feed.has_ended(Instant::now()) && should_stop {
             feed.stop("on request");
+        }
+        let misses_one = |watched: &Vec<String>| current.iter().any(|place| !watched.contains(place));
+        let has_moved = feed.end.is_none() && feed.primaries.as_ref().is_some_and(misses_one);
+        if has_moved {
+            feed.stop("because the primaries have changed");
         }
         feed.polled = Instant::now();
         let (lines, received, matched, end) =
@@ -141,7 +153,7 @@ impl Feeds {
             json!({ "at": at, "node": *place, "origin": json::bytes(&origin, CELL), "text": text })
         };
         let lines = Json::from_iter(lines.into_iter().map(line));
-        Ok(json!({ "lines": lines, "received": received, "matched": matched, "end": end }))
+        Ok(json!({ "lines": lines, "received": received, "matched": matched, "end": end, "moved": has_moved }))
     }
 }
 
@@ -272,7 +284,16 @@ mod tests {
         let start = Instant::now();
         let end = |bytes, polled, seconds| {
             let (deadline, polled) = (start + MONITOR_TIME, start + Duration::from_secs(polled));
-            let mut feed = Feed { lines: VecDeque::new(), received: 0, matched: 0, bytes, deadline, polled, end: None };
+            let mut feed = Feed {
+                lines: VecDeque::new(),
+                received: 0,
+                matched: 0,
+                bytes,
+                deadline,
+                polled,
+                end: None,
+                primaries: None,
+            };
             feed.has_ended(start + Duration::from_secs(seconds));
             feed.end.unwrap_or_default()
         };

@@ -17,6 +17,7 @@ use crate::link::Link;
 use crate::live::{Feeds, Subject};
 use crate::permit::Permit;
 use crate::plans::{Plans, Wish};
+use crate::prefixes::Scans;
 use crate::purge::Purge;
 use crate::syntax;
 use crate::target::Target;
@@ -32,6 +33,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/", "text/html; charset=utf-8", include_str!("page/index.html")),
     ("/style.css", "text/css; charset=utf-8", include_str!("page/style.css")),
     ("/icon.svg", "image/svg+xml", include_str!("page/icon.svg")),
+    ("/address.js", SCRIPT, include_str!("page/address.js")),
     ("/api.js", SCRIPT, include_str!("page/api.js")),
     ("/charts.js", SCRIPT, include_str!("page/charts.js")),
     ("/commands.js", SCRIPT, include_str!("page/commands.js")),
@@ -48,6 +50,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/main.js", SCRIPT, include_str!("page/main.js")),
     ("/now.js", SCRIPT, include_str!("page/now.js")),
     ("/plans.js", SCRIPT, include_str!("page/plans.js")),
+    ("/prefixes.js", SCRIPT, include_str!("page/prefixes.js")),
     ("/prompt.js", SCRIPT, include_str!("page/prompt.js")),
     ("/purge.js", SCRIPT, include_str!("page/purge.js")),
     ("/series.js", SCRIPT, include_str!("page/series.js")),
@@ -69,13 +72,16 @@ pub struct Room {
     permit: Permit,
     plans: Plans,
     feeds: Feeds,
+    scans: Scans,
     /// Where to go who is outside again; empty if the terminal tells that.
     entrance: &'static str,
 }
 
 impl Room {
     pub fn new(watch: Arc<Watch>, may_write: bool, entrance: &'static str) -> Room {
-        Room { watch, permit: Permit::new(may_write), plans: Plans::default(), feeds: Feeds::default(), entrance }
+        let remedy = if entrance.is_empty() { "Start it with --write" } else { "Log in again with Allow changes" };
+        let permit = Permit::new(may_write, remedy);
+        Room { watch, permit, plans: Plans::default(), feeds: Feeds::default(), scans: Scans::default(), entrance }
     }
 
     pub fn may_write(&self) -> bool {
@@ -118,7 +124,7 @@ fn respond(reply: Option<Result<Json, Error>>) -> Response {
 }
 
 fn question(room: &Room, target: &Target<'_>, path: &str, request: &Request) -> Option<Result<Json, Error>> {
-    let Room { watch, permit, plans, feeds, .. } = room;
+    let Room { watch, permit, plans, feeds, scans, .. } = room;
     let (node, change) = (target.node, &Target { is_change: true, ..*target });
     let wants_confirmation = request.parameter("confirm") == "ask";
     Some(match (path, request.method.as_str()) {
@@ -141,10 +147,11 @@ fn question(room: &Room, target: &Target<'_>, path: &str, request: &Request) -> 
             let [source, channel, filter] = ["source", "channel", "filter"].map(|name| request.parameter(name));
             feeds.start(target, &Subject { source, channel, filter })
         }
-        ("/api/feed", "POST") => feeds.poll(request.parameter("id"), request.parameter("stop") == "yes"),
+        ("/api/feed", "POST") => feeds.poll(target, request.parameter("id"), request.parameter("stop") == "yes"),
         ("/api/edit", "POST") => permit.insist().and_then(|()| edit_key(change, request)),
         ("/api/largest", "GET") => heavy::largest(target, &search(request)),
-        ("/api/busiest", "POST") => heavy::busiest(target),
+        ("/api/prefixes", "GET") => scans.proceed(target, &search(request), request.parameter("separator")),
+        ("/api/busiest", "POST") => heavy::busiest(&Target { database: 0, ..*target }),
         ("/api/plan", "POST") => {
             let part = |name| request.parameter(name);
             let wish = Wish { kind: part("kind"), from: part("from"), to: part("to"), slots: part("slots") };
@@ -249,6 +256,7 @@ fn about(room: &Room) -> Json {
         "target": watch.access.server.address().to_string(),
         "database": watch.access.server.db,
         "write": permit.may_write(),
+        "remedy": permit.remedy,
         "entrance": *entrance,
         "types": Json::from_iter(keys::types().map(|(name, label)| json!({ "name": name, "label": label }))),
         "commands": Json::from_iter(permit.all().map(command)),

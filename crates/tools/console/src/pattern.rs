@@ -2,6 +2,8 @@
 //!
 //! A part is literal text. The page prints some bytes as `\n` or `\x00`, so a part whose backslashes all begin such escapes has a
 //! second reading, and matches either way. No glob means exactly that: the server gets a wider one, and the console filters its replies.
+//!
+//! In a pattern, a backslash before a letter or digit is literal too, as in `App\Models\User:*`. `SCAN` would ignore it.
 
 use structures::glob;
 
@@ -25,10 +27,13 @@ impl Pattern {
         while let Some((&byte, after)) = rest.split_first() {
             let hex = |pair: &[u8]| json::unhex(std::str::from_utf8(pair).ok()?)?.pop();
             let escape = match (byte, after) {
-                (b'\\', [b'x', high, low, ..]) => hex(&[*high, *low]).map(|byte| (byte, 3)),
+                (b'\\', [b'x', high, low, ..]) if let Some(byte) = hex(&[*high, *low]) => Some((byte, 3)),
                 (b'\\', [b'\\', ..]) => Some((b'\\', 1)),
                 (b'\\', [letter, ..]) if !is_glob => {
                     b"nrt".iter().position(|it| it == letter).map(|at| (b"\n\r\t"[at], 1))
+                }
+                (b'\\', [next, ..]) if is_glob && (next.is_ascii_alphanumeric() || !next.is_ascii()) => {
+                    Some((b'\\', 0))
                 }
                 _ => None,
             };
@@ -81,6 +86,9 @@ mod tests {
             (r"\x2a?", b"*a", b"ba"),
             (r"a\*", b"a*", b"ab"),
             (r"App\Models\User", br"c:App\Models\User:1", b"AppModelsUser"),
+            (r"App\Models\User:*", br"App\Models\User:1", b"AppModelsUser:17"),
+            (r"App\\Models\xray*", br"App\Models\xray", br"App\Modelsxray"),
+            (r"a\:*", b"a:1", br"a\:1"),
             (r"App\Models\new", br"App\Models\new", b"App\\Models\new"),
             (r"C:\new\table", br"C:\new\table", b"C:newtable"),
             (r"line\nbreak", b"line\nbreak", b"line break"),

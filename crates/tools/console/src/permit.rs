@@ -85,11 +85,13 @@ pub struct Permit {
     servers: Registry,
     sentinels: Registry,
     may_write: bool,
+    /// How the user gets write access.
+    pub remedy: &'static str,
 }
 
 impl Permit {
-    pub fn new(may_write: bool) -> Permit {
-        Permit { servers: Registry::new(Mode::Server), sentinels: Registry::new(Mode::Sentinel), may_write }
+    pub fn new(may_write: bool, remedy: &'static str) -> Permit {
+        Permit { servers: Registry::new(Mode::Server), sentinels: Registry::new(Mode::Sentinel), may_write, remedy }
     }
 
     pub fn may_write(&self) -> bool {
@@ -98,7 +100,7 @@ impl Permit {
 
     /// For what the page does without a command of the reader's.
     pub fn insist(&self) -> Result<(), Error> {
-        if self.may_write { Ok(()) } else { Err(Error::ReadOnly) }
+        if self.may_write { Ok(()) } else { Err(Error::ReadOnly(self.remedy)) }
     }
 
     /// The row of a command; `None` for one that the table does not have.
@@ -115,10 +117,14 @@ impl Permit {
     pub fn judge(&self, words: &[Vec<u8>]) -> Result<(), Error> {
         let name = String::from_utf8_lossy(words.first().map_or(b"", Vec::as_slice)).to_uppercase();
         let Some(row) = self.row(words) else {
-            return if self.may_write { Ok(()) } else { Err(Error::NeedsWrite(name, "is not a known read command")) };
+            return if self.may_write {
+                Ok(())
+            } else {
+                Err(Error::NeedsWrite(name, "is not a known read command", self.remedy))
+            };
         };
         if is_lasting(row) {
-            return Err(Error::NeedsConnection(name));
+            return Err(if row.fullname == "select" { Error::Select } else { Error::NeedsConnection(name) });
         }
         if self.may_write || reads(row) {
             return Ok(());
@@ -127,11 +133,13 @@ impl Permit {
             "is a write command"
         } else if row.has(Flags::READONLY) {
             "can block the server"
+        } else if row.has(Flags::ADMIN) {
+            "is an administrative command"
         } else {
-            "can change server state"
+            "is not a plain read command"
         };
         let name = row.fullname.replace('|', " ").to_uppercase();
-        Err(Error::NeedsWrite(name, why))
+        Err(Error::NeedsWrite(name, why, self.remedy))
     }
 
     /// What a destructive command does; `None` for a command that needs no confirmation.
@@ -173,7 +181,7 @@ mod tests {
 
     #[test]
     fn without_the_word_nothing_is_changed() {
-        let permit = Permit::new(false);
+        let permit = Permit::new(false, "");
         for line in [
             "get k",
             "HGETALL h",
@@ -227,7 +235,7 @@ mod tests {
 
     #[test]
     fn no_row_that_writes_is_taken_for_one_that_reads() {
-        for (row, may_run) in Permit::new(false).all() {
+        for (row, may_run) in Permit::new(false, "").all() {
             let acts = row.flags.intersects(Flags::of(&[Flags::WRITE, Flags::MAY_REPLICATE]));
             assert!(!(acts && may_run), "{}", row.fullname);
         }
@@ -239,7 +247,7 @@ mod tests {
 
     #[test]
     fn destructive_commands_need_a_confirmation() {
-        let permit = Permit::new(true);
+        let permit = Permit::new(true, "");
         let warns = |line: &str| permit.risk(&line.split(' ').map(Vec::from).collect::<Vec<_>>()).is_some();
         for line in [
             "FlushAll async",
@@ -287,12 +295,13 @@ mod tests {
 
     #[test]
     fn with_the_word_all_but_lasting_connections() {
-        let permit = Permit::new(true);
+        let permit = Permit::new(true, "");
         assert!(judge(&permit, "set k v").is_ok() && judge(&permit, "graph.query x").is_ok());
         let lasting = "multi exec discard watch unwatch subscribe psubscribe ssubscribe unsubscribe punsubscribe \
-            sunsubscribe auth hello quit reset select";
+            sunsubscribe auth hello quit reset";
         for name in lasting.split(' ') {
             assert!(matches!(judge(&permit, name), Err(Error::NeedsConnection(_))), "{name}");
         }
+        assert!(matches!(judge(&permit, "select 3"), Err(Error::Select)));
     }
 }

@@ -10,8 +10,21 @@ use inspect::text::several;
 use crate::board::Board;
 use crate::node::{Node, Role};
 
+/// The only database that a command affects.
+#[derive(Clone, Copy)]
+pub struct Database {
+    pub number: i64,
+    pub keys: i64,
+}
+
 /// The sentences of a confirmation for a command with these keys, which is sent to `place`. `row` is `None` for an unknown command.
-pub fn describe(board: &Board, place: &str, row: Option<&Row>, keys: &[&[u8]]) -> Vec<String> {
+pub fn describe(
+    board: &Board,
+    place: &str,
+    row: Option<&Row>,
+    keys: &[&[u8]],
+    database: Option<Database>,
+) -> Vec<String> {
     let Some(node) = board.nodes.get(place).filter(|node| node.role != Role::Unknown) else {
         return vec![format!("{place} has not answered yet, so the command may affect the whole deployment.")];
     };
@@ -31,12 +44,12 @@ pub fn describe(board: &Board, place: &str, row: Option<&Row>, keys: &[&[u8]]) -
         let owners = if owners.is_empty() { String::new() } else { format!(", on {}", owners.join(", ")) };
         format!("The command names {}{owners}.", several(keys.len() as i64, "key"))
     } else if is_proxy {
-        format!("Through the proxy, the command can affect every server behind it{}.", totals(board))
+        format!("Through the proxy, the command can affect every server behind it{}.", totals(board, database))
     } else if is_cluster && !is_local {
-        format!("The command can affect every shard of the cluster{}.", totals(board))
+        format!("The command can affect every shard of the cluster{}.", totals(board, database))
     } else {
         let others = if is_cluster { "It is not sent to the other shards. " } else { "" };
-        format!("{others}This {} has {}.", node.role.name(), several(node.server.info.keys() as i64, "key"))
+        format!("{others}This {} has {}.", node.role.name(), count(node.server.info.keys(), database))
     }];
     let is_replica = |other: &Node| matches!(&other.role, Role::Replica(_));
     if row.is_some_and(|row| matches!(row.fullname, "acl|setuser" | "acl|deluser" | "acl|load" | "config|set")) {
@@ -55,7 +68,7 @@ pub fn describe(board: &Board, place: &str, row: Option<&Row>, keys: &[&[u8]]) -
 }
 
 /// The number of primaries and keys, unless a part of the deployment is unknown.
-fn totals(board: &Board) -> String {
+fn totals(board: &Board, database: Option<Database>) -> String {
     let primaries: Vec<&Node> = board.nodes.values().filter(|node| node.is_primary()).collect();
     let is_hidden = |node: &Node| !node.is_up() || node.server.info.is_cluster() && node.server.myself().is_none();
     if primaries.is_empty() || board.is_partial || board.nodes.values().any(is_hidden) {
@@ -63,7 +76,14 @@ fn totals(board: &Board) -> String {
     }
     let keys = primaries.iter().fold(0, |sum: u64, node| sum.saturating_add(node.server.info.keys()));
     let noun = if primaries.len() == 1 { "primary" } else { "primaries" };
-    format!(": {} {noun} with {}", primaries.len(), several(keys as i64, "key"))
+    format!(": {} {noun} with {}", primaries.len(), count(keys, database))
+}
+
+fn count(in_all_databases: u64, database: Option<Database>) -> String {
+    match database {
+        Some(Database { number, keys }) => format!("{} in database {number}", several(keys, "key")),
+        None => several(in_all_databases as i64, "key"),
+    }
 }
 
 #[cfg(test)]
@@ -75,7 +95,7 @@ mod tests {
         let mut board = Board::default();
         (1..).zip(servers).for_each(|(port, info)| drop(board.add(0, reading(port, info))));
         let row = command::table::rows().chain(search::FAMILY.rows()).find(|row| row.fullname == command);
-        let text = describe(&board, "h:1", row, &[]).join(" ");
+        let text = describe(&board, "h:1", row, &[], None).join(" ");
         assert!(text.contains(expect), "{command}: {text}");
     }
 

@@ -93,6 +93,12 @@ pub struct TakeOver {
     pub patience: Option<(&'static str, u64)>,
 }
 
+impl TakeOver {
+    fn detachment(&self) -> String {
+        format!("{} was detached from {}", self.new, self.old)
+    }
+}
+
 /// How far somebody believes that a server is dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Belief {
@@ -213,9 +219,16 @@ impl Timeline {
         recent.filter_map(|event| event.moved.as_ref()).filter(|moved| !moved.from.is_empty() && !moved.to.is_empty())
     }
 
+    /// A replica has left a primary that keeps serving. [`Timeline::take_over`] replaces the event if a failover follows.
+    pub fn detach(&mut self, at: u64, it: &TakeOver) {
+        let after = format!("a separate primary, while {} keeps serving", it.old);
+        self.add(at, Weight::Note, &it.new, it.detachment(), it.before.clone(), after);
+    }
+
     /// A server has taken the place of another one.
     pub fn take_over(&mut self, at: u64, it: TakeOver) {
         let TakeOver { new, old, before, .. } = &it;
+        self.events.retain(|event| event.at != at || event.title != it.detachment());
         let Some(seen) = it.seen else {
             let title = format!("Failover: {new} replaced {old}");
             self.add(at, Weight::Note, new, title, before.clone(), format!("primary, while {old} was reachable"));

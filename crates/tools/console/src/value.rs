@@ -71,6 +71,8 @@ struct Reader<'a> {
     after: String,
     view: &'a str,
     filter: Pattern,
+    /// The filter as it was typed.
+    typed: &'a str,
 }
 
 enum Cell {
@@ -128,7 +130,8 @@ type Table = (&'static [&'static str], Vec<Vec<Cell>>, Option<String>);
 
 impl<'a> Reader<'a> {
     fn new(client: &'a mut Link, key: &'a [u8], memory: u64, part: &Part<'a>) -> Reader<'a> {
-        Reader { client, key, memory, after: part.after.to_owned(), view: part.view, filter: Pattern::new(part.filter) }
+        let Part { after, view, filter: typed } = *part;
+        Reader { client, key, memory, after: after.to_owned(), view, filter: Pattern::new(typed), typed }
     }
 
     fn read(&mut self, kind: &str) -> Result<Json, Error> {
@@ -188,7 +191,10 @@ impl<'a> Reader<'a> {
             "array" => self.array(page)?,
             _ => return self.scanned(kind, page),
         };
-        rows.retain(|row| self.filter.is_empty() || row.iter().any(|cell| cell.matches(&self.filter)));
+        // Only a whole ID or its time finds a stream entry, because a few digits are a part of most IDs.
+        let is_wanted = |id: &str| id == self.typed || id.split('-').next() == Some(self.typed);
+        let has_id = |cell: &Cell| kind == "stream" && matches!(cell, Cell::Label(Json::String(id)) if is_wanted(id));
+        rows.retain(|row| self.filter.is_empty() || row.iter().any(|cell| has_id(cell) || cell.matches(&self.filter)));
         Ok((columns, rows, next))
     }
 

@@ -303,7 +303,7 @@ fn commands(nodes: &[&Node], with_replication: bool) -> Json {
             "name": name.replace('|', " ").to_uppercase(),
             "rate": sum.calls as f64 / seconds,
             "mean": sum.micros as f64 / sum.calls.max(1) as f64,
-            "slowest": sum.slowest(),
+            "slowest": percentile(&sum.histogram, 0.99),
             "share": sum.micros as f64 / 1e6 / seconds,
             "cells": Json::from_iter((first..=last).map(cell)),
         })

@@ -43,6 +43,23 @@ fn words_come_from_many_places() {
 }
 
 #[test]
+fn memory_is_grouped_by_prefix() {
+    e2e::rubellite_only!("--by-prefix");
+    let server = Server::start(&[]);
+    server.run("MSET app:user:1 a app:user:2 b app:job:1 c plain d img/a e");
+    server.run("SETRANGE video:1 100000 x");
+    let rows = |flags: &[&str]| {
+        let report = server.cli(&[&["--memkeys", "--by-prefix"], flags].concat()).stdout;
+        let lines = report.lines().skip_while(|line| !line.ends_with("Prefix")).skip(1);
+        Vec::from_iter(lines.map(|line| Vec::from_iter(line.split_whitespace().skip(2)).join(" ")))
+    };
+    assert_eq!(rows(&[]), [r#"1 "video:""#, r#"3 "app:""#, "2 (no prefix)"]);
+    assert_eq!(rows(&["--pattern", "app:*"]), [r#"2 "app:user:""#, r#"1 "app:job:""#]);
+    assert_eq!(rows(&["--separator", "/"]), ["5 (no prefix)", r#"1 "img/""#]);
+    assert!(server.cli(&["--by-prefix"]).stderr.contains("requires --memkeys"));
+}
+
+#[test]
 fn keys_are_listed_and_reported() {
     let server = Server::start(&[]);
     let port = server.port().to_string();

@@ -423,6 +423,7 @@ fn the_users_acl_rules_apply_to_values_deletions_and_the_live_view() {
         let answer = console.get(&format!("api/largest?pattern={pattern}"));
         assert!(answer.starts_with("HTTP/1.1 200 ") && answer.matches(r#""id":"#).count() == count, "{answer}");
     }
+    assert!(console.get("api/prefixes").contains(r#""refused":1"#));
     for (method, path) in [
         ("GET", "key?key=62"),
         ("GET", "value?type=string&key=62"),
@@ -570,6 +571,7 @@ fn a_server_shows_itself_to_whom_it_knows() {
         server.run("ACL SETUSER reader on >secret");
         let session = inside(log_in("user=reader&password=secret"));
         assert!(ask(&session, "GET", "api/state", "").starts_with("HTTP/1.1 200 "));
+        assert!(ask(&session, "POST", "api/run", "SET a 2").contains("Log in again with Allow changes"));
         server.run(&format!("ACL {revocation}"));
         assert!(ask(&session, "GET", "api/state", "").starts_with("HTTP/1.1 403 "), "{revocation}");
     }

@@ -240,6 +240,21 @@ pub const FLAGS: &[Flag<Draft>] = &[
         }),
     ),
     Flag::new(
+        &["--by-prefix"],
+        None,
+        "With --memkeys, also show the memory of each key prefix. --pattern 'app:*' shows the level below app:.",
+        Switch(|d| d.options.by_prefix = true),
+    ),
+    Flag::new(
+        &["--separator"],
+        Some("<text>"),
+        "What ends a prefix for --by-prefix (default :).",
+        Value(|d, v| {
+            d.options.separator = v.to_vec();
+            Ok(())
+        }),
+    ),
+    Flag::new(
         &["--keystats"],
         None,
         "Report key memory usage and length: largest keys, size distribution and types.",

@@ -1,4 +1,4 @@
-//! `--bigkeys` and `--memkeys`: the largest key of each type, by elements or by memory.
+//! `--bigkeys` and `--memkeys`: the largest key of each type, by elements or by memory, and the memory of each prefix.
 
 use client::Value;
 use value::ValueType;
@@ -7,6 +7,7 @@ use super::{Walk, allow_reads_from_replica, ask_all, average, db_size, percent, 
 use crate::failure::{Failure, fatal};
 use crate::live::{self, Live};
 use crate::options::KeySize;
+use crate::prefixes::{Prefixes, Usage};
 use crate::screen;
 use crate::screen::complain;
 use crate::session::Session;
@@ -62,6 +63,9 @@ pub fn run(session: &mut Session, size: KeySize) -> Result<(), Failure> {
     )?;
     allow_reads_from_replica(session)?;
     let (mut sampled, mut name_bytes) = (0u64, 0u64);
+    let options = &session.options;
+    let mut prefixes = (options.by_prefix && size != KeySize::Elements)
+        .then(|| Prefixes::new(&options.separator, options.pattern.as_deref().unwrap_or_default()));
     let mut walk = Walk::new()?;
     while let Some(keys) = walk.next(session)? {
         let done = percent(sampled, total);
@@ -75,6 +79,9 @@ pub fn run(session: &mut Session, size: KeySize) -> Result<(), Failure> {
             kind.total += bytes;
             name_bytes += key.len() as u64;
             sampled += 1;
+            if let Some(prefixes) = &mut prefixes {
+                prefixes.add(key, bytes);
+            }
             if bytes > kind.biggest {
                 let (key, unit) = (quoted(key), unit_of(kind, size));
                 if !live.is_on() {
@@ -122,7 +129,21 @@ pub fn run(session: &mut Session, size: KeySize) -> Result<(), Failure> {
             average(kind.total, kind.keys)
         ))?;
     }
-    Ok(())
+    prefixes.as_ref().map_or(Ok(()), print_prefixes)
+}
+
+fn print_prefixes(prefixes: &Prefixes) -> Result<(), Failure> {
+    let print = |name: &str, Usage { keys, bytes, missed }| {
+        let share = 100.0 * average(bytes, prefixes.total.bytes);
+        let note = if missed > 0 { format!(" (up to {missed} more bytes)") } else { String::new() };
+        screen::print_line(&format!("{bytes:>14} {share:>6.2}% {keys:>11}  {name}{note}"))
+    };
+    screen::print_line(&format!("\n{:>14} {:>7} {:>11}  Prefix", "Bytes", "Share", "Keys"))?;
+    let (rows, rest) = prefixes.report();
+    for (prefix, usage) in rows {
+        print(&if prefix.is_empty() { "(no prefix)".to_owned() } else { quoted(prefix) }, usage)?;
+    }
+    if rest.keys > 0 { print("(other keys)", rest) } else { Ok(()) }
 }
 
 fn biggest(kind: &Type, size: KeySize, quote: &str) -> Option<String> {

@@ -34,7 +34,7 @@ function heatMap(commands) {
         h('th', { scope: 'col' }, h('span', { class: 'scale' }, h('span', {}, `${period} ago`), h('span', {}, 'now'))))),
       h('tbody', {}, commands.rows.map(row => h('tr', { 'data-id': row.name },
         h('th', { scope: 'row' }, row.name),
-        [percent(row.share), rate(row.rate), micros(row.mean), micros(row.slowest)].map(text => h('td', { class: 'number' }, text)),
+        [percent(row.share), rate(row.rate), micros(row.mean), row.slowest === null ? '–' : `≤ ${micros(row.slowest)}`].map(text => h('td', { class: 'number' }, text)),
         h('td', {}, h('svg', { class: 'cells', width: Math.ceil(columns * width), height: 18, 'data-row': row.name, 'data-width': width, 'aria-hidden': 'true' }, cells(row, width)))))))),
     h('p', { id: 'cell', class: 'faint' }, commands.more > 0 ? `and ${several(commands.more, 'more command')}` : '\u00a0')
   ]
@@ -53,6 +53,6 @@ export function begin() {
     const at = Math.floor((event.clientX - map.getBoundingClientRect().left) / Number(map.dataset.width))
     const cell = shown.rows.find(row => row.name === map.dataset.row)?.cells[at]
     const time = clock((shown.from + at * shown.step) * 1000)
-    show($('cell'), `${time} ${map.dataset.row}: ${cell ? `${several(cell[1], 'call')}, p99 ${micros(cell[0])}` : 'no calls'}`)
+    show($('cell'), `${time} ${map.dataset.row}: ${cell ? `${several(cell[1], 'call')}, p99 ≤ ${micros(cell[0])}` : 'no calls'}`)
   })
 }

@@ -1,23 +1,20 @@
 // The dataset that Keys, Live and Prompt work on, and its choice in the header.
 
-import { known, refresh } from './api.js'
+import { address, go, opening } from './address.js'
+import { known } from './api.js'
 import { $, h, show } from './draw.js'
 
-/** The ID that the user has chosen. Without one, the page follows the server that the console was started with. */
-let chosen = ''
-
-/** The dataset, or one without an ID while the user has to choose. */
-export const dataset = () => known.state?.datasets.find(one => chosen ? one.id === chosen : one.default) ?? { id: chosen, primaries: [], nodes: [] }
+/** The dataset in the address, or else that of the server that the console was started with. It has no name while the user has to choose. */
+export function dataset() {
+  const id = address().dataset
+  return known.state?.datasets.find(one => id ? one.id === id : one.default) ?? { id, primaries: [], nodes: [] }
+}
 
 /** The nodes that can be selected: those of the dataset, and those of none, such as Sentinels. */
 export const selectable = state => state.nodes.filter(({ place }) => dataset().nodes.includes(place) || !state.datasets.some(one => one.nodes.includes(place)))
 
-/** The database that Keys and Prompt work on. */
-export const selected = { database: '0' }
-
-export function choose(id) {
-  chosen = known.state?.datasets.find(one => one.default)?.id === id ? '' : id
-}
+/** The change of the address that selects a dataset. */
+export const choosing = id => ({ dataset: known.state.datasets.find(one => one.default)?.id === id ? '' : id, node: '' })
 
 export function draw({ datasets }) {
   const { id, name } = dataset()
@@ -30,6 +27,5 @@ export function draw({ datasets }) {
 }
 
 export function begin() {
-  selected.database = String(known.about?.database ?? 0)
-  $('dataset').addEventListener('change', () => { choose($('dataset').value); refresh() })
+  $('dataset').addEventListener('change', () => go({ ...choosing($('dataset').value), ...opening(null) }))
 }

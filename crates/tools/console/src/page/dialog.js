@@ -4,6 +4,9 @@ import { known } from './api.js'
 import { dataset } from './dataset.js'
 import { h, show } from './draw.js'
 
+/** Dialogs can be nested, so each title has its own ID. */
+let opened = 0
+
 /** Names the dataset, its primary and the database of what is about to change. */
 export function target(database) {
   const sites = known.state?.nodes.some(node => node.site) ? '. The change is replicated to all active-active sites.' : ''
@@ -18,11 +21,12 @@ export function target(database) {
  * With `prepare`, the action is disabled until that resolves to true. Without an action, the dialog only shows its content.
  */
 export function dialog({ title, content, action, destructive = false, prepare, run = () => {} }) {
+  const id = `dialog-${opened += 1}`
   const cancel = h('button', { type: 'button', autofocus: destructive }, action ? 'Cancel' : 'Close')
   const submit = h('button', { class: destructive ? 'danger' : 'primary', hidden: !action, disabled: Boolean(prepare) }, action)
   const problem = h('p', { class: 'warning', role: 'alert' })
-  const form = h('form', {}, h('h2', { id: 'dialog-title' }, title), content, problem, h('p', { class: 'choice' }, cancel, submit))
-  const element = h('dialog', { 'aria-labelledby': 'dialog-title' }, form)
+  const form = h('form', {}, h('h2', { id }, title), content, problem, h('p', { class: 'choice' }, cancel, submit))
+  const element = h('dialog', { 'aria-labelledby': id }, form)
   cancel.addEventListener('click', () => element.close())
   element.addEventListener('cancel', event => { if (cancel.disabled) event.preventDefault() })
   form.addEventListener('submit', async event => {

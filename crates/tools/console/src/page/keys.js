@@ -1,26 +1,30 @@
-// The key browser: scans the keyspace and lists the keys found, as a prefix tree or a flat list.
+// The key browser: scans the keyspace and lists the keys found, as a prefix tree or a flat list. The address says what to list.
 
+import { address, go, opening } from './address.js'
 import { known, request, typeName } from './api.js'
-import { choose, dataset, selected } from './dataset.js'
+import { dataset } from './dataset.js'
 import { target } from './dialog.js'
 import { $, bytes, h, show } from './draw.js'
 import * as edit from './edit.js'
 import { count, hex, several, size, toBytes, ttl } from './format.js'
+import * as prefixes from './prefixes.js'
 import { purge } from './purge.js'
 import { prefixPattern, rows as treeRows } from './tree.js'
 import * as value from './value.js'
 
-/** Keys loaded before the scan pauses, and rows in the list of largest keys. */
+/** Keys loaded before the scan pauses. */
 const BATCH = 1000
-const LARGEST = 100
 
 /** The current scan. A new search replaces the object, which ends the old scan. */
 let scan = null
 
+/** The search in the address when the form was last filled from it, and whether the user has just submitted it. */
+let [listed, isSubmitted] = [null, false]
+
 /** What the list and the open key belong to; null before the first poll. */
 let shown = null
 
-const primaries = () => known.state?.nodes.filter(node => dataset().primaries.includes(node.place)) ?? []
+const primaries = (places = dataset().primaries) => known.state?.nodes.filter(node => places.includes(node.place)) ?? []
 
 /** The keys in a database, over all primaries. */
 const keysIn = db => primaries().reduce((sum, node) => sum + (node.databases[db] ?? 0), 0)
@@ -43,7 +47,7 @@ function groupRow({ group, label, depth, isOpen }) {
       h('button', { type: 'button', class: 'prefix', 'data-toggle': group.id, 'aria-expanded': String(isOpen) }, label),
       h('span', { class: 'faint number' }, `${count(group.count)}${scan.after ? '+' : ''}`),
       isOpen && scan.after ? h('button', { type: 'button', class: 'small', 'data-pattern': prefixPattern(group) }, 'Scan this prefix') : null)),
-    h('td', { class: 'number faint' }, size(group.memory)))
+    h('td', { class: 'number faint' }, `${size(group.memory)}${scan.after ? '+' : ''}`))
 }
 
 function moreRow({ hidden, id, depth }) {
@@ -53,63 +57,85 @@ function moreRow({ hidden, id, depth }) {
 
 function drawList() {
   if (!scan || !known.state) return
+  const { mode, report, query } = scan
   const keys = [...scan.keys.values()]
-  const rows = scan.isLargest ? keys.map(key => ({ key })) : treeRows(keys, scan, $('layout').value === 'tree' ? $('separator').value : '')
+  const rows = mode === 'largest' ? keys.map(key => ({ key })) : treeRows(keys, scan, $('layout').value === 'tree' ? $('separator').value : '')
   show($('list').tBodies[0], rows.map(one => one.key ? row(one) : one.group ? groupRow(one) : moreRow(one)))
-  const all = keysIn(scan.query.db)
-  const isFiltered = scan.isLargest || scan.query.pattern !== '' || scan.query.type !== ''
+  prefixes.draw(report)
+  const all = keysIn(query.db)
+  const isFiltered = mode !== 'keys' || query.pattern !== '' || query.type !== ''
   const scanned = isFiltered ? `; scanned about ${count(Math.min(scan.looked, all))} of ${count(all)}` : ' loaded so far'
-  const found = scan.isLargest ? `${several(keys.length, 'key')}, largest first` : several(keys.length, 'key')
+  const found = report ? `${size(report.total.memory)} in ${several(report.total.keys, 'key')}` : `${several(keys.length, 'key')}${mode === 'largest' ? ', largest first' : ''}`
   show($('found'), scan.error ?? (scan.isExact ? 'The key with this exact name.' : `${found}${scan.after === null ? `; ${skipped() ?? 'scan complete'}` : scanned}`))
   show($('more'), scan.isExact ? 'Scan for more' : 'Load more')
-  $('more').hidden = scan.isRunning || !(scan.after || scan.isExact)
-  $('purge').hidden = !known.about.write || scan.query.pattern === '' || scan.isExact || scan.isLargest || keys.length === 0
+  $('more').hidden = scan.isRunning || mode === 'prefixes' || !(scan.after || scan.isExact)
+  $('purge').hidden = !known.about.write || query.pattern === '' || scan.isExact || mode !== 'keys' || keys.length === 0
 }
 
-/** Says how many shards a scan leaves out; null if none. */
+/** Says what a scan has left out; null if nothing. */
 function skipped() {
   const { missing, cluster } = dataset()
-  return cluster && missing > 0 ? `${several(missing, 'shard')} could not be scanned` : null
+  if (cluster && missing > 0) return `${several(missing, 'shard')} could not be scanned`
+  return scan.refused > 0 ? `${several(scan.refused, 'key')} could not be measured` : null
 }
 
-/** Scans until a batch of keys is loaded. A search for the largest keys runs to the end, at a quarter of full speed. */
+/** Scans until a batch of keys is loaded. A search for the largest keys or prefixes runs to the end, at a quarter of full speed. */
 async function proceed() {
   const own = scan
-  const wanted = own.isLargest ? Infinity : own.keys.size + BATCH
+  const wanted = own.mode === 'keys' ? own.keys.size + BATCH : Infinity
   Object.assign(own, { isRunning: true, isExact: false, error: null })
   $('more').hidden = true
   while (own === scan && own.isRunning) {
     const began = Date.now()
     try {
-      const page = await request(own.isLargest ? 'largest' : 'keys', { ...own.query, after: own.after })
-      for (const key of page.keys) own.keys.set(key.id, key)
-      if (own.isLargest) own.keys = new Map([...own.keys].sort(([, one], [, other]) => other.memory - one.memory).slice(0, LARGEST))
+      const page = await request(own.mode, { ...own.query, separator: own.separator, after: own.after })
+      if (page.prefixes) own.report = { ...page, pattern: own.query.pattern }
+      for (const key of page.keys ?? []) own.keys.set(key.id, key)
+      if (page.limit) own.keys = new Map([...own.keys].sort(([, one], [, other]) => other.memory - one.memory).slice(0, page.limit))
+      own.refused += page.refused ?? 0
       Object.assign(own, { after: page.after, looked: own.looked + page.looked, isRunning: page.after !== null && own.keys.size < wanted })
     } catch (error) {
       Object.assign(own, { error: error.message, isRunning: false })
     }
     drawList()
-    if (own.isLargest) await sleep(3 * (Date.now() - began))
+    if (own.mode !== 'keys') await sleep(3 * (Date.now() - began))
     while (own === scan && own.isRunning && $('view-keys').hidden) await sleep(500)
     if (!own.isRunning) return
   }
 }
 
-/** Opens the key whose name was typed, if there is one. Otherwise it scans. */
-async function search({ isLargest = false, opened = new Set(), mayBeName = false } = {}) {
-  const query = { pattern: $('pattern').value, type: $('type').value, dataset: dataset().id, db: selected.database }
-  const own = scan = { query, isLargest, keys: new Map(), after: '', looked: 0, opened, extended: new Map() }
-  show($('list').tBodies[0])
+/** Runs the search in the address. It lists only the key with exactly that name if there is one, and opens it after a submit. */
+async function search() {
+  const { pattern, type, db, separator, show: wanted } = address()
+  const [query, opens] = [{ pattern, type, dataset: dataset().id, db }, isSubmitted]
+  const mode = ['largest', 'prefixes'].includes(wanted) ? wanted : 'keys'
+  const own = scan = { query, mode, separator, keys: new Map(), after: '', looked: 0, refused: 0, opened: new Set(), extended: new Map() }
+  isSubmitted = false
+  $('list').hidden = mode === 'prefixes'
   show($('found'), 'Scanning…')
-  $('more').hidden = $('purge').hidden = true
-  const key = hex(toBytes({ text: query.pattern, escaped: /\\x[0-9a-f]{2}/i.test(query.pattern) }))
+  const key = hex(toBytes({ text: pattern, escaped: /\\x[0-9a-f]{2}/i.test(pattern) }))
   // If the lookup fails for another reason than a missing key, the scan reports that.
-  const { about } = mayBeName && key ? await request('key', { dataset: query.dataset, db: query.db, key }).catch(() => ({})) : {}
+  const { about } = mode === 'keys' && key ? await request('key', { dataset: query.dataset, db, key }).catch(() => ({})) : {}
   if (own !== scan) return
-  if (!about || !['', about.type].includes(query.type)) return proceed()
+  if (!about || !['', about.type].includes(type)) return proceed()
   own.isExact = true
   own.keys.set(about.id, about)
-  reveal(about)
+  if (opens) reveal(about, { replace: true })
+  drawList()
+}
+
+/** Drops the list. The next `draw` searches again. */
+function clear() {
+  scan = null
+  show($('list').tBodies[0])
+  prefixes.draw(null)
+  $('more').hidden = $('purge').hidden = true
+}
+
+/** Searches for what the form holds, with these other changes of the address. */
+function submit(changes) {
+  clear()
+  go({ pattern: $('pattern').value, type: $('type').value, ...changes })
 }
 
 async function deleteMatching() {
@@ -117,8 +143,8 @@ async function deleteMatching() {
   const query = { ...scan.query, near: node, history }
   const context = [query.type ? h('p', {}, `Type: ${typeName(query.type)}`) : null, target(query.db)]
   if (!await purge(query, { noun: 'key', context })) return
+  clear()
   reveal(null)
-  search()
 }
 
 /** Keeps the list in line with what the value panel has read: `about` is null for a deleted key. */
@@ -130,39 +156,36 @@ function update(id, database, about) {
   drawList()
 }
 
-/** Opens a key, or with null closes it, by changing the URL: `#keys?db=0&key=NAME`, or `hex=` for a name that is not text. */
-export function reveal(key) {
-  const name = key && (key.key.escaped || key.key.whole ? { hex: key.id } : { key: key.key.text })
-  const where = dataset().default ? {} : { dataset: dataset().id }
-  const hash = key ? `#keys?${new URLSearchParams({ db: selected.database, ...name, ...where })}`.replaceAll('%3A', ':') : '#keys'
-  if (hash !== location.hash) history.pushState(null, '', hash)
+/** Opens a key, or with null closes it. */
+function reveal(key, options) {
   value.close()
-  dispatchEvent(new Event('hashchange'))
+  go(opening(key), options)
 }
 
-/** Shows the key that the URL names. */
+/** Shows the search and the key that the address names. */
 export function enter() {
-  if (!known.state) return
-  const url = new URLSearchParams(location.hash.slice('#keys'.length))
-  const text = url.get('key') ?? url.get('hex')?.replace(/../g, '\\x$&')
-  const id = url.get('hex') ?? hex(toBytes({ text: text ?? '' }))
-  $('keys-link').hash = location.hash
-  if (scan && scan.query.db !== selected.database) scan = null
-  if (text !== undefined) choose(url.get('dataset') ?? known.state.datasets.find(one => one.nodes.includes(url.get('node')))?.id ?? '')
-  if (dataset().id !== shown?.id) forget()
-  if (/^\d+$/.test(url.get('db')) && url.get('db') !== selected.database) {
-    selected.database = url.get('db')
-    if (scan) search()
+  const url = address()
+  const wanted = JSON.stringify([url.db, url.pattern, url.type, url.show, url.show === 'prefixes' && url.separator])
+  if (wanted !== listed) {
+    [listed, $('pattern').value, $('type').value] = [wanted, url.pattern, url.type]
+    $('escapes').hidden = !/[*?[]/.test(url.pattern) || !/\\[^\p{L}\p{N}]/u.test(url.pattern.replaceAll('\\\\', ''))
+    clear()
   }
+  if ($('separator').value !== url.separator) $('separator').value = url.separator
+  $('separator-label').hidden = $('layout').value !== 'tree' && url.show !== 'prefixes'
+  if (!known.state) return
+  if (dataset().id !== shown?.id) forget()
+  const text = url.key ?? url.hex?.replace(/../g, '\\x$&')
+  const id = url.hex ?? hex(toBytes({ text: text ?? '' }))
   if (text === undefined) value.close()
-  else if (!value.isOpen(id, selected.database)) value.open({ id, key: { text } }, { dataset: dataset().id, database: selected.database, onChange: update, onClose: () => reveal(null) })
+  else if (!value.isOpen(id, url.db)) value.open({ id, key: { text } }, { dataset: dataset().id, database: url.db, onChange: update, onClose: () => reveal(null) })
   drawList()
+  draw(known.state)
 }
 
 function forget() {
-  [shown, scan] = [dataset(), null]
-  show($('list').tBodies[0])
-  $('more').hidden = $('purge').hidden = true
+  shown = { ...dataset(), chosen: address().dataset }
+  clear()
   value.close()
 }
 
@@ -171,23 +194,21 @@ export function follow() {
   const now = dataset()
   if (now.id === shown?.id) {
     if (now.members || now.primaries.length === 0) return
-    if (now.primaries[0] !== shown.primaries[0]) scan = null
-    shown = now
+    if (now.primaries[0] !== shown.primaries[0]) clear()
+    shown = { ...now, chosen: address().dataset }
     return
   }
-  // While the console still discovers its servers, the URL may name a key that it has yet to open.
+  // While the console still discovers its servers, the address may name a key that it has yet to open.
   const isStarting = !shown || (now.default && shown.default !== false && shown.primaries.length === 0)
+  const keepsKey = isStarting || shown.chosen !== address().dataset
   forget()
-  if (!isStarting) $('keys-link').hash = '#keys'
-  if ($('view-keys').hidden) return
-  if (isStarting) enter()
-  else history.replaceState(null, '', '#keys')
+  go(keepsKey ? {} : opening(null), { replace: true })
 }
 
 async function create() {
-  const key = await edit.createKey(dataset().id, selected.database)
+  const key = await edit.createKey(dataset().id, address().db)
   if (!key) return
-  search()
+  clear()
   reveal(key)
 }
 
@@ -197,17 +218,18 @@ function click(event) {
   if (toggle !== undefined && !scan.opened.delete(toggle)) scan.opened.add(toggle)
   if (extend !== undefined) scan.extended.set(extend, (scan.extended.get(extend) ?? 0) + 1)
   if (pattern === undefined) return drawList()
-  $('pattern').value = pattern
-  search({ opened: scan.opened })
+  const { opened } = scan
+  go({ pattern })
+  if (scan) scan.opened = opened
 }
 
 /** Lists every database that has keys, and the first empty ones. */
 function drawDatabases(state) {
-  const used = primaries().flatMap(node => Object.keys(node.databases))
-  const all = [...new Set([...Array(Math.min(state.databases ?? 16, 256)).keys(), ...used, selected.database].map(Number))].sort((one, other) => one - other)
-  show($('db'), all.map(db => h('option', { value: db }, keysIn(db) > 0 ? `${db} (${several(keysIn(db), 'key')})` : String(db))))
-  if ($('db').value !== selected.database) $('db').value = selected.database
-  $('db-label').hidden = dataset().cluster && selected.database === '0'
+  const [used, selected] = [primaries().flatMap(node => Object.keys(node.databases)), address().db]
+  const all = [...new Set([...Array(Math.min(state.databases ?? 16, 256)).keys(), ...used, selected].map(String))].sort((one, other) => one - other)
+  show($('db'), all.map(db => h('option', { value: db }, keysIn(db) > 0 ? `${db} (${several(keysIn(db), 'key')})` : db)))
+  if ($('db').value !== selected) $('db').value = selected
+  $('db-label').hidden = dataset().cluster && selected === '0'
 }
 
 export function draw(state) {
@@ -223,14 +245,16 @@ export function begin() {
   show($('type'), h('option', { value: '' }, 'all'), known.about?.types.map(({ name, label }) => h('option', { value: name }, label)))
   $('create').hidden = !known.about?.write
   $('create').addEventListener('click', create)
-  $('largest').addEventListener('click', () => search({ isLargest: true }))
-  $('layout').addEventListener('change', () => { $('separator-label').hidden = $('layout').value !== 'tree'; drawList() })
-  $('separator').addEventListener('input', drawList)
-  $('db').addEventListener('change', () => { selected.database = $('db').value; reveal(null); search() })
+  $('largest').addEventListener('click', () => submit({ show: 'largest' }))
+  $('by-prefix').addEventListener('click', () => submit({ show: 'prefixes' }))
+  $('layout').addEventListener('change', enter)
+  $('separator').addEventListener('input', () => go({ separator: $('separator').value }, { replace: true }))
+  $('db').addEventListener('change', () => submit({ db: $('db').value, ...opening(null) }))
   $('purge').addEventListener('click', deleteMatching)
   $('list').addEventListener('click', click)
-  $('search').addEventListener('submit', event => { event.preventDefault(); search({ mayBeName: true }) })
+  $('search').addEventListener('submit', event => { event.preventDefault(); isSubmitted = true; submit({ show: '' }) })
   $('value').addEventListener('keydown', event => { if (event.key === 'Escape' && !event.target.value) reveal(null) })
   $('more').addEventListener('click', proceed)
+  prefixes.begin()
   value.close()
 }

@@ -3,7 +3,7 @@
 import { request } from './api.js'
 import { dataset, selectable } from './dataset.js'
 import { $, bytes, h, nodeOptions, short, show } from './draw.js'
-import { count, duration, entryTime } from './format.js'
+import { clock, count, duration, entryTime } from './format.js'
 
 const ROWS = 500
 const POLL_MS = 500
@@ -15,18 +15,19 @@ function row({ at, node, origin, text }, hasNodes) {
     h('span', { class: 'faint code' }, bytes(origin), hasNodes ? ` on ${short(node)}` : null), h('span', { class: 'code' }, bytes(text)))
 }
 
-async function watch() {
+/** `notice` is given when the view continues an earlier one, whose lines it keeps. */
+async function watch(notice = '') {
   const [source, channel, filter, node] = ['source', 'channel', 'live-filter', 'live-node'].map(id => $(id).value)
-  watched = dataset().id
   const { id, nodes, seconds, silent } = await request('listen', { dataset: watched, source, channel, filter, node }, '')
-  $('feed').replaceChildren()
+  if (!notice) $('feed').replaceChildren()
   for (;;) {
-    const { lines, received, matched, end } = await request('feed', { id, stop: shouldStop ? 'yes' : '' }, '')
+    const { lines, received, matched, end, moved } = await request('feed', { id, dataset: watched, stop: shouldStop ? 'yes' : '' }, '')
     $('feed').prepend(...lines.reverse().map(line => row(line, nodes.length > 1)))
     while ($('feed').childElementCount > ROWS) $('feed').lastElementChild.remove()
+    if (moved) return watch(` The primaries changed shortly before ${clock(Date.now())}. Lines from that moment may be missing.`)
     show($('live-about'), end ? `Stopped ${end}. ` : `Watching ${short(nodes.join(', '))} for at most ${duration(seconds)}. `,
       `${count(received)} received`, filter ? `, ${count(matched)} matched` : '', matched > ROWS ? `; the newest ${ROWS} are shown.` : '.',
-      silent ? h('span', { class: 'warning' }, ' Keyspace notifications are off: notify-keyspace-events is empty.') : null)
+      h('span', { class: 'warning' }, notice, silent ? ' Keyspace notifications are off: notify-keyspace-events is empty.' : null))
     if (end) return
     await new Promise(resolve => setTimeout(resolve, POLL_MS))
   }
@@ -36,6 +37,7 @@ async function toggle(event) {
   event.preventDefault()
   shouldStop = isRunning
   if (isRunning) return
+  watched = dataset().id
   setRunning(true)
   await watch().catch(error => show($('live-about'), h('span', { class: 'warning' }, error.message)))
   setRunning(false)

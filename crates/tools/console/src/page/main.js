@@ -1,5 +1,6 @@
 // Switches between the views, polls the backend, and draws the header.
 
+import { address, link } from './address.js'
 import { known, request } from './api.js'
 import * as dataset from './dataset.js'
 import { $, h, learnNames, show, status } from './draw.js'
@@ -14,20 +15,22 @@ const VIEWS = { topology, now, keys, live, prompt }
 
 let timer = 0
 
-/** The view that a URL fragment names. A `?` begins the view's own parameters. */
-function view(hash = location.hash) {
-  const [name] = hash.slice(1).split('?')
-  return Object.hasOwn(VIEWS, name) ? name : 'topology'
-}
+/** The view on the screen. */
+let current = null
+
+const view = () => Object.hasOwn(VIEWS, address().view) ? address().view : 'topology'
 
 function turn() {
-  for (const name of Object.keys(VIEWS)) $(`view-${name}`).hidden = name !== view()
-  for (const link of document.querySelectorAll('nav a')) {
-    if (view(link.hash) === view()) link.setAttribute('aria-current', 'page')
-    else link.removeAttribute('aria-current')
+  const isNew = current !== view()
+  current = view()
+  for (const name of Object.keys(VIEWS)) $(`view-${name}`).hidden = name !== current
+  for (const tab of document.querySelectorAll('nav a')) {
+    tab.href = link({ view: tab.dataset.view })
+    tab.ariaCurrent = tab.dataset.view === current ? 'page' : null
   }
   document.title = `${document.querySelector('nav a[aria-current]').textContent} · ${known.about?.target ?? ''} · Rubellite console`
-  VIEWS[view()].enter?.()
+  if (known.state) dataset.draw(known.state)
+  VIEWS[current].enter?.(isNew)
   round()
 }
 
@@ -51,7 +54,7 @@ function summary(state) {
 
 async function round() {
   try {
-    known.state = await request('state')
+    known.state = await request('state').catch(error => { show($('summary'), status('bad'), ' State unknown'); throw error })
     learnNames(known.state.nodes.map(node => node.place))
     $('trouble').hidden = true
     summary(known.state)
@@ -83,6 +86,8 @@ async function begin() {
     await request('leave', {}, '')
     location.assign(known.about.entrance)
   })
+  // Its fragment would replace the address.
+  $('skip').addEventListener('click', event => { event.preventDefault(); $('main').focus() })
   addEventListener('hashchange', turn)
   addEventListener('refresh', round)
   turn()

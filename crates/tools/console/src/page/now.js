@@ -1,13 +1,13 @@
 // The Load view: charts, commands, hot keys, slow log and clients.
 
+import { go, opening } from './address.js'
 import { known, refresh, request } from './api.js'
 import * as charts from './charts.js'
 import * as commands from './commands.js'
-import { choose, dataset } from './dataset.js'
+import { choosing, dataset } from './dataset.js'
 import { $, bytes, h, nodeOptions, short, show, table } from './draw.js'
 import { clock, count, duration, micros, percent, rate, several, size } from './format.js'
 import { health } from './health.js'
-import { reveal } from './keys.js'
 
 const chosen = () => $('now-node').value
 
@@ -29,19 +29,26 @@ function clients({ count: all, list }) {
   ]
 }
 
+/** The cells for the name and the database. The name opens the key only if one database has it. */
+function hotKey(key) {
+  const opener = (db, label, kind) => h('button', { type: 'button', class: kind, 'data-key': JSON.stringify(key), 'data-db': db }, label)
+  if (key.databases.length === 1) return [opener(key.databases[0], bytes(key.key), 'key'), key.databases[0]]
+  const choices = key.databases.map(db => [' ', opener(db, `Open in ${db}`, 'small')])
+  return [bytes(key.key), choices.length > 0 ? ['unknown', choices] : 'none has this key']
+}
+
 async function hotKeys() {
   $('count').disabled = true
   show($('busiest-about'), 'Sampling…')
   try {
     const reply = await request('busiest', chosen() ? { node: chosen() } : { dataset: dataset().id }, '')
-    const about = reply.seconds ? `Ranked by CPU time over ${reply.seconds.toFixed(0)} seconds.`
+    const about = reply.seconds ? `Ranked by CPU time over ${reply.seconds.toFixed(0)} seconds. The server counts by name, over all databases.`
       : `Ranked by LFU counter${reply.all ? '' : `, among about ${several(reply.looked, 'key')}`}.`
     show($('busiest-about'), reply.keys.length > 0 ? about : 'No key was accessed during the sample.')
-    const name = key => h('button', { type: 'button', class: 'key', 'data-key': JSON.stringify(key) }, bytes(key.key))
     const rows = reply.keys.map(key => reply.seconds
-      ? [name(key), percent(key.share), size(key.bytes), short(key.node)]
-      : [name(key), count(key.counter), short(key.node)])
-    const head = reply.seconds ? [['Key'], ['CPU share', 'number'], ['Bytes/s', 'number'], ['Node']] : [['Key'], ['LFU counter', 'number'], ['Node']]
+      ? [...hotKey(key), percent(key.share), size(key.bytes), short(key.node)]
+      : [...hotKey(key), count(key.counter), short(key.node)])
+    const head = reply.seconds ? [['Key', 'code'], ['Database'], ['CPU share', 'number'], ['Bytes/s', 'number'], ['Node']] : [['Key', 'code'], ['Database'], ['LFU counter', 'number'], ['Node']]
     show($('busiest'), table(head, rows, ''))
   } catch (error) {
     show($('busiest-about'), error.message)
@@ -71,10 +78,10 @@ export function begin() {
   $('now-node').addEventListener('change', refresh)
   $('count').addEventListener('click', hotKeys)
   $('busiest').addEventListener('click', event => {
-    const button = event.target.closest('button.key')
+    const button = event.target.closest('button')
     if (!button) return
     const key = JSON.parse(button.dataset.key)
-    if (!dataset().nodes.includes(key.node)) choose(known.state.datasets.find(one => one.nodes.includes(key.node))?.id ?? '')
-    reveal(key)
+    const owner = dataset().nodes.includes(key.node) ? null : known.state.datasets.find(one => one.nodes.includes(key.node))
+    go({ view: 'keys', db: button.dataset.db, ...opening(key), ...(owner && choosing(owner.id)) })
   })
 }

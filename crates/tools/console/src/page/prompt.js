@@ -1,7 +1,8 @@
 // The Prompt view: runs one command at a time, and asks before a destructive one.
 
+import { address, go, opening } from './address.js'
 import { known, request } from './api.js'
-import { dataset, selectable, selected } from './dataset.js'
+import { dataset, selectable } from './dataset.js'
 import { dialog } from './dialog.js'
 import { $, h, nodeOptions, show } from './draw.js'
 
@@ -14,13 +15,13 @@ function hint() {
   const general = `${known.about?.write ? '' : 'The console is read-only. '}A command runs on the node that owns its keys, unless you select one.`
   show($('hint'),
     command ? h('p', { class: 'code' }, h('b', {}, command.name), ' ', command.syntax) : null,
-    h('p', { class: 'faint' }, command ? `${command.summary}.${command.may ? '' : ' Requires --write.'}` : general))
+    h('p', { class: 'faint' }, command ? `${command.summary}.${command.may ? '' : ` The console is read-only. ${known.about.remedy} to run it.`}` : general))
 }
 
 /** Resolves to the reply, or to null if the user cancels. */
-async function send(line) {
-  const [db, { id, cluster }] = [$('run-db').value || selected.database, dataset()]
-  const reply = await request('run', { dataset: id, node: $('run-node').value, db, confirm: 'ask' }, line)
+async function send(line, db) {
+  const { id, cluster } = dataset()
+  const reply = await request('run', { dataset: id, node: address().node, db, confirm: 'ask' }, line)
   if (!reply.confirm) return reply
   const { command, effect, summary, reach } = reply.confirm
   const isConfirmed = await dialog({
@@ -46,10 +47,11 @@ async function run(event) {
   $('log').append(h('article', {}, h('p', { class: 'asked' }, line), result))
   while ($('log').childElementCount > 200) $('log').firstElementChild.remove()
   try {
-    const reply = await send(line)
+    const db = $('run-db').value || address().db
+    const reply = await send(line, db)
     show(result, reply === null ? h('p', { class: 'faint' }, 'Cancelled.') : [
       h('pre', { class: reply.error ? 'warning' : null }, reply.text || '""'),
-      h('p', { class: 'faint' }, `${reply.node}${reply.shards ? `, one of ${reply.shards} shards` : ''}${reply.cut ? ', reply truncated' : ''}`)
+      h('p', { class: 'faint' }, `${reply.node}${db === '0' ? '' : `, database ${db}`}${reply.shards ? `, one of ${reply.shards} shards` : ''}${reply.cut ? ', reply truncated' : ''}`)
     ])
   } catch (error) {
     show(result, h('p', { class: 'warning' }, error.message))
@@ -58,21 +60,20 @@ async function run(event) {
 }
 
 export function draw(state) {
-  nodeOptions($('run-node'), selectable(state), 'automatic')
-  $('run-db-label').hidden = dataset().cluster && selected.database === '0'
+  const [nodes, { node }] = [selectable(state), address()]
+  const isListed = node === '' || nodes.some(one => one.place === node)
+  nodeOptions($('run-node'), isListed ? nodes : [...nodes, { place: node, role: 'not in this dataset' }], 'automatic')
+  if ($('run-node').value !== node) $('run-node').value = node
 }
 
-export function enter() {
-  $('run-db').value = selected.database
-  $('command').focus()
+export function enter(isNew) {
+  if ($('run-db').value !== address().db) $('run-db').value = address().db
+  if (isNew) $('command').focus()
 }
 
 export function begin() {
-  $('run-db').addEventListener('change', () => {
-    if (!/^\d+$/.test($('run-db').value)) return
-    selected.database = String(Number($('run-db').value))
-    $('keys-link').hash = '#keys'
-  })
+  $('run-db').addEventListener('input', () => { if ($('run-db').value) go({ db: String($('run-db').valueAsNumber), ...opening(null) }) })
+  $('run-node').addEventListener('change', () => go({ node: $('run-node').value }))
   show($('commands'), (known.about?.commands ?? []).filter(one => one.may).map(one => h('option', { value: one.name }, one.summary)))
   $('line').addEventListener('submit', run)
   $('command').addEventListener('input', hint)

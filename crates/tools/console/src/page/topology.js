@@ -129,6 +129,11 @@ function server(node, state) {
     node.refused.length > 0 ? h('p', { class: 'refused' }, `The ACL user may not run ${node.refused.join(', ')}, so some data are missing.`) : null)
 }
 
+function ranges(state, place) {
+  const all = state.slots.filter(([, , owner]) => owner === place).map(([first, last]) => first === last ? first : `${first}–${last}`)
+  return h('small', {}, all.slice(0, 8).join(', '), all.length > 8 ? ` and ${several(all.length - 8, 'more range')}` : null)
+}
+
 function shards(state) {
   const byPlace = new Map(state.nodes.map(node => [node.place, node]))
   const groups = new Map()
@@ -153,6 +158,7 @@ function shards(state) {
       : !state.cluster ? (nodes.length > 1 ? 'Replication group' : nodes[0].site ? 'Single server' : 'Standalone server') : has > 0 ? `${several(has, 'slot')}, ${percent(has / SLOTS)}` : 'No slots'
     return h('section', { class: 'shard', 'data-id': name, 'aria-label': `${title}: ${name}` },
       h('h3', {}, has > 0 ? swatch(name) : null, ' ', title),
+      has > 0 ? ranges(state, name) : null,
       h('ul', {}, nodes.sort((one, other) => rank(one) - rank(other) || one.place.localeCompare(other.place)).map(one => server(one, state))))
   })
   for (const [role, id, title] of [['sentinel', 'sentinels', 'Sentinels'], ['proxy', 'proxy', 'Proxy']]) {

@@ -5,7 +5,7 @@ import { hex, toBytes } from './format.js'
 /** Rows shown per group until the user asks for more. */
 const ROWS = 100
 
-const compare = new Intl.Collator('en', { numeric: true }).compare
+export const compare = new Intl.Collator('en', { numeric: true }).compare
 
 /** A SCAN pattern for the keys of a group. The backend reads \xNN as one literal byte. */
 export function prefixPattern(group) {

@@ -95,13 +95,23 @@ async function readDocument(own, after) {
   return value.document
 }
 
+async function openEntry(id) {
+  const part = { view: 'raw', filter: '', after: id }
+  const fields = ({ value: { rows } }) => {
+    if (rows?.[0]?.[0] !== id) throw new Error('The entry was deleted or trimmed from the stream.')
+    return h('div', { class: 'code' }, COLUMNS.fields[2](rows[0][1], { part }))
+  }
+  const content = await request('key', { ...locate(current), ...part }).then(fields).catch(error => h('p', { class: 'warning' }, error.message))
+  dialog({ title: `Entry ${id}`, content })
+}
+
 function content() {
   const { about, pages, view } = current
   const [first] = pages
   if (first.hyperloglog) return hyperloglog(first.hyperloglog)
   if (first.document && view !== 'raw') return documentTree(first.document, readDocument.bind(null, current))
   if (first.series) return [overview(first.series), elements(current)]
-  if (first.columns) return [first.groups ? groups(locate(current), first.groups) : null, FILTERS[about.type] ? filterForm(current) : null, elements(current)]
+  if (first.columns) return [first.groups ? groups(locate(current), first.groups, openEntry) : null, FILTERS[about.type] ? filterForm(current) : null, elements(current)]
   return viewer({ ...locate(current), type: about.type }, about.key.text)
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Screenshots of each view, wide and narrow, light and dark, are left in `target/tmp/console`.
 
-use e2e::{Builder, Output, Program, Server, require};
+use e2e::{Builder, Output, Program, Server, require, tls};
 
 use crate::support::console::{Console, invitation};
 use crate::support::sites::Sites;
@@ -18,8 +18,47 @@ fn browse(script: &str, servers: &[&Server], flags: &[&str]) {
         .args(&ports)
         .env("CHROMIUM", require::tool("chromium").get_program())
         .env("SCREENSHOTS", concat!(env!("CARGO_TARGET_TMPDIR"), "/console"));
+    node.env("CONSOLE_PID", console.process.id().to_string());
+    if flags.contains(&"--tls") {
+        node.env("CERTIFICATES", tls::file(""));
+    }
     let output = Output::of(node);
     assert!(output.status.success() && output.stdout.contains("passed"), "{}{}", output.stdout, output.stderr);
+}
+
+/// Runs `test` with Rubellite, with Valkey, and with Rubellite over TLS. It also gets the flags of a console that may write.
+fn on_each_kind(test: impl Fn(Builder, &[&str])) {
+    test(Builder::ours(), &["--write"]);
+    test(Builder::of(&Program::valkey()), &["--write"]);
+    let flags = tls::client_flags();
+    test(Builder::ours().tls(), &Vec::from_iter(flags.iter().map(String::as_str).chain(["--write"])));
+}
+
+#[test]
+fn the_largest_keys_and_prefixes_of_the_whole_keyspace_are_found() {
+    on_each_kind(|builder, flags| browse("memory", &[&builder.server()], flags));
+}
+
+#[test]
+fn the_address_keeps_the_dataset_the_database_and_the_search() {
+    on_each_kind(|builder, flags| {
+        let production = builder.server();
+        browse("address", &[&production, &builder.online_replica_of(&production)], flags);
+    });
+}
+
+#[test]
+fn the_page_names_the_right_database_keys_and_entries() {
+    on_each_kind(|builder, flags| browse("databases", &[&builder.server()], flags));
+}
+
+#[test]
+fn live_follows_a_failover_of_a_cluster() {
+    on_each_kind(|builder, flags| {
+        let cluster = builder.cluster(3, 1);
+        let primary = cluster.primaries()[0];
+        browse("live_failover", &[primary, &cluster.nodes[cluster.replica_of(primary)]], flags);
+    });
 }
 
 #[test]

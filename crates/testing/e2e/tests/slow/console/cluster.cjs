@@ -26,6 +26,7 @@ run(async ({ page, servers, ports, click, sees, view, start, type, lookUp }) => 
   }, true, 720_000)
   await eventually(async () => { const { HGET, HINCRBY } = await rows(); return HGET === HINCRBY }, true)
   assert.deepEqual(Object.keys(await rows()).filter(name => /REPLCONF|LATENCY|SLOWLOG|CLIENT LIST/.test(name)), [])
+  await sees('.heat tr[data-id=HGET]', /≤ \d/)
   await sees('#clients', MARKUP)
 
   // A reshard and a reload keep the colours.

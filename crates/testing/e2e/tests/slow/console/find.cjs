@@ -18,7 +18,7 @@ run(async ({ page, servers: [redis], click, sees, view, start, lookUp }) => {
   const before = await scans()
   await lookUp('user:1')
   await sees('#value pre', 'User 1')
-  assert.equal(new URL(page.url()).hash, '#keys?db=0&key=user:1')
+  assert.equal(new URL(page.url()).hash, '#keys?db=0&pattern=user:1&key=user:1')
   assert.equal(await page.locator('#purge').isVisible(), false, 'the pattern matches more than the list shows')
   await lookUp('a[1]?&b=%')
   assert.equal(await scans(), before)
@@ -28,6 +28,7 @@ run(async ({ page, servers: [redis], click, sees, view, start, lookUp }) => {
   await sees('#value pre', 'User 1')
 
   await sees('#db', '3 (3 keys)')
+  await page.fill('#pattern', '')
   await page.selectOption('#db', '3')
   await page.fill('#separator', '/')
   await sees('#list tr:has(.prefix)', /img\/\s*2/)

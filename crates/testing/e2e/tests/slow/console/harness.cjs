@@ -12,6 +12,8 @@ const { chromium } = require('playwright-core')
 
 const PATIENCE = 120_000
 const [url, ...ports] = process.argv.slice(2)
+const certificate = name => fs.readFileSync(path.join(process.env.CERTIFICATES, name))
+const tls = process.env.CERTIFICATES && { ca: certificate('authority.crt'), cert: certificate('client.crt'), key: certificate('client.key'), checkServerIdentity() {} }
 const WIDE = { width: 1440, height: 900 }
 
 /** Markup that sets `window.injected` or breaks the Content-Security-Policy if the page ever parses it. */
@@ -55,13 +57,14 @@ async function screenshots(page, name) {
 async function run(scenario) {
   const args = ['--disable-gpu', '--disable-quic', '--disable-background-networking', '--disable-component-update', '--disable-sync']
   const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args })
-  const servers = ports.map(port => new Redis({ host: '127.0.0.1', port: Number(port), retryStrategy: null }))
+  const servers = ports.map(port => new Redis({ host: '127.0.0.1', port: Number(port), retryStrategy: null, tls }))
   const page = await browser.newPage({ viewport: WIDE, timezoneId: 'UTC', reducedMotion: 'reduce' })
   page.setDefaultTimeout(PATIENCE)
   const problems = []
   page.on('pageerror', error => problems.push(error.stack))
-  // The API answers 400 to what it refuses, which the browser logs.
-  page.on('console', message => { if (message.type() === 'error' && !message.text().includes('status of 400')) problems.push(message.text()) })
+  // The API answers 400 to what it refuses, which the browser logs. So it does each request after `stopConsole`.
+  let expected = /status of 400/
+  page.on('console', message => { if (message.type() === 'error' && !expected.test(message.text())) problems.push(message.text()) })
   page.on('request', request => { if (new URL(request.url()).origin !== new URL(url).origin) problems.push(request.url()) })
   if (process.env.CONSOLE_PAGE) {
     const local = address => path.join(process.env.CONSOLE_PAGE, address.pathname.split('/').slice(2).join('/') || 'index.html')
@@ -80,6 +83,7 @@ async function run(scenario) {
         await click('Search')
         await page.locator('#value:has(.actions)').getByRole('heading', { name: key, exact: true }).waitFor()
       },
+      stopConsole: () => { expected = /net::ERR_/; process.kill(Number(process.env.CONSOLE_PID)) },
       type: async line => { await page.fill('#command', line); await page.press('#command', 'Enter') }
     })
     assert.equal(await page.evaluate(() => window.injected), undefined)

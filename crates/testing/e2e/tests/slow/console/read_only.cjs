@@ -22,5 +22,7 @@ run(async ({ page, servers: [redis], click, sees, view, start, type }) => {
   await view('Prompt')
   await type('FLUSHALL')
   await sees('#log', 'the console is read-only')
+  await type('CONFIG GET maxmemory')
+  await sees('#log', 'CONFIG GET is an administrative command, and the console is read-only. Start it with --write.')
   assert.equal(await redis.dbsize(), 2)
 })

@@ -14,6 +14,8 @@ run(async ({ page, servers: [redis], click, sees, view, start, type, lookUp }) =
   await page.selectOption('#db', '3')
   await click('Largest keys')
   await sees('#found', '3 keys, largest first')
+  await click('Memory by prefix')
+  await sees('#found', 'in 3 keys; scan complete')
   for (const key of ['string', 'hash', 'stream']) await lookUp(key)
   await click('workers')
   await sees('dialog td', 'first')
