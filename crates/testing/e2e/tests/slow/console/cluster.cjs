@@ -13,6 +13,11 @@ run(async ({ page, servers, ports, click, sees, view, start, type, lookUp }) => 
   await start()
   await sees('#summary', '3 primaries, 3 replicas')
 
+  await view('Keys')
+  await click('Memory by prefix')
+  await sees('#found', 'in 300 keys; scan complete')
+  await click('Search')
+
   // Commands are counted once, and the console's own are left out.
   await view('Load')
   const [[slot]] = (await first.cluster('SLOTS')).filter(([, , [, port]]) => String(port) === ports[0])

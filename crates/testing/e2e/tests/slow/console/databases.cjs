@@ -23,7 +23,7 @@ run(async ({ page, servers: [redis], click, sees, view, start, type, lookUp }) =
     assert.equal(await page.getByRole('button', { name: 'hot', exact: true }).count(), 0)
     await sees('#busiest tr', /^hotunknown/)
     await click('Open in 3')
-  } else await click('hot', page.locator('#busiest tbody tr').first())
+  } else await click('hot', page.locator('#busiest tr', { hasText: /^hot3/ }))
   await sees('#value pre', 'in three')
   await page.selectOption('#db', '0')
   await view('Load')

@@ -17,6 +17,7 @@ run(async ({ page, servers: [primary, replica], ports, click, sees, view, start 
   await click('Start')
   await sees('#live-about', ports[0])
   await primary.strlen(key)
+  await sees('#feed li', '"strlen"')
   await replica.cluster('FAILOVER')
   await sees('#live-about', new RegExp(`Watching .*${ports[1]}.*The primaries changed`))
   await eventually(() => replica.get(key).catch(String), '1')
