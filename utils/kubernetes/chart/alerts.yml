@@ -126,6 +126,14 @@ groups:
           summary: "{{ $labels.instance }} delays writes for a lagging replica"
           description: Each write can wait for up to 500 ms. The server's log names the replica; check its load and network.
 
+      - alert: RubelliteRepliesDelayed
+        expr: histogram_quantile(0.9, rate(redis_reply_wait_seconds_bucket{job="rubellite"}[2m])) > 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Replies of {{ $labels.instance }} wait {{ $value | humanizeDuration }} for the disk or the commit"
+          description: One in ten takes that long. rubellite doctor names a slow replica; if there is none, check this server's disk.
+
       - alert: RubelliteBacklogDiskFailed
         expr: redis_repl_backlog_disk_status{job="rubellite"} == 0
         for: 1m

@@ -1,5 +1,7 @@
 //! The reference of Prometheus metrics.
 
+use service::info::metrics::Kind;
+
 use super::{header, row, sections};
 
 const INTRODUCTION: &str = "\
@@ -13,16 +15,16 @@ See the [monitoring guide](../guide/monitoring.md#prometheus) for setup.
 ";
 
 pub fn page() -> String {
-    let parts =
-        [("Gauges", false), ("Counters", true)].map(|(title, is_counter)| (title.to_owned(), table(is_counter)));
+    let parts = [("Gauges", Kind::Gauge), ("Counters", Kind::Counter), ("Histograms", Kind::Histogram)]
+        .map(|(title, kind)| (title.to_owned(), table(kind)));
     INTRODUCTION.to_owned() + &sections(&parts)
 }
 
-/// The table of all counters, or of all gauges.
-fn table(is_counter: bool) -> String {
+/// The table of the metrics of one kind.
+fn table(kind: Kind) -> String {
     let mut text = header(&["Metric", "Description"]);
     for metric in service::info::metrics::all() {
-        if metric.is_counter == is_counter {
+        if metric.kind == kind {
             let labels =
                 if metric.labels.is_empty() { String::new() } else { format!("{{{}}}", metric.labels.join(", ")) };
             text += &row(&[&format!("`redis_{}{labels}`", metric.name), metric.help]);

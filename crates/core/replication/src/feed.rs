@@ -237,7 +237,7 @@ impl Feed {
             return Some(false);
         };
         let sent = self.send(source, client, chunk.start, chunk.pieces);
-        source.replication.with(|state| state.stream_sent(client.id(), sent.0));
+        source.replication.with(|state| state.stream_sent(client.id(), sent.0, || source.clock.nanos()));
         Some(true)
     }
 

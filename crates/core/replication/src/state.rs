@@ -15,6 +15,7 @@
 //! 2. The role changes only under the global lock, and each change starts a new generation. The link checks its generation while it
 //!    holds its locks, so a former primary changes nothing after the reply to `REPLICAOF`.
 
+mod ack_time;
 mod failover;
 mod info;
 pub(crate) mod lag;

@@ -37,6 +37,8 @@ struct Hold {
     start: u64,
     offset: u64,
     levels: Levels,
+    /// When its wait began. [`ReplyQueue::release`] sets it, so that a write does not have to.
+    since_nanos: u64,
 }
 
 /// The holds on one connection's output, oldest first.
@@ -102,7 +104,7 @@ impl ReplyQueue {
     /// Holds the output from buffer position `start` on until `levels` have reached `offset`.
     #[inline]
     pub fn hold(&mut self, start: usize, offset: u64, levels: Levels) {
-        let mut new = Hold { start: self.sent + start as u64, offset, levels };
+        let mut new = Hold { start: self.sent + start as u64, offset, levels, since_nanos: u64::MAX };
         if self.holds.is_empty() {
             (self.base, self.highest) = (offset, 0);
         }
@@ -110,6 +112,7 @@ impl ReplyQueue {
         let mut joins = std::mem::replace(&mut self.is_open, true);
         while let Some(last) = self.holds.pop_back_if(|last| std::mem::take(&mut joins) || last.start >= new.start) {
             new.start = new.start.min(last.start);
+            new.since_nanos = new.since_nanos.min(last.since_nanos);
             new.offset = new.offset.max(last.offset);
             new.levels = new.levels.union(last.levels);
         }
@@ -126,14 +129,26 @@ impl ReplyQueue {
     }
 
     /// Removes the holds that `progress` satisfies. Returns the level and offset that the first remaining one waits for.
-    pub fn release(&mut self, progress: &Progress) -> Option<(Level, u64)> {
-        self.is_open = false;
-        while let Some(&Hold { offset, levels, .. }) = self.holds.front() {
+    /// A hold that is new since the last call has waited since `began_nanos`. `released` gets that time of each removed hold.
+    #[inline]
+    pub fn release(
+        &mut self,
+        progress: &Progress,
+        began_nanos: u64,
+        mut released: impl FnMut(u64),
+    ) -> Option<(Level, u64)> {
+        if std::mem::take(&mut self.is_open)
+            && let Some(last) = self.holds.back_mut()
+        {
+            last.since_nanos = last.since_nanos.min(began_nanos);
+        }
+        while let Some(&Hold { offset, levels, since_nanos, .. }) = self.holds.front() {
             if let Some(level) = progress.lagging(levels, offset) {
                 return Some((level, offset));
             }
             self.base = self.base.max(offset);
             self.holds.pop_front();
+            released(since_nanos);
         }
         self.holds.shrink_to(4);
         None
@@ -182,14 +197,14 @@ mod tests {
         let mut queue = ReplyQueue::default();
         queue.hold(5, 100, fsynced());
         queue.hold(10, 110, fsynced());
-        assert_eq!(queue.release(&at(100)), Some((Level::Fsynced, 110)));
+        assert_eq!(queue.release(&at(100), 0, drop), Some((Level::Fsynced, 110)));
         assert_eq!(queue.sendable(15), 5);
         queue.advance(5);
         queue.hold(10, 200, fsynced());
         assert_eq!(queue.sendable(20), 0);
-        assert_eq!(queue.release(&at(110)), Some((Level::Fsynced, 200)));
+        assert_eq!(queue.release(&at(110), 0, drop), Some((Level::Fsynced, 200)));
         assert_eq!((queue.sendable(20), queue.lag()), (10, 90));
-        assert_eq!(queue.release(&at(200)), None);
+        assert_eq!(queue.release(&at(200), 0, drop), None);
         assert_eq!(queue.sendable(20), 20);
     }
 
@@ -197,11 +212,22 @@ mod tests {
     fn a_read_of_an_older_write_does_not_hide_the_clients_own_write() {
         let mut queue = ReplyQueue::default();
         queue.hold(0, 200, fsynced());
-        queue.release(&at(0));
+        queue.release(&at(0), 0, drop);
         queue.hold(5, 100, fsynced());
         assert_eq!(queue.highest(), 200);
-        queue.release(&at(200));
+        queue.release(&at(200), 0, drop);
         assert_eq!(queue.highest(), 0);
+    }
+
+    #[test]
+    fn each_hold_has_waited_since_its_own_iteration() {
+        let (mut queue, mut began) = (ReplyQueue::default(), Vec::new());
+        for (start, offset, nanos) in [(0, 100, 7), (5, 200, 8)] {
+            queue.hold(start, offset, fsynced());
+            queue.release(&at(0), nanos, |_| unreachable!());
+        }
+        queue.release(&at(200), 9, |since| began.push(since));
+        assert_eq!(began, [7, 8]);
     }
 
     #[test]
@@ -211,7 +237,7 @@ mod tests {
         queue.rewind(3);
         assert_eq!(queue.sendable(20), 3);
         queue.hold(1, 50, fsynced());
-        assert_eq!(queue.release(&at(50)), Some((Level::Fsynced, 100)));
+        assert_eq!(queue.release(&at(50), 0, drop), Some((Level::Fsynced, 100)));
         assert_eq!(queue.sendable(20), 1);
     }
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
-use crate::times::Times;
+use crate::times::{Histogram, Times};
 
 /// More different codes than this are not told apart: they come from scripts then, or from an attacker.
 pub const MAX_ERROR_CODES: usize = 128;
@@ -61,6 +61,8 @@ macro_rules! counters {
             pub commands: Box<[CommandCounters]>,
             /// How long commands took, by row.
             pub times: Times,
+            /// How long held replies waited for the disk and the commit, in microseconds.
+            pub reply_waits: Histogram,
             /// Error replies by code.
             pub(crate) error_codes: Mutex<BTreeMap<Box<[u8]>, u64>>,
             /// The executor that writes them.
@@ -164,6 +166,8 @@ counters! {
     expiry_cut_short,
     /// Time spent in commands, in nanoseconds.
     command_nanos,
+    /// The sum of the durations in `reply_waits`.
+    reply_wait_micros,
     /// Replicas that were sent the whole data set.
     sync_full,
     /// Replicas that could go on where they were.

@@ -53,12 +53,14 @@ pub struct Stats {
 }
 
 /// The sums at the last reset.
+#[derive(Default)]
 struct Baseline {
     totals: Totals,
     /// By row.
     commands: Box<[CommandTotals]>,
     /// By row, for the commands that had run.
     times: BTreeMap<usize, Distribution>,
+    reply_waits: Distribution,
     evicted_scripts: u64,
 }
 
@@ -66,7 +68,7 @@ impl Stats {
     /// Statistics for a registry of `rows` commands.
     pub fn new(rows: usize, executors: usize, startup_memory: usize) -> Self {
         let commands = vec![CommandTotals::default(); rows].into();
-        let baseline = Baseline { totals: Totals::default(), commands, times: BTreeMap::new(), evicted_scripts: 0 };
+        let baseline = Baseline { commands, ..Baseline::default() };
         Stats {
             counters: (0..executors).map(|executor| Counters::new(executor, rows)).collect(),
             latency: Monitor::default(),
@@ -122,6 +124,15 @@ impl Stats {
         Distribution::sum(self.counters.iter().map(|one| &one.times), row)
     }
 
+    /// How long held replies have waited since the last reset, in microseconds.
+    pub fn reply_waits(&self) -> Distribution {
+        self.all_reply_waits().since(&self.baseline.lock().reply_waits)
+    }
+
+    fn all_reply_waits(&self) -> Distribution {
+        Distribution::of(self.counters.iter().map(|one| &one.reply_waits))
+    }
+
     /// Error replies by code since the last reset.
     pub fn error_codes(&self) -> BTreeMap<Box<[u8]>, u64> {
         let mut sums = BTreeMap::new();
@@ -167,6 +178,7 @@ impl Stats {
             totals: Totals::sum(&self.counters, &Totals::default()),
             commands: rows.clone().map(|row| CommandTotals::sum(&self.counters, row)).collect(),
             times: rows.map(|row| (row, self.all_times(row))).filter(|(_, times)| times.calls() > 0).collect(),
+            reply_waits: self.all_reply_waits(),
             evicted_scripts,
         };
         for counters in self.counters.iter() {

@@ -40,18 +40,31 @@ fn longest(place: usize) -> u64 {
     }
 }
 
-/// What one thread has counted.
+/// The durations that one thread has counted. Its counters are allocated for the first one.
+#[derive(Default)]
+pub struct Histogram(OnceLock<Box<[Counter; PLACES]>>);
+
+impl Histogram {
+    /// Counts a duration `count` times. In microseconds instead of nanoseconds, the range is 1,000 seconds.
+    #[inline]
+    pub fn note(&self, duration: u64, count: u64) {
+        let places = self.0.get_or_init(|| Box::new(std::array::from_fn(|_| Counter::default())));
+        add(&places[place(duration)], count);
+    }
+}
+
+/// The execution times that one thread has counted.
 #[derive(Default)]
 pub struct Times {
     /// `latency-tracking no`.
     off: AtomicBool,
-    commands: Box<[OnceLock<Box<[Counter; PLACES]>>]>,
+    commands: Box<[Histogram]>,
 }
 
 impl Times {
     /// Nothing yet, for a registry of `rows` commands.
     pub fn new(rows: usize) -> Self {
-        Times { off: AtomicBool::new(false), commands: (0..rows).map(|_| OnceLock::new()).collect() }
+        Times { off: AtomicBool::new(false), commands: (0..rows).map(|_| Histogram::default()).collect() }
     }
 
     /// Counts from now on, or not.
@@ -69,8 +82,7 @@ impl Times {
     #[inline]
     pub fn note_many(&self, row: usize, nanos: u64, calls: u64) {
         if !self.off.load(Ordering::Relaxed) {
-            let places = self.commands[row].get_or_init(|| Box::new(std::array::from_fn(|_| Counter::default())));
-            add(&places[place(nanos)], calls);
+            self.commands[row].note(nanos, calls);
         }
     }
 }
@@ -82,8 +94,13 @@ pub struct Distribution(Vec<u64>);
 impl Distribution {
     /// What all threads together have counted of one command.
     pub fn sum<'t>(threads: impl Iterator<Item = &'t Times>, row: usize) -> Self {
+        Distribution::of(threads.filter_map(|times| times.commands.get(row)))
+    }
+
+    /// The sum of histograms that have the same unit.
+    pub fn of<'t>(histograms: impl Iterator<Item = &'t Histogram>) -> Self {
         let mut sum = Vec::new();
-        for places in threads.filter_map(|times| times.commands.get(row)?.get()) {
+        for places in histograms.filter_map(|histogram| histogram.0.get()) {
             sum.resize(PLACES, 0);
             sum.iter_mut().zip(places.iter()).for_each(|(sum, count)| *sum += count.get());
         }
@@ -101,7 +118,12 @@ impl Distribution {
         self.0.iter().sum()
     }
 
-    /// So many of a hundred calls took no longer than this, in nanoseconds.
+    /// How many durations are known to be at most `limit`.
+    pub fn count_up_to(&self, limit: u64) -> u64 {
+        self.0.iter().zip(0..).take_while(|(_, place)| longest(*place) <= limit).map(|(count, _)| count).sum()
+    }
+
+    /// The duration that this percentage of the calls did not exceed.
     pub fn percentile(&self, percent: f64) -> u64 {
         let wanted = ((percent / 100.0 * self.calls() as f64 + 0.5) as u64).max(1);
         let mut seen = 0;

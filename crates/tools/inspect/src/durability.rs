@@ -1,5 +1,7 @@
 //! Reads `INFO durability`, so that `doctor`, `top` and the console give the same explanations.
 
+use std::collections::BTreeMap;
+
 pub use cluster_admin::health::has_member;
 use discovery::Fields;
 use resp::Value;
@@ -21,6 +23,8 @@ pub struct Replica {
     pub address: String,
     /// Whether it is in the in-sync set.
     pub is_member: bool,
+    /// Its time to acknowledge, if it is in that set and the primary has measured it.
+    pub ack_micros: Option<u64>,
 }
 
 const RESTORE_WITNESSES: &str = "Restore the Sentinels or cluster nodes, or the network to them. \
@@ -46,12 +50,17 @@ fn is_leading(info: &Fields) -> bool {
 /// The replicas that are connected to a primary, without the standbys of a group.
 pub fn replicas(primary: &Fields) -> Vec<Replica> {
     let address = |line: &Fields| shown(&format!("{}:{}", line.text("ip"), line.text("port")));
-    let members: Vec<String> = member_lines(primary).map(|line| address(&line)).collect();
+    let members = BTreeMap::from_iter(member_lines(primary).map(|line| (address(&line), line)));
     let is_listed = |line: &Fields| group::list(primary).any(|member| line.address("ip", "port") == Some(member));
     let lines = primary.numbered("slave").map(|(_, line)| line);
-    let lines = lines.filter(|line| !group::is_member(primary) || is_listed(line) || members.contains(&address(line)));
+    let lines =
+        lines.filter(|line| !group::is_member(primary) || is_listed(line) || members.contains_key(&address(line)));
     let addresses = lines.map(|line| address(&line));
-    addresses.map(|address| Replica { is_member: members.contains(&address), address }).collect()
+    let replica = |address: String| {
+        let line = members.get(&address);
+        Replica { is_member: line.is_some(), ack_micros: line.and_then(|it| it.get("ack_usec")?.parse().ok()), address }
+    };
+    addresses.map(replica).collect()
 }
 
 fn member_lines(primary: &Fields) -> impl Iterator<Item = Fields> {

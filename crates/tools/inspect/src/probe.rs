@@ -256,7 +256,9 @@ impl Reading<'_> {
             self.server.nodes.sort_by_key(|node| !node.has_flag("myself"));
         }
         if depth.commands {
-            self.server.slow = facts::slow_log(&self.ask(&["SLOWLOG", "GET", "128"])?);
+            // `doctor` ranks the whole log, and the live views show only the latest entries.
+            let most = if depth.settings { "10000" } else { "128" };
+            self.server.slow = facts::slow_log(&self.ask(&["SLOWLOG", "GET", most])?);
         }
         if depth.histograms {
             self.server.histograms = facts::histograms(&self.ask(&["LATENCY", "HISTOGRAM"])?);

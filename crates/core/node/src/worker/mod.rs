@@ -25,6 +25,7 @@ mod nested;
 mod pipeline;
 mod release;
 mod replicas;
+mod reply_waits;
 mod spare;
 mod timers;
 pub mod waiting;
@@ -220,6 +221,7 @@ impl<'s> Worker<'s> {
         }
         self.is_time_recent = std::mem::take(&mut self.has_received);
         crate::replication::primary::ask_for_acks(&mut self.executor);
+        self.held.begin_waits(&self.executor);
         self.executor.account_turn();
         self.turn_usage = pipeline::TurnUsage::default();
         self.executor.lease.release();

@@ -14,8 +14,10 @@ use session::pubsub::Subscriber;
 use session::{Client, Flag, Message, Wait};
 use structures::trim::Trim;
 
+use super::reply_waits::ReplyWaits;
 use super::{Turn, Worker};
 
+use crate::run::Executor;
 use crate::run::admission::limits;
 use stats::add;
 use structures::hint::unlikely;
@@ -48,6 +50,7 @@ pub(super) struct Held {
     is_unarmed: bool,
     /// Ids of clients that wait for acknowledgements.
     ack_waiters: BTreeSet<u64>,
+    waits: ReplyWaits,
 }
 
 impl Held {
@@ -62,6 +65,14 @@ impl Held {
             self.fresh.push(token);
         }
         is_held
+    }
+
+    /// The commands of this iteration have run, and their held replies begin to wait.
+    #[inline]
+    pub(super) fn begin_waits(&mut self, executor: &Executor<'_>) {
+        if !self.fresh.is_empty() {
+            self.waits.begin(executor);
+        }
     }
 
     /// The connection is closed.
@@ -113,6 +124,7 @@ impl<'s> Worker<'s> {
 
     /// The deferred flush is done, or left to another thread: releases what is durable, and waits for the rest.
     pub fn after_flush(&mut self) {
+        self.held.waits.flushed(self.executor.server.persistence.aof.requests.claim_ended_nanos());
         self.release(Vec::new(), false);
         self.touch_replicas();
         if self.executor.server.persistence.aof.is_failing() {
@@ -158,9 +170,10 @@ impl<'s> Worker<'s> {
             std::mem::take(&mut self.held.deferred).into_values().for_each(|who| self.deliver(who));
         }
         owed.into_iter().for_each(|who| self.deliver(who));
+        let began = if self.held.fresh.is_empty() { u64::MAX } else { self.held.waits.began(&self.executor) };
         if checks_older && !self.held.clients.is_empty() {
             for token in std::mem::take(&mut self.held.clients) {
-                self.release_client(token);
+                self.release_client(token, began);
                 self.touched.push(token);
             }
         }
@@ -168,13 +181,14 @@ impl<'s> Worker<'s> {
             // The oldest has the lowest offset, so its registration covers the others.
             for index in 0..self.held.fresh.len() {
                 let token = self.held.fresh[index];
-                self.release_client(token);
+                self.release_client(token, began);
                 self.touched.push(token);
             }
             self.held.requested = 0;
             self.held.fresh.clear();
             self.held.fresh.trim();
         }
+        self.held.waits.end_check(&self.executor, !self.held.fresh.is_empty());
         let count = self.held.clients.len();
         let before = std::mem::replace(&mut self.held.counted, count);
         if count != before {
@@ -205,7 +219,8 @@ impl<'s> Worker<'s> {
         }
     }
 
-    fn release_client(&mut self, token: usize) {
+    /// `began_nanos` is when a new hold of the client began.
+    fn release_client(&mut self, token: usize, began_nanos: u64) {
         // A client that is running now is noted again afterwards.
         let Some(client) = self.clients.get_mut(token).and_then(Option::as_deref_mut) else { return };
         if client.replies.epoch != self.held.epoch && client.replies.awaits_journal() {
@@ -215,7 +230,8 @@ impl<'s> Worker<'s> {
         }
         let executor = &self.executor;
         client.replies.release_files(self.held.file_pass, &mut client.out, |error| executor.note_error(error.code()));
-        let next = client.replies.release(&self.held.progress);
+        let Held { progress, waits, .. } = &mut self.held;
+        let next = client.replies.release(progress, began_nanos, |since| waits.released(executor, since));
         let has_room = || client.backlog.is_stalled || !limits::has_enough(client);
         if matches!(client.wait(), Some(Wait::Output(_))) && !limits::holds_too_much(client) && has_room() {
             client.resume();

@@ -9,7 +9,7 @@
 //! yet. Each client then waits for two fsyncs. So the flush thread first gives them a moment to return
 //! ([`FlushRequests::gather`]), and an I/O thread first reads what has arrived meanwhile ([`FlushRequests::postpone`]).
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
@@ -39,6 +39,7 @@ pub struct FlushRequests {
     is_deferred: AtomicBool,
     /// Whether the last deferred request includes an fsync.
     needs_fsync: AtomicBool,
+    claim_ended_nanos: AtomicU64,
     /// The event loops report each client that they have served.
     pub bystanders: Bystanders,
 }
@@ -146,10 +147,16 @@ impl FlushRequests {
         flush();
         let limit = SLOW_WRITE_NANOS + if needs_fsync { SLOW_FSYNC_NANOS } else { 0 };
         let ended = nanos();
+        self.claim_ended_nanos.store(ended, Ordering::Relaxed);
         let took = Some(ended - began).filter(|took| *took > limit);
         let penalty = took.map(|took| took.saturating_mul(SLOW_FACTOR).min(LONGEST_PENALTY_NANOS));
         self.state.lock().no_claim_before = penalty.map_or(0, |penalty| ended + penalty);
         true
+    }
+
+    /// When the last flush on an I/O thread ended.
+    pub fn claim_ended_nanos(&self) -> u64 {
+        self.claim_ended_nanos.load(Ordering::Relaxed)
     }
 
     /// Any thread has made an fsync of the log between these times.

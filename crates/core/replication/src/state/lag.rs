@@ -325,7 +325,7 @@ mod tests {
             outcome.rate += if ms > 199_000 { written } else { 0 };
             outcome.most_memory = outcome.most_memory.max(end - sent.max(spilled));
             sent = end.min(sent + link * MB / 10);
-            state.stream_sent(1, sent);
+            state.stream_sent(1, sent, || 0);
         }
         outcome
     }
@@ -369,7 +369,7 @@ mod tests {
             earlier.inspect(|earlier| tick(&mut state, earlier));
             assert!(state.write_ceiling() > end);
             tick(&mut state, &config);
-            state.stream_sent(1, 8 * MB);
+            state.stream_sent(1, 8 * MB, || 0);
             tick(&mut state, &config);
             assert_eq!(state.write_ceiling(), end + 7 * MB);
         }

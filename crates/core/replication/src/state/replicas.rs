@@ -10,6 +10,7 @@ use platform::LogLevel;
 use session::{ClientInfo, Flag};
 
 use super::State;
+use super::ack_time::AckTime;
 use super::lag::{Lag, goes_by_disk};
 use crate::Announced;
 
@@ -42,6 +43,7 @@ pub struct Replica {
     until: u64,
     acked: u64,
     fsynced: u64,
+    ack_time: AckTime,
     /// When it last acknowledged, sent a keepalive or accepted a part of its snapshot.
     heard_at: i64,
     /// It has acknowledged since it got its snapshot.
@@ -151,6 +153,11 @@ impl Replica {
     /// The offset that it has synced to its AOF.
     pub fn fsynced(&self) -> u64 {
         self.fsynced
+    }
+
+    /// How long it has lately taken to acknowledge, under `durability replicated`.
+    pub fn ack_micros(&self) -> Option<u32> {
+        self.ack_time.micros()
     }
 
     /// Whether it has acknowledged since it got its snapshot.
@@ -269,6 +276,7 @@ impl State {
             until: u64::MAX,
             acked: 0,
             fsynced: 0,
+            ack_time: AckTime::default(),
             heard_at: now,
             has_acked: false,
             declines_promotion: false,
@@ -347,8 +355,11 @@ impl State {
     }
 
     /// The replica has been sent the stream up to `offset`.
-    pub(crate) fn stream_sent(&mut self, client: u64, offset: u64) {
-        self.change(client, |replica| replica.sent = Some(offset));
+    pub(crate) fn stream_sent(&mut self, client: u64, offset: u64, nanos: impl FnOnce() -> u64) {
+        self.change(client, |replica| {
+            replica.sent = Some(offset);
+            replica.ack_time.sent(offset, nanos);
+        });
     }
 
     /// The same for the part that comes from the AOF; `None` at its end.
@@ -378,6 +389,11 @@ impl State {
             news
         };
         self.change(client, record).unwrap_or_default()
+    }
+
+    /// The replica has acknowledged `offset` for the roster. Other acknowledgements come once a second, and are not timed.
+    pub fn time_ack(&mut self, client: u64, offset: u64, nanos: impl FnOnce() -> u64) {
+        self.change(client, |replica| replica.ack_time.acknowledged(offset, nanos));
     }
 
     /// The replicas that are sent the command stream.

@@ -188,6 +188,10 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                             }
                             state.acknowledged(at, client, ack);
                         });
+                        if let Some(ack) = ack {
+                            let clock = server.engine.clock();
+                            server.replication.with(|state| state.time_ack(client, ack.offset, || clock.nanos()));
+                        }
                     }
                     primary::acknowledged(server, call.client, offset.max(0) as u64, fsynced.max(0) as u64);
                     if listing == Listing::Removed {

@@ -56,7 +56,8 @@ pub(super) fn write(page: &mut Page<'_>) {
         let (ip, port) = (replica.ip(), replica.announced().port);
         let member = u8::from(status.members.iter().any(|(copy, _)| *copy == ack.copy));
         let fsync = fsync_ms.map(|ms| format!(",fsync_ms={ms}")).unwrap_or_default();
-        let text = format!("ip={ip},port={port},copy={},member={member},offset={}{fsync}", ack.copy, ack.offset);
+        let time = replica.ack_micros().map(|micros| format!(",ack_usec={micros}")).unwrap_or_default();
+        let text = format!("ip={ip},port={port},copy={},member={member},offset={}{fsync}{time}", ack.copy, ack.offset);
         page.field(&format!("durability_replica{n}"), text);
     }
     write_health(page);

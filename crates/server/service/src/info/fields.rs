@@ -296,7 +296,9 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("errorstat_<code>", "Error replies with that code. Bytes that are not UTF-8 appear as `\\xNN`."),
     ]),
     ("latencystats", &[
-        ("latency_percentiles_usec_<command>", "Latency percentiles in microseconds."),
+        ("latency_percentiles_usec_<command>", "Percentiles of the execution time in microseconds."),
+        ("reply_waits", "How often replies have waited for the disk or the commit, and the total, mean and percentiles in microseconds. A client's replies from one event loop iteration count once."),
+        ("reply_waits_up_to", "How many of those waits took at most so many microseconds."),
     ]),
     ("cluster", &[
         ("cluster_enabled", "1 in cluster mode. `CLUSTER INFO` has the cluster's state."),
@@ -339,7 +341,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("durability_drops", "Members that this process has removed from the roster."),
         ("durability_diverged_files", "1 while [`diverged-files`](replicated.md#uncommitted-writes) has discarded writes that may have been acknowledged."),
         ("durability_closed_clients", "Connections closed because their replies could not be committed."),
-        ("durability_replica<n>", "Primary: address, copy ID, whether it is in sync, acknowledged offset and last fsync time of a replica that takes part."),
+        ("durability_replica<n>", "Primary: address, copy ID, whether it is in sync, acknowledged offset and last fsync time of a replica that takes part. `ack_usec` is its time to acknowledge: the longest in each second, as the median of the last nine seconds with traffic."),
         ("durability_fsync_ms", "Duration of the last fsync under `appendfsync always`; otherwise 0."),
         ("durability_expiry_held", "1 while this server expires no keys, because its clock differs from that of a witness."),
         ("durability_impairment", "Why this server cannot do its part: `none`, `disk-failing`, `disk-stalled`, `disk-slow`, `stalling`, `late`, `replicas-late` or `wrong-clock`."),

@@ -14,13 +14,15 @@ use std::fmt::Write;
 
 /// How a figure behaves.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+pub enum Kind {
     /// It only grows. Its name ends in `_total`.
     Counter,
     Gauge,
+    /// Its samples end in `_bucket`, `_sum` and `_count`.
+    Histogram,
 }
 
-use Kind::{Counter, Gauge};
+use Kind::{Counter, Gauge, Histogram};
 use node::server::Server;
 
 /// In which operation INFO has it, beside the metric's.
@@ -380,22 +382,28 @@ const CERTIFICATE: [(&str, &str, &str); 2] = [
 const IMPAIRED: &str = "durability_impaired";
 const IMPAIRED_HELP: &str = "1 for each impaired server: this one (no replica label), or a replica of this primary.";
 
+const ACK: &str = "durability_replica_ack_seconds";
+const ACK_HELP: &str = "A replica's time to acknowledge: the longest in a typical recent second.";
+const REPLY_WAIT: &str = "reply_wait_seconds";
+const REPLY_WAIT_HELP: &str = "How long held replies waited for the disk and the commit.";
+
 /// One metric, as the reference manual lists it.
 pub struct Metric {
     /// Without the prefix `redis_`.
     pub name: &'static str,
-    pub is_counter: bool,
+    pub kind: Kind,
     pub labels: &'static [&'static str],
     pub help: &'static str,
 }
 
 /// Every metric that [`page`] can export, in its order.
 pub fn all() -> Vec<Metric> {
-    let metric = |name, kind, labels, help| Metric { name, is_counter: kind == Counter, labels, help };
+    let metric = |name, kind, labels, help| Metric { name, kind, labels, help };
     let mut all = vec![metric("up", Gauge, &[][..], UP_HELP), metric("instance_info", Gauge, &SELF, INSTANCE_HELP)];
     all.push(metric("site_info", Gauge, &["site_name"], SITE_HELP));
     all.extend(TABLE.iter().map(|(_, name, kind, _, help)| metric(name, *kind, &[], help)));
     all.push(metric(IMPAIRED, Gauge, &["replica", "reason"], IMPAIRED_HELP));
+    all.extend([metric(ACK, Gauge, &["replica"], ACK_HELP), metric(REPLY_WAIT, Histogram, &[], REPLY_WAIT_HELP)]);
     for (_, label, parts) in FAMILIES {
         all.extend(parts.iter().map(|(_, name, kind, _, help)| metric(name, *kind, std::slice::from_ref(label), help)));
     }
@@ -458,7 +466,15 @@ fn render(info: &str, open: bool) -> String {
             page.line(IMPAIRED, &label("reason", own), "0");
         }
         impaired.iter().for_each(|labels| page.line(IMPAIRED, labels, "1"));
+        page.head(ACK, Gauge, ACK_HELP);
+        // A replica that has reconnected can have two lines for a moment. The later one counts.
+        let replicas = fields.iter().filter(|(field, _)| field.starts_with("durability_replica"));
+        let times = BTreeMap::from_iter(replicas.filter_map(|(_, value)| {
+            Some((format!("{}:{}", part_of(value, "ip")?, part_of(value, "port")?), part_of(value, "ack_usec")?))
+        }));
+        times.iter().for_each(|(address, micros)| page.line(ACK, &label("replica", address), &seconds(micros)));
     }
+    reply_waits(&mut page, &known);
     for (prefix, name, parts) in FAMILIES {
         let members = fields.iter().filter_map(|(field, value)| Some((field.strip_prefix(prefix)?, *value)));
         let members: Vec<(String, &str)> = members
@@ -477,10 +493,7 @@ fn render(info: &str, open: bool) -> String {
         for (part, metric, kind, divisor, help) in *parts {
             let mut told = false;
             for (label, value) in &members {
-                let mut pairs = value.split(',').filter_map(|pair| pair.split_once('='));
-                let Some(number) = pairs.find(|(name, _)| name == part).and_then(|(_, n)| number(n)) else {
-                    continue;
-                };
+                let Some(number) = part_of(value, part).and_then(number) else { continue };
                 if !std::mem::replace(&mut told, true) {
                     page.head(metric, *kind, help);
                 }
@@ -493,6 +506,27 @@ fn render(info: &str, open: bool) -> String {
         page.text.push_str("# EOF\n");
     }
     page.text
+}
+
+/// The part `name` of a value such as `a=1,b=2`.
+fn part_of<'v>(value: &'v str, name: &str) -> Option<&'v str> {
+    value.split(',').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+}
+
+fn seconds(micros: &str) -> String {
+    format!("{:?}", micros.parse().unwrap_or(0.0) / 1e6_f64)
+}
+
+fn reply_waits(page: &mut Page, known: &BTreeMap<&str, &str>) {
+    let (Some(totals), Some(buckets)) = (known.get("reply_waits"), known.get("reply_waits_up_to")) else { return };
+    let [count, micros] = ["count", "usec"].map(|name| part_of(totals, name).unwrap_or("0"));
+    page.head(REPLY_WAIT, Histogram, REPLY_WAIT_HELP);
+    let buckets = buckets.split(',').filter_map(|it| it.split_once('=')).map(|(limit, count)| (seconds(limit), count));
+    for (limit, count) in buckets.chain([("+Inf".to_owned(), count)]) {
+        page.line(&format!("{REPLY_WAIT}_bucket"), &label("le", &limit), count);
+    }
+    page.line(&format!("{REPLY_WAIT}_sum"), "", &seconds(micros));
+    page.line(&format!("{REPLY_WAIT}_count"), "", count);
 }
 
 /// A part of a field's value: digits, or what a Sentinel thinks of a primary.
@@ -530,7 +564,11 @@ impl Page {
     fn head(&mut self, name: &str, kind: Kind, help: &str) {
         // OpenMetrics calls a counter without the end that its samples have.
         let name = if self.open && kind == Counter { name.trim_end_matches("_total") } else { name };
-        let kind = if kind == Counter { "counter" } else { "gauge" };
+        let kind = match kind {
+            Counter => "counter",
+            Gauge => "gauge",
+            Histogram => "histogram",
+        };
         let _ = write!(self.text, "# HELP redis_{name} {help}\n# TYPE redis_{name} {kind}\n");
     }
 
@@ -553,6 +591,18 @@ mod tests {
         let page = render("durability_impairment:none\ndurability_impaired0:ip=db3,port=6379,reason=disk-slow", false);
         assert!(page.contains("redis_durability_impaired{reason=\"none\"} 0\n"), "{page}");
         assert!(page.contains("redis_durability_impaired{replica=\"db3:6379\",reason=\"disk-slow\"} 1\n"), "{page}");
+    }
+
+    #[test]
+    fn waits_are_a_histogram_and_each_replica_has_its_time() {
+        let info = "reply_waits:count=3,usec=170000,mean_usec=56666\nreply_waits_up_to:100=1,1000000=2\n\
+                    durability_impairment:none\ndurability_replica0:ip=b,port=1,ack_usec=180000\ndurability_replica1:ip=c,port=1";
+        let page = render(info, false);
+        let expected = "redis_reply_wait_seconds histogram\nredis_reply_wait_seconds_bucket{le=\"0.0001\"} 1\n\
+                        redis_reply_wait_seconds_bucket{le=\"1.0\"} 2\nredis_reply_wait_seconds_bucket{le=\"+Inf\"} 3\n\
+                        redis_reply_wait_seconds_sum 0.17\nredis_reply_wait_seconds_count 3\n";
+        assert!(page.contains(expected), "{page}");
+        assert!(page.contains("_ack_seconds{replica=\"b:1\"} 0.18\n") && !page.contains("c:1"), "{page}");
     }
 
     const INFO: &str = "# Server\r\nredis_version:7.2.4\r\nrun_id:ab\r\n# Stats\r\nkeyspace_hits:7\r\nexpired_stale_perc:1.50\r\n\

@@ -70,6 +70,29 @@ fn replies_and_pushes_wait_for_a_flush_that_was_handed_over_with_one_waiter() {
 }
 
 #[test]
+fn the_wait_of_each_held_reply_is_reported() {
+    let mut node = start("always");
+    let (server, admin, writers) = (node.server, node.connect(), [(); 3].map(|()| node.connect()));
+    node.say(admin, "CONFIG RESETSTAT");
+    // The first two wait for the flush thread. One client's pipeline counts once.
+    iterate(&mut node, &writers[..2], "SET a v\r\nSET b v");
+    server.persistence.aof.requests.hand_over();
+    node.worker(0).after_flush();
+    node.pass_idle(1960);
+    iterate(&mut node, &writers[2..], "SET c v");
+    node.pass_idle(40);
+    flush::between_iterations(server);
+    node.pass_idle(5000);
+    node.worker(0).after_flush();
+    assert_eq!(node.say(admin, "PING"), "+PONG\r\n");
+    let info = node.say(admin, "INFO latencystats");
+    assert!(info.contains("reply_waits:count=3,usec=4040000,mean_usec=1346666,p50=20"), "{info}");
+    assert!(info.contains(",25000=0,50000=1,") && info.contains(",1000000=1,5000000=3\r\n"), "{info}");
+    node.say(admin, "CONFIG RESETSTAT");
+    assert!(node.say(admin, "INFO latencystats").contains("reply_waits:count=0,usec=0,"));
+}
+
+#[test]
 fn a_push_without_a_held_reply_is_not_forgotten_after_a_hand_over() {
     let mut node = start("always");
     *node.notes.sent.lock() = Some(BTreeMap::new());

@@ -51,3 +51,16 @@ fn every_metric_that_is_drawn_or_judged_is_served() {
         assert_eq!(&asked - &names(&served), BTreeSet::new());
     }
 }
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_primary_times_its_held_replies_and_each_replica() {
+    e2e::rubellite_only!("groups");
+    let members = Builder::ours().members(3);
+    e2e::wait::until("the times", || {
+        let primary = &members.servers[members.primary()];
+        primary.run("SET k v");
+        let is_timed = |n| primary.info(&format!("durability_replica{n}")).contains(",ack_usec=");
+        (0..2).all(is_timed) && !primary.info("reply_waits").starts_with("count=0,")
+    });
+}

@@ -4,7 +4,7 @@ use client::Address;
 
 use super::table::{Line, Style};
 use crate::picture::Server;
-use crate::text::shown;
+use crate::text::{micros, shown};
 use crate::{durability, group};
 
 /// At most `most` lines, the most urgent first, and then an empty one. None if no primary is in the mode.
@@ -35,14 +35,19 @@ pub fn lines<'a>(servers: impl Iterator<Item = &'a Server>, most: usize) -> Vec<
     Line::block(stalled.into_iter().chain(degraded).chain(healthy).collect(), most)
 }
 
-/// The replicas inside or outside the in-sync set, each after a space. Those on the primary's host are shown by their port.
+/// The replicas inside or outside the in-sync set, each after a space and with its time to acknowledge.
+/// Those on the primary's host are shown by their port.
 fn replicas(primary: &Server, are_members: bool) -> String {
     let prefix = match &primary.address {
         Address::Tcp { host, .. } => format!("{host}:"),
         Address::Unix(_) => String::new(),
     };
     let replicas = durability::replicas(&primary.info).into_iter().filter(|replica| replica.is_member == are_members);
-    replicas.map(|it| format!(" {}", it.address.strip_prefix(&prefix).unwrap_or(&it.address))).collect()
+    let entry = |it: durability::Replica| {
+        let time = it.ack_micros.map(|time| format!(" ({})", micros(time as f64))).unwrap_or_default();
+        format!(" {}{time}", it.address.strip_prefix(&prefix).unwrap_or(&it.address))
+    };
+    replicas.map(entry).collect()
 }
 
 #[cfg(test)]
@@ -72,5 +77,11 @@ mod tests {
         assert_eq!(drawn(&all, 4), expected);
         assert_eq!(drawn(&all, 2), [expected[0], " and 3 more", ""]);
         assert_eq!(drawn(&["role:slave"], 4).len(), 0);
+    }
+
+    #[test]
+    fn an_in_sync_replica_has_its_time_to_acknowledge() {
+        let lines = drawn(&["durability_replica1:ip=127.0.0.1,port=7002,member=1,ack_usec=180000"], 4);
+        assert!(lines[0].ends_with("in sync: 7001 7002 (180 ms)"), "{lines:?}");
     }
 }

@@ -59,6 +59,14 @@ impl<'a> Span<'a> {
         (hits + misses > 0.0).then(|| hits / (hits + misses) * 100.0)
     }
 
+    /// The mean wait of held replies for the disk and the commit, in microseconds; `None` if none has waited.
+    pub fn reply_wait(&self) -> Option<f64> {
+        let [now, before] =
+            [&self.server.info, self.before?].map(|info| Fields::of_words(info.text("reply_waits"), ','));
+        let more = |part| now.number(part).checked_sub(before.number(part));
+        Some(more("usec")? as f64 / more("count").filter(|count| *count > 0)? as f64)
+    }
+
     /// Adds what happened to each command.
     pub fn commands(&self, all: &mut BTreeMap<String, Command>) {
         let is_replica = matches!(self.server.info.text("role"), "slave" | "replica");
@@ -119,6 +127,13 @@ mod tests {
         }
         let rates: Vec<_> = all.iter().map(|(name, command)| (name.as_str(), command.calls)).collect();
         assert_eq!(rates, [("get", 20.0), ("hincrby", 20.0)]);
+    }
+
+    #[test]
+    fn the_wait_of_replies_is_that_since_the_last_answer() {
+        let wait = |now: &str| Span::of(&seat("reply_waits:count=1000,usec=1000", now)).unwrap().reply_wait();
+        assert_eq!(wait("reply_waits:count=1002,usec=341000"), Some(170_000.0));
+        assert_eq!(["reply_waits:count=1000,usec=1000", "reply_waits:count=1,usec=9", ""].map(wait), [None; 3]);
     }
 
     #[test]

@@ -43,7 +43,9 @@ const HELP: &str = "
   full    used memory as a share of maxmemory
   lag     seconds since the replica's last ACK
   copies  size of the in-sync set, including the primary
-  p50 p99 latency percentiles since startup
+  in sync its replicas, each with its time to acknowledge
+  wait    mean wait of replies for disk and commit, on the slowest primary
+  p50 p99 percentiles of the execution time since startup
 
   The totals at the top include replicas, except for ops/s and keys.
   The commands of top itself are not counted.";
@@ -155,13 +157,15 @@ fn head(place: &str, seats: &[&Seat], spans: &[Span<'_>], columns: usize) -> Vec
         count(sum("connected_clients") as f64),
         count(sum("blocked_clients") as f64),
     );
+    let wait = primaries().filter_map(Span::reply_wait).reduce(f64::max);
     let second = format!(
-        " in {}B/s   out {}B/s   expired {}/s   evicted {}/s   errors {}/s",
+        " in {}B/s   out {}B/s   expired {}/s   evicted {}/s   errors {}/s{}",
         bytes(rate("total_net_input_bytes") as i64),
         bytes(rate("total_net_output_bytes") as i64),
         count(rate("expired_keys")),
         count(rate("evicted_keys")),
         count(rate("total_error_replies")),
+        wait.map(|wait| format!("   wait {}", micros(wait))).unwrap_or_default(),
     );
     vec![Line::new(Style::Bar, bar), Line::new(Style::Bold, first), Line::new(Style::Plain, second), Line::default()]
 }

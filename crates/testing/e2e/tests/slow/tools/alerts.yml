@@ -17,6 +17,21 @@ tests:
     promql_expr_test:
       - { expr: &firing 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: [] }
 
+  - name: replies wait on one server, are quick on another, and never wait on a third
+    interval: 1m
+    input_series:
+      - { series: 'redis_reply_wait_seconds_bucket{job="rubellite", group="g", instance="a", le="0.1"}', values: 0+50x10 }
+      - { series: 'redis_reply_wait_seconds_bucket{job="rubellite", group="g", instance="a", le="0.25"}', values: 0+100x10 }
+      - { series: 'redis_reply_wait_seconds_bucket{job="rubellite", group="g", instance="a", le="+Inf"}', values: 0+100x10 }
+      - { series: 'redis_reply_wait_seconds_bucket{job="rubellite", group="g", instance="b", le="0.1"}', values: 0+99x10 }
+      - { series: 'redis_reply_wait_seconds_bucket{job="rubellite", group="g", instance="b", le="0.25"}', values: 0+100x10 }
+      - { series: 'redis_reply_wait_seconds_bucket{job="rubellite", group="g", instance="b", le="+Inf"}', values: 0+100x10 }
+      - { series: 'redis_reply_wait_seconds_bucket{job="rubellite", group="g", instance="c", le="0.1"}', values: 0+0x10 }
+      - { series: 'redis_reply_wait_seconds_bucket{job="rubellite", group="g", instance="c", le="0.25"}', values: 0+0x10 }
+      - { series: 'redis_reply_wait_seconds_bucket{job="rubellite", group="g", instance="c", le="+Inf"}', values: 0+0x10 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 10m, exp_samples: [{ labels: '{alertname="RubelliteRepliesDelayed"}', value: 1 }] }
+
   - name: one of two replicas has other data
     interval: 1m
     input_series:

@@ -230,6 +230,34 @@ fn every_check_has_an_example_in_which_it_finds_something() {
 }
 
 #[test]
+fn the_slow_log_is_ranked_by_total_time() {
+    let mut picture = picture(&format!("slow 90000 EVALSHA 4e6d; {}", "slow 30000 sunionstore copy all;".repeat(7)));
+    let slowest = &mut picture.servers[0].slow[3];
+    (slowest.micros, slowest.client, slowest.name) = (30_001, b"10.0.0.9:4000".into(), b"reports".into());
+    let expected = "SUNIONSTORE took 210 ms in 7 calls, 70 % of the slow log; the slowest was sunionstore copy with 30 ms, \
+                    from the client 10.0.0.9:4000 reports; EVALSHA took 90 ms";
+    assert_eq!(examine(&picture)[0].cases[0].fact, expected);
+    let busy_host =
+        "slow 90000 SET a; slow 90000 INCR a; slow 90000 INFO all; slow 90000 CONFIG GET; slow 20000 MGET a";
+    assert_eq!(found(busy_host), [""; 0]);
+    assert_eq!(found(&"slow 900 MGET a;".repeat(128)), [""; 0]);
+}
+
+#[test]
+fn only_the_slow_replica_is_named() {
+    let facts = |times: [u64; 2]| {
+        let replica = |n: usize| {
+            let address = format!("ip=h,port={n}");
+            format!("slave{n}:{address}; durability_replica{n}:{address},member=1,ack_usec={};", times[n] * 1000)
+        };
+        let findings = examine(&picture(&(replica(0) + &replica(1))));
+        findings.iter().find(|it| it.check.name == "slow-replica").map(|it| it.cases[0].fact.clone())
+    };
+    assert_eq!(facts([1, 80]).unwrap(), "h:1 takes 80 ms to acknowledge");
+    assert_eq!([[1, 30], [70, 90]].map(facts), [None, None]);
+}
+
+#[test]
 fn a_server_that_tells_nothing_has_no_findings() {
     let mut picture = picture("");
     picture.servers[0] = Server::new(Address::tcp("h", 1), String::new());
