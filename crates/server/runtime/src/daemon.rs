@@ -1,7 +1,7 @@
 //! Leaving the terminal, the file that says who we are, and whoever supervises us.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, IsTerminal, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::{Path, PathBuf};
@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 
 use crate::{alloc, errno};
 
-/// How long the foreground process waits for the start. Loading a large data set takes longer than init systems wait.
-const START_TIMEOUT: Duration = Duration::from_secs(10);
+/// After this time, the foreground process says that the start is still in progress.
+const LONG_START: Duration = Duration::from_secs(10);
 
 /// Ends the report of a successful start. It cannot occur in the UTF-8 text before it.
 const STARTED: u8 = 0xff;
@@ -46,7 +46,8 @@ fn thread_count() -> Option<usize> {
 /// the program has started a thread, whose locks would stay held in the child.
 ///
 /// The calling process exits with status 0 when the child calls [`report_started`]. If the child exits first, the calling
-/// process prints the child's warnings to standard error and exits with status 1.
+/// process prints the child's warnings to standard error and exits with status 1. In a systemd unit it does not wait for
+/// a long load, because systemd would kill the server at the unit's start timeout.
 pub fn daemonize() -> io::Result<()> {
     if THREADS_AT_START.get().zip(thread_count()).is_some_and(|(at_start, now)| now > *at_start) {
         return Err(io::Error::other("a thread is already running"));
@@ -56,8 +57,8 @@ pub fn daemonize() -> io::Result<()> {
     let pid = errno::check(unsafe { libc::fork() })?;
     if pid != 0 {
         drop(to_parent);
-        let (status, message) = await_start(from_child, START_TIMEOUT);
-        let _ = io::stderr().write_all(message.as_bytes());
+        let is_in_unit = std::env::var_os("INVOCATION_ID").is_some() && !io::stderr().is_terminal();
+        let status = await_start(from_child, LONG_START, is_in_unit, &mut io::stderr());
         // SAFETY: ends the process without running what belongs to the child now.
         unsafe { libc::_exit(status) };
     }
@@ -80,26 +81,32 @@ pub fn daemonize() -> io::Result<()> {
     Ok(())
 }
 
-/// Waits for the child's report. Returns the exit status and the text for standard error.
-fn await_start(mut child: UnixStream, timeout: Duration) -> (i32, String) {
-    let deadline = Instant::now() + timeout;
+/// Waits for the child's report, and returns the exit status. After `timeout` it says that the start is still in progress,
+/// and returns 0 if it `must_return`.
+fn await_start(mut child: UnixStream, timeout: Duration, must_return: bool, stderr: &mut impl Write) -> i32 {
+    let mut deadline = Some(Instant::now() + timeout);
     let (mut warnings, mut buffer) = (Vec::new(), [0; 4096]);
     loop {
-        let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
+        let left = deadline.map(|at| at.saturating_duration_since(Instant::now()).max(Duration::from_millis(1)));
         // Some systems refuse this once the child is gone; the read does not block then.
-        let _ = child.set_read_timeout(Some(left));
+        let _ = child.set_read_timeout(left);
         match child.read(&mut buffer) {
             Ok(0) => break,
-            Ok(n) if buffer[n - 1] == STARTED => return (0, String::new()),
+            Ok(n) if buffer[n - 1] == STARTED => return 0,
             Ok(n) => warnings.extend_from_slice(&buffer[..n]),
             Err(e) if e.kind() == ErrorKind::Interrupted => {}
             Err(e) if matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
-                return (0, "The server is still starting in the background. Its log reports the result.\n".to_owned());
+                let _ = writeln!(stderr, "The server is still starting in the background. Its log has the progress.");
+                if must_return {
+                    return 0;
+                }
+                deadline = None;
             }
             Err(_) => break,
         }
     }
-    (1, format!("{}{}\n", String::from_utf8_lossy(&warnings), log_text::start::DAEMON_FAILED))
+    let _ = writeln!(stderr, "{}{}", String::from_utf8_lossy(&warnings), log_text::start::DAEMON_FAILED);
+    1
 }
 
 /// Passes a warning to the foreground process, if one waits for the start.
@@ -228,16 +235,29 @@ mod tests {
     #[test]
     fn the_foreground_process_reports_how_the_start_went() {
         let outcome = |sent: &[u8], exits: bool| {
-            let (parent, mut child) = UnixStream::pair().unwrap();
+            let ((parent, mut child), mut stderr) = (UnixStream::pair().unwrap(), Vec::new());
             child.write_all(sent).unwrap();
             if exits {
                 child.shutdown(std::net::Shutdown::Both).unwrap();
             }
-            await_start(parent, Duration::ZERO)
+            (await_start(parent, Duration::ZERO, true, &mut stderr), String::from_utf8(stderr).unwrap())
         };
         assert_eq!(outcome(b"harmless\n\xff", false), (0, String::new()));
         assert_eq!(outcome(b"port in use\n", true), (1, "port in use\nThe server failed to start.\n".to_owned()));
         let (status, message) = outcome(b"harmless\n", false);
         assert!(status == 0 && message.contains("still starting"), "{message}");
+    }
+
+    #[test]
+    fn the_foreground_process_waits_for_the_end_of_a_long_load() {
+        for (last, expected) in [(&b"damaged file\n"[..], 1), (&[STARTED], 0)] {
+            let ((parent, mut child), (mut terminal, mut stderr)) =
+                (UnixStream::pair().unwrap(), UnixStream::pair().unwrap());
+            let foreground = std::thread::spawn(move || await_start(parent, Duration::ZERO, false, &mut stderr));
+            terminal.read_exact(&mut [0]).expect("it says that the server is still starting");
+            child.write_all(last).unwrap();
+            drop(child);
+            assert_eq!(foreground.join().unwrap(), expected);
+        }
     }
 }
