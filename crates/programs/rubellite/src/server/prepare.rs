@@ -136,9 +136,10 @@ fn log_beginning(name: &str, texts: &Texts) {
         log::warning("This is an unoptimised debug build. For production and benchmarks, use `cargo build --release`.");
     }
     log::notice(log_text::start::version("Rubellite", VERSION, 64, std::process::id()));
-    match &texts.file {
-        Some(_) => log::notice(log_text::start::CONFIGURATION_LOADED),
-        None => log::warning(log_text::start::default_config(&arguments::invocation(&[name.into()], "server"))),
+    if texts.file.is_none() && texts.flags.is_empty() {
+        log::warning(log_text::start::default_config(&arguments::invocation(&[name.into()], "server")));
+    } else {
+        log::notice(log_text::start::CONFIGURATION_LOADED);
     }
     texts.warning.iter().chain(&texts.loaded.warnings).for_each(log::warning);
     let in_vain = config::in_vain(&texts.loaded.config);

@@ -19,6 +19,11 @@ impl Arguments {
         let lines = texts.into_iter().flat_map(|text| text.split(|byte| *byte == b'\n'));
         Arguments(Vec::from_iter(BTreeSet::from_iter(lines.filter_map(name))).join(","))
     }
+
+    /// Whether they have set nothing.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
 }
 
 impl Feature for Arguments {

@@ -7,6 +7,13 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::Command;
 
 #[test]
+fn flags_count_as_a_configuration() {
+    let server = Server::start(&[]);
+    server.wait_for_log("Ready to accept connections");
+    assert!(server.log().contains("Configuration loaded") && !server.log().contains("no config file"));
+}
+
+#[test]
 fn the_command_line_wins_over_the_file_and_files_include_files() {
     let mut server = Server::prepare_file(
         &Program::ours(),
