@@ -2,7 +2,7 @@
 #
 #   export PASSWORD=... MEMBER_PASSWORD=...
 #   docker compose up --detach --wait
-#   docker compose exec --env REDISCLI_AUTH="$MEMBER_PASSWORD" db1 rubellite doctor --user _member
+#   docker compose exec db1 sh -c 'REDISCLI_AUTH=$MEMBER_PASSWORD rubellite doctor --user _member'
 #
 # To change PASSWORD, export one that was not used before, and run `docker compose up --detach --wait NAME` for each
 # member in turn. If a command has changed the default user, the old password stays, and doctor reports the conflict.
@@ -13,12 +13,16 @@ name: rubellite
 
 x-member: &member
   image: rubellite
-  command: [
-    "--group", "main db1:6379 db2:6379 db3:6379",
-    "--requirepass", "${PASSWORD:?}",
-    "--member-password", "${MEMBER_PASSWORD:?}",
-    "--metrics-port", "9121"
-  ]
+  # The shell inserts the passwords, so `docker ps` does not show them. The server hides its own arguments from `ps`.
+  command:
+    - sh
+    - -c
+    - >-
+      exec redis-server --group "main db1:6379 db2:6379 db3:6379" --metrics-port 9121
+      --requirepass "$$PASSWORD" --member-password "$$MEMBER_PASSWORD"
+  environment:
+    PASSWORD: ${PASSWORD:?}
+    MEMBER_PASSWORD: ${MEMBER_PASSWORD:?}
   networks:
     default:
       aliases: [db]

@@ -150,16 +150,20 @@ fn a_member_that_waits_counts_as_started_and_doctor_names_whom_it_awaits() {
 fn the_command_of_the_compose_file_forms_a_group() {
     e2e::rubellite_only!("groups");
     let mut members = [(); 3].map(|()| Server::prepare_member_file("server.conf", "port PORT\nbind 127.0.0.1\n"));
-    let command = COMPOSE.split_once("command: ").unwrap().1.split_inclusive(']').next().unwrap();
-    let mut command = command.replace("${PASSWORD:?}", "first").replace("${MEMBER_PASSWORD:?}", "between");
+    let command = COMPOSE.split_once("exec redis-server").unwrap().1.split_once("\n  environment:").unwrap().0;
+    assert!(!command.contains("${"), "Compose would put a password into the container's command");
+    let mut command = command.replace("$$", "$").replace('\n', " ");
     for (member, number) in members.iter().zip(1..) {
         assert!(COMPOSE.contains(&format!("\n  db{number}:\n    <<: *member\n")));
         command = command.replace(&format!("db{number}:6379"), &format!("localhost:{}", member.port()));
     }
     let pages = [(); 3].map(|()| e2e::ports::claim());
     for (member, page) in members.iter_mut().zip(pages) {
-        let words: Vec<String> = serde_json::from_str(&command.replace("\"9121\"", &format!("\"{page}\""))).unwrap();
-        member.add_arguments(&Vec::from_iter(words.iter().map(String::as_str)));
+        let command = command.replace("metrics-port 9121", &format!("metrics-port {page}"));
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", &format!("printf '%s\\n' {command}")]);
+        shell.envs([("PASSWORD", "first"), ("MEMBER_PASSWORD", "between")]);
+        member.add_arguments(&Vec::from_iter(e2e::Output::of(shell).success().lines()));
         member.boot();
     }
     let is_healthy = |page: &u16| crate::support::http::get(*page, "/readyz").starts_with("HTTP/1.1 200");
