@@ -46,6 +46,7 @@ mod memory_owners;
 mod migrate;
 mod module_settings;
 mod ownership;
+mod package;
 mod page;
 mod parallel;
 mod partial_resync;
