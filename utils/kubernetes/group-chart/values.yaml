@@ -57,7 +57,7 @@ maxmemoryPercent: null
 service: {type: ClusterIP, port: 6379, externalTrafficPolicy: "", annotations: {}}
 pdb: {create: true}
 networkPolicy: {enabled: false, clients: [], metricsClients: []}
-podAntiAffinityPreset: soft
+podAntiAffinityPreset: auto
 affinity: {}
 podSecurityContext:
   fsGroup: 999

@@ -30,6 +30,12 @@ spec:
       maxSkew: 1
       whenUnsatisfiable: ScheduleAnyway
       labelSelector: {matchLabels: {{ $selector }}}
+    {{- if include "rubellite.spreadsOverHosts" . }}
+    - topologyKey: kubernetes.io/hostname
+      maxSkew: 1
+      whenUnsatisfiable: DoNotSchedule
+      labelSelector: {matchLabels: {{ $selector }}}
+    {{- end }}
   affinity: {{ include "rubellite.affinity" . }}
   containers:
     - name: server
@@ -149,6 +155,23 @@ spec:
   {{- $secrets = append $secrets (kindIs "map" . | ternary . (dict "name" .)) }}
 {{- end }}
 {{- uniq $secrets | toJson }}
+{{- end }}
+
+{{- /*
+The preset `auto`: members share a host only if there are fewer hosts than members. A release that began without this rule does not
+get it, because two of its volumes may be bound to one host. `helm template` cannot tell which releases those are.
+*/}}
+{{- define "rubellite.spreadsOverHosts" }}
+{{- $name := include "rubellite.name" . }}
+{{- $namespace := .Release.Namespace }}
+{{- if eq .Values.podAntiAffinityPreset "auto" }}
+  {{- with dig "spec" "template" (lookup "v1" "Pod" $namespace (print $name "-0")) (lookup "apps/v1" "StatefulSet" $namespace $name) }}
+    {{- range .spec.topologySpreadConstraints }}{{ if eq .topologyKey "kubernetes.io/hostname" }}true{{ end }}{{ end }}
+  {{- else }}
+    {{- $hasVolumes := lookup "v1" "PersistentVolumeClaim" $namespace (print "data-" $name "-0") }}
+    {{- if and (lookup "v1" "PersistentVolumeClaim" $namespace "") (not $hasVolumes) }}true{{ end }}
+  {{- end }}
+{{- end }}
 {{- end }}
 
 {{- define "rubellite.affinity" }}

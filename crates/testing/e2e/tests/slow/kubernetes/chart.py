@@ -52,7 +52,9 @@ def chart_upgrade() -> None:
         db.values |= {"persistence": {}, "global": {"storageClass": "other"}}
         db.helm("upgrade", str(CHART), "--reuse-values", "--dry-run=server")
         with db.writing("upgrading the chart alone"):
-            assert "can fill up" in db.submit()
+            notes = db.submit()
+            assert "can fill up" in notes and "may share a node" in notes
+        assert all(len(pod["spec"]["topologySpreadConstraints"]) == 1 for pod in db.pods().values())
         check()
         with db.writing("upgrading the image"):
             db.apply(image=image(IMAGE))

@@ -121,6 +121,11 @@ def chart_affinity() -> None:
     found = pod(podAntiAffinityPreset="hard", affinity={"nodeAffinity": nodes, "podAntiAffinity": {required: [term]}})["affinity"]
     assert found == {"nodeAffinity": nodes, "podAntiAffinity": {required: [preset, term]}}
 
+    def is_spread(**values: object) -> bool:
+        return "DoNotSchedule" in run("helm", "install", "values", CHART, "--dry-run=server", "-f-", stdin=json.dumps(BASE | values))
+
+    assert is_spread() and not is_spread(podAntiAffinityPreset="soft") and "DoNotSchedule" not in render()
+
 
 def chart_network_policy() -> None:
     """The test cluster enforces no policy, so this compares its rules with the pod's ports."""
