@@ -4,5 +4,6 @@ kind: Rubellite
 metadata: {name: cache}
 spec:
   topology: sentinel
+  cache: true
   resources: {limits: {memory: 1Gi}}
   config: {maxmemory-policy: allkeys-lru}

@@ -10,7 +10,6 @@ spec:
     requests: {cpu: 2}
     limits: {memory: 4Gi}
   storage: {size: 20Gi}
-  durable: true
   users:
     - {name: app, passwordSecret: production-app, rules: "~* &* +@all -@dangerous"}
   tls: {secretName: production-tls}

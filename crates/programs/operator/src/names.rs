@@ -23,6 +23,8 @@ pub const TRIED: &str = "rubellite.io/tried";
 pub const TEMPLATE: &str = "rubellite.io/template";
 /// On a claim that has been part of a working deployment: the backup from which that started, or nothing.
 pub const ORIGIN: &str = "rubellite.io/origin";
+/// On a claim: its deployment began with the safe defaults.
+pub const SAFE_DEFAULTS: &str = "rubellite.io/safe-defaults";
 /// On a new claim: a person accepts that the data of the former volumes are lost.
 pub const START_EMPTY: &str = "rubellite.io/start-empty";
 pub const ZONE: &str = "topology.kubernetes.io/zone";

@@ -114,6 +114,8 @@ pub struct Claim {
     pub origin: Option<String>,
     /// It has the annotation [`names::START_EMPTY`].
     pub may_start_empty: bool,
+    /// It has the annotation [`names::SAFE_DEFAULTS`].
+    pub has_safe_defaults: bool,
     pub is_terminating: bool,
 }
 
@@ -361,6 +363,7 @@ fn claim(names: &Names, object: &Value) -> Option<Claim> {
         size: text(&object["spec"]["resources"]["requests"]["storage"]).to_owned(),
         capacity: object["status"]["capacity"]["storage"].as_str().map(str::to_owned),
         may_start_empty: object["metadata"]["annotations"][names::START_EMPTY] == "true",
+        has_safe_defaults: object["metadata"]["annotations"][names::SAFE_DEFAULTS] == "true",
         origin: object["metadata"]["annotations"][names::ORIGIN].as_str().map(str::to_owned),
         is_terminating: is_terminating(object),
     })

@@ -31,12 +31,14 @@ pub struct Spec {
     /// The number of a cluster's shards; 3 by default.
     #[schemars(range(min = 3, max = 100))]
     pub shards: Option<i32>,
-    /// Replicas of each primary; 1 by default.
+    /// Replicas of each primary; by default 2 with storage, and 1 in a cache.
     #[schemars(range(min = 0, max = 8))]
     pub replicas: Option<i32>,
-    /// A cluster keeps each acknowledged write on two volumes. It needs storage and at least two replicas.
+    /// A resource with storage keeps each acknowledged write unless this is false. A cluster then needs at least two replicas.
+    pub durable: Option<bool>,
+    /// Accept that the data are lost when the pods end. Required without storage.
     #[serde(default)]
-    pub durable: bool,
+    pub cache: bool,
     /// Whether the operator keeps a cluster's slots even (auto, the default), or moves none (manual).
     pub balance: Option<Balance>,
     /// The image of all pods. The default is the operator's image when the resource was created.
@@ -44,7 +46,7 @@ pub struct Spec {
     pub image: Option<String>,
     /// Each server's requests and limits. maxmemory defaults to 75% of the memory limit.
     pub resources: Option<Resources>,
-    /// A volume for each server. Omit it for a cache.
+    /// A volume for each server. Only a cache has none.
     pub storage: Option<Storage>,
     /// The servers' directives, with values as for CONFIG SET.
     #[serde(default)]
@@ -89,7 +91,8 @@ pub struct Spec {
     pub paused: bool,
 }
 
-pub const DURABLE_NEEDS: &str = "durable needs the cluster topology, storage and at least two replicas";
+pub const DURABLE_NEEDS: &str =
+    "durable needs the cluster topology, storage and at least two replicas. For fewer replicas, set durable: false";
 
 fn rules() -> Value {
     let rules = [
@@ -102,11 +105,12 @@ fn rules() -> Value {
              (has(oldSelf.storage.storageClassName) ? oldSelf.storage.storageClassName : '')",
             "storage.storageClassName is immutable",
         ),
+        ("!has(self.storage) || !self.?cache.orValue(false)", "a cache has no storage"),
         ("has(self.passwordSecret) || !has(self.passwordKey)", "passwordKey needs passwordSecret"),
         ("self.topology == 'cluster' || !has(self.shards)", "shards needs the cluster topology"),
         ("self.topology == 'cluster' || !has(self.balance)", "balance needs the cluster topology"),
         (
-            "!self.?durable.orValue(false) || self.topology == 'cluster' && has(self.storage) && self.?replicas.orValue(1) >= 2",
+            "!self.?durable.orValue(false) || self.topology == 'cluster' && has(self.storage) && self.?replicas.orValue(2) >= 2",
             DURABLE_NEEDS,
         ),
         (

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::desired::migration::{LIMITS, fence};
 use crate::desired::secrets::Secrets;
-use crate::desired::{Desired, final_size};
+use crate::desired::{Desired, defaults, final_size};
 use crate::names::{Group, Names, PORT};
 use crate::objects;
 use crate::observed::{Claim, Member, Observed, Pod, Trial, text};
@@ -28,6 +28,8 @@ pub struct Model {
     pub age: u64,
     /// These pods wait in `pod-init`.
     pub waiting: Vec<&'static str>,
+    /// False leaves the spec as it is, as for a deployment of 0.9.0.
+    pub applies_defaults: bool,
     /// The role of each server, in every topology. A lost server's node stays until it is forgotten.
     nodes: Vec<Node>,
     /// Each pod's node.
@@ -49,6 +51,7 @@ impl Model {
             room: 0,
             age: 0,
             waiting: Vec::new(),
+            applies_defaults: false,
             secrets: BTreeMap::new(),
             nodes: Vec::new(),
             ids: BTreeMap::new(),
@@ -72,7 +75,8 @@ impl Model {
         work: impl FnOnce(&mut Model, &Desired<'_>, &Secrets) -> T,
     ) -> Result<T, Problem> {
         let spec: Spec = serde_json::from_value(self.spec.clone()).unwrap();
-        let secrets = Secrets::new(&self.observed.names, self.secrets.clone(), [0; 32]);
+        let mut secrets = Secrets::new(&self.observed.names, self.secrets.clone(), [0; 32]);
+        let spec = if self.applies_defaults { defaults::apply(&spec, &mut secrets, &self.observed) } else { spec };
         self.observed.had_volumes = secrets.state.had_volumes;
         let desired = Desired::new(&spec, &secrets, &self.observed, image, health::outage(&self.observed).is_none())?;
         Ok(work(self, &desired, &secrets))
@@ -215,6 +219,7 @@ impl Model {
                 capacity: None,
                 origin: None,
                 may_start_empty: false,
+                has_safe_defaults: false,
                 is_terminating: false,
             };
             self.observed.claims.extend(desired.spec.storage.as_ref().map(|storage| claim(storage.size.clone())));
@@ -323,7 +328,8 @@ impl Model {
                 claims.iter_mut().find(|it| it.name == *name).unwrap().size = size.clone()
             }
             Action::MarkClaim { name, origin } => {
-                claims.iter_mut().find(|it| it.name == *name).unwrap().origin = Some(origin.clone())
+                let claim = claims.iter_mut().find(|it| it.name == *name).unwrap();
+                (claim.origin, claim.has_safe_defaults) = (Some(origin.clone()), desired.state.has_safe_defaults);
             }
             Action::Shrink { group, size } => {
                 self.observed.sets.insert(*group, *size);

@@ -1,6 +1,7 @@
 //! A validated spec with all that follows from it. Only [`access`] is applied unless all of it is valid.
 
 pub mod access;
+pub mod defaults;
 mod directives;
 mod durable;
 pub mod memory;
@@ -89,6 +90,7 @@ impl<'a> Desired<'a> {
         check_names(spec, &names.resource)?;
         check_system_password(secrets, observed)?;
         check_metadata(spec)?;
+        defaults::check(spec, secrets)?;
         check_volumes(spec, observed)?;
         let access = Access::new(spec, secrets, observed);
         access.problem.clone().map_or(Ok(()), Err)?;

@@ -51,7 +51,7 @@ pub fn server(spec: &Spec, names: &Names, password: &str, limits: Limits) -> Res
         file.set("cluster-seeds", format!("{}:{PORT}", names.service_host(&names.with("pods"))))?;
         file.set("tls-cluster", if spec.tls.is_some() { "yes" } else { "no" })?;
     }
-    if spec.durable {
+    if spec.durable == Some(true) {
         durable::set(&mut file, spec, &names.resource)?;
     }
     if let Some(archive) = &spec.archive {

@@ -60,6 +60,9 @@ pub struct State {
     pub source_process: Option<String>,
     /// The pods' memory limit from which the default `maxmemory` follows.
     pub pod_limit: Option<u64>,
+    /// The deployment began with the [safe defaults](super::defaults).
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_safe_defaults: bool,
 }
 
 impl State {

@@ -22,12 +22,12 @@ use super::servers::{Pool, Servers};
 use crate::desired::access::Access;
 use crate::desired::migration::{Source, fence};
 use crate::desired::secrets::Secrets;
-use crate::desired::{Desired, Options, is_mutual};
+use crate::desired::{Desired, Options, defaults, is_mutual};
 use crate::names::{self, Names};
 use crate::observed::{self, Observed};
 use crate::plan::{self, Action, Next, Step, health};
 use crate::problem::{Cause, Problem};
-use crate::resource::{Rubellite, Status};
+use crate::resource::{Rubellite, Spec, Status};
 use crate::{domain, objects, status};
 
 const BUSY: Duration = Duration::from_secs(1);
@@ -77,6 +77,8 @@ pub struct Attempt {
 struct Pass<'a> {
     context: &'a Context,
     resource: &'a Rubellite,
+    /// The resource's spec with its defaults.
+    spec: Spec,
     api: Api,
     existing: Vec<Value>,
     secrets: Secrets,
@@ -152,14 +154,15 @@ impl<'a> Pass<'a> {
         let mut observed = Observed::new(names, resource.uid().unwrap_or_default(), resource.spec.topology, &existing);
         (observed.had_volumes, observed.domains) = (secrets.state.had_volumes, domains);
         context.zones.locate(&context.client, &mut observed).await;
-        servers.ask_all(&mut observed, &resource.spec, &secrets).await;
+        let spec = defaults::apply(&resource.spec, &mut secrets, &observed);
+        servers.ask_all(&mut observed, &spec, &secrets).await;
         observed.expiry = certificates::expiry(&secrets.mounted, now);
         observed.refusal = refusal(&api, &observed, &existing).await;
-        Ok(Pass { context, resource, api, existing, secrets, servers, observed })
+        Ok(Pass { context, resource, spec, api, existing, secrets, servers, observed })
     }
 
     async fn act(&self) -> Result<Next, Problem> {
-        let (spec, observed) = (&self.resource.spec, &self.observed);
+        let (spec, observed) = (&self.spec, &self.observed);
         let access = Access::new(spec, &self.secrets, observed);
         let mut decision =
             if spec.paused { access.problem.clone().map_or(Ok(Next::Done), Err) } else { self.decide().await };
@@ -191,7 +194,7 @@ impl<'a> Pass<'a> {
     async fn decide(&self) -> Result<Next, Problem> {
         let Pass { resource, secrets, observed, .. } = self;
         let desired = Desired::new(
-            &resource.spec,
+            &self.spec,
             secrets,
             observed,
             &self.context.options.image,
@@ -322,7 +325,9 @@ impl<'a> Pass<'a> {
                     api.merge(CLAIM, name, json!({"spec": {"resources": {"requests": {"storage": size}}}})).await?
                 }
                 Action::MarkClaim { name, origin } => {
-                    api.merge(CLAIM, name, json!({"metadata": {"annotations": {names::ORIGIN: origin}}})).await?
+                    let defaults = self.secrets.state.has_safe_defaults.then_some("true");
+                    let annotations = json!({names::ORIGIN: origin, names::SAFE_DEFAULTS: defaults});
+                    api.merge(CLAIM, name, json!({"metadata": {"annotations": annotations}})).await?
                 }
                 Action::Shrink { group, size: 0 } => {
                     api.delete("PodDisruptionBudget", &observed.names.set(*group), None).await?;

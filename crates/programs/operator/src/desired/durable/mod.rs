@@ -49,14 +49,14 @@ pub fn check(spec: &Spec, file: &Directives, secrets: &Secrets, observed: &Obser
         |start: &str| mounted.map(|it| String::from_utf8_lossy(it).lines().any(|line| line.starts_with(start)));
     let is_named =
         has_line("cluster ") == Some(true) || observed.servers().any(|it| it.report.info.get("cluster_name").is_some());
-    if !spec.durable {
+    if spec.durable != Some(true) {
         return InvalidSpec.unless(
             is_replicated || !is_named,
             "to turn durable off, set config.durability to replicated until the rollout has ended: the servers refuse \
              durability async until they have restarted",
         );
     }
-    InvalidSpec.unless(is_replicated, "durable cannot be combined with durability async")?;
+    InvalidSpec.unless(is_replicated, "durable cannot be combined with durability async: set durable: false")?;
     InvalidSpec.unless(
         !file.config.security.shared_config,
         "durable cannot be combined with shared-config yes: shared users could undo a password rotation",
@@ -68,12 +68,12 @@ pub fn check(spec: &Spec, file: &Directives, secrets: &Secrets, observed: &Obser
     InvalidSpec.unless(
         has_replicas && has_line("durability replicated") != Some(false),
         "durable restarts the servers, and each write then needs two in-sync copies. First apply config.durability: \
-         replicated and at least two replicas without durable, and wait until the cluster is up to date",
+         replicated and at least two replicas with durable: false, and wait until the cluster is up to date",
     )?;
     observed.servers().find(|it| is_unprepared(it)).map_or(Ok(()), |it| {
         let name = &it.pod.name;
         Err(InvalidSpec.with(format!(
-            "durable needs durability replicated with two in-sync copies, which {name} lacks. Remove durable until the \
+            "durable needs durability replicated with two in-sync copies, which {name} lacks. Set durable: false until the \
              cluster is up to date"
         )))
     })

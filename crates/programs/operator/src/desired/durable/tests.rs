@@ -59,7 +59,7 @@ fn a_running_cluster_needs_replicated_durability_and_its_replicas_first() {
         (before["replicas"], before["config"]) = (json!(replicas), json!({"durability": durability}));
         let mut model = Model::settled(before);
         model.spec = spec(true);
-        is_refused(&mut model, "without durable");
+        is_refused(&mut model, "with durable: false");
         (model.spec["durable"], model.spec["config"]) = (json!(false), json!({"durability": "replicated"}));
         assert_eq!(model.run().1, Next::Done);
 

@@ -34,7 +34,13 @@ class Deployment:
     def kubectl(self, *words: str, stdin: object = None) -> str:
         return kubectl("-n", self.topology, *words, stdin=stdin)
 
-    def create(self, **spec: object) -> None:
+    def create(self, **spec: Any) -> None:
+        """Most scenarios are sized for one replica, and choose their durability in `config`."""
+        spec = {"topology": self.topology, **spec}
+        size = {} if spec["topology"] == "standalone" else {"replicas": 1}
+        self.create_exactly(**({"durable": False, **size} if "storage" in spec else {"cache": True}) | spec)
+
+    def create_exactly(self, **spec: object) -> None:
         resource = {"apiVersion": "rubellite.io/v1alpha1", "kind": "Rubellite", "metadata": {"name": self.name}}
         self.kubectl("create", "-f-", stdin={**resource, "spec": {"topology": self.topology, **spec}})
 

@@ -39,7 +39,7 @@ def durable_cluster() -> None:
         archive = {"url": f"s3://backups/{secrets.token_hex(4)}", "credentialsSecret": "s3"}
         db.put_secret("s3", s3.ENVIRONMENT)
         db.put_secret("own", {"password": "old"})
-        db.create(**CLUSTER, durable=True, passwordSecret="own", archive=archive)
+        db.create_exactly(**CLUSTER, durable=True, passwordSecret="own", archive=archive)
         db.settle()
         check_durable(db)
         try:
@@ -82,7 +82,7 @@ def durable_change() -> None:
         before = db.processes()
         with db.writing("turning durability on"):
             db.patch(durable=True)
-            db.reports("InvalidSpec", "without durable")
+            db.reports("InvalidSpec", "with durable: false")
             db.patch(durable=False, config={"durability": "replicated"})
         assert db.processes() == before
         with db.writing("turning durable on"):
@@ -95,4 +95,16 @@ def durable_change() -> None:
         assert (values(db, "cluster"), values(db, "durability")) == ({""}, {"replicated"})
 
 
-ALL = [durable_cluster, durable_change]
+def durable_by_default() -> None:
+    """Also when the resource is created again on its volumes."""
+    with namespace("default") as db:
+        db.create_exactly(topology="sentinel")
+        db.reports("InvalidSpec", "cache: true")
+        for _ in range(2):
+            db.delete(volumes=False)
+            db.create_exactly(topology="sentinel", **STORED)
+            db.settle()
+            assert (len(db.pods()), values(db, "durability"), values(db, "appendfsync")) == (3, {"replicated"}, {"always"})
+
+
+ALL = [durable_cluster, durable_change, durable_by_default]

@@ -133,7 +133,7 @@ def helm_install(db: Deployment, seconds: int, **spec: object) -> bool:
     (chart / "templates").mkdir(parents=True, exist_ok=True)
     (chart / "Chart.yaml").write_text("apiVersion: v2\nname: app\nversion: 1.0.0\n")
     resource = {"apiVersion": "rubellite.io/v1alpha1", "kind": "Rubellite", "metadata": {"name": "db"}}
-    (chart / "templates/db.yaml").write_text(json.dumps({**resource, "spec": {"topology": "standalone", **SMALL, **spec}}))
+    (chart / "templates/db.yaml").write_text(json.dumps({**resource, "spec": {"topology": "standalone", "cache": True, **SMALL, **spec}}))
     try:
         return bool(run("helm", "upgrade", "--install", "app", chart, "-n", db.topology, "--wait", f"--timeout={seconds}s"))
     except Failed as error:
