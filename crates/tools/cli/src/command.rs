@@ -131,6 +131,12 @@ impl Session {
             }
             if let Some(reply) = self.await_answer(command, as_text, confirmations)? {
                 self.learn(command, &reply);
+                let mut results = reply.as_array().filter(|_| command.is(&["exec"])).into_iter().flatten();
+                if self.is_script
+                    && let Some(error) = results.find_map(Value::as_error)
+                {
+                    return Err(fatal(String::from_utf8_lossy(error)));
+                }
             }
             if (subscribes || unsubscribes) && !self.subscriptions.active {
                 self.restore_pushes();
@@ -210,7 +216,7 @@ impl Session {
             if self.options.cluster && self.follow_redirection(text)? {
                 return Ok(Some(value));
             }
-            if self.options.exit_on_error && !self.interactive {
+            if self.options.exit_on_error && !self.interactive || self.is_script {
                 return Err(fatal(String::from_utf8_lossy(text)));
             }
         }

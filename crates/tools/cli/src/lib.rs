@@ -16,8 +16,8 @@
 //! Invariants
 //! 1. Replies go to standard output, errors to standard error.
 //! 2. No input from the server or the user causes a panic.
-//! 3. The exit code is 0 if a reply arrived, including an error reply (1 with `-e`). It is 1 if none arrived, or if a
-//!    command was withheld because authentication or `SELECT` failed (`unmet.rs`).
+//! 3. The exit code is 0 if a reply arrived, including an error reply (1 with `-e`, or as `rubellite cli`). It is 1
+//!    if none arrived, or if a command was withheld because authentication or `SELECT` failed (`unmet.rs`).
 //! 4. The process exits only through the result of [`main`], with one documented exception (`modes/pipe.rs`).
 //!
 //! `docs/reference/cli.md` lists the differences from `redis-cli`.
@@ -92,7 +92,8 @@ fn run(mut options: Options, vocabulary: Vocabulary, command: Vec<Vec<u8>>) -> R
     } else if options.server.password.is_none() {
         options.server.password = vocabulary.env("AUTH").as_ref().map(|value| arguments::bytes(value).to_vec());
     }
-    if vocabulary.reads_profile() {
+    if vocabulary.is_own() {
+        options.exit_on_error = true;
         follow_profile(&mut options).map_err(failure::fatal)?;
     }
     if options.manager.command.is_some() {

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! The same loop serves a pipe on standard input, without a prompt: each line is a command. Losing
-//! the server does not end it; the next command tries to connect again.
+//! the server does not end it; the next command tries to connect again. As `rubellite cli`, a pipe ends at its first failure.
 
 use std::io::{self, IsTerminal};
 use std::sync::Arc;
@@ -41,6 +41,7 @@ pub fn run(mut session: Session) -> Result<i32, Failure> {
         // Whoever has written these lines meant another database, or another user.
         return Ok(1);
     }
+    session.is_script = !for_people && session.vocabulary.is_own();
     match converse(&mut session, &mut None)? {
         Leave::With(0) if !for_people && session.withheld => Ok(1),
         Leave::With(code) => Ok(code),
@@ -85,6 +86,7 @@ pub fn converse(session: &mut Session, input: &mut Option<Input>) -> Result<Leav
             _ => inline::split_owned(&line),
         };
         match words {
+            Err(_) if session.is_script => return Err(fatal("Invalid argument(s)")),
             Err(_) => {
                 screen::print_line("Invalid argument(s)")?;
                 history.append(&line, &[]);
@@ -96,6 +98,9 @@ pub fn converse(session: &mut Session, input: &mut Option<Input>) -> Result<Leav
                     None => {
                         let tool = session.vocabulary.tool;
                         screen::print_line(&format!("Invalid {tool} repeat command option value."))?;
+                        if session.is_script {
+                            return Ok(Leave::With(1));
+                        }
                         continue;
                     }
                 };
@@ -134,7 +139,8 @@ fn obey(
         (b"clear", 1) => input.clear_screen().map_err(fatal)?,
         _ => {
             let begin = Instant::now();
-            proceed(session.issue(command, repeat))?;
+            let result = session.issue(command, repeat);
+            if session.is_script { result } else { proceed(result) }?;
             proceed(session.show_end_of_debugging())?;
             let took = begin.elapsed();
             if took.as_millis() >= SLOW_MS && session.options.style == Style::Terminal {

@@ -94,6 +94,8 @@ pub struct Session {
     pub asking: bool,
     pub pushes: Pushes,
     pub interactive: bool,
+    /// `rubellite cli` reads commands from a pipe or a file, and the first one that fails ends it.
+    pub is_script: bool,
     pub debugger: Debugger,
     pub interrupts: Option<Interrupts>,
     pub server_version: Option<String>,
@@ -126,6 +128,7 @@ impl Session {
             asking: false,
             pushes,
             interactive: false,
+            is_script: false,
             debugger: Debugger::default(),
             interrupts: None,
             server_version: None,

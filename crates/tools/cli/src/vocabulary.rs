@@ -83,8 +83,8 @@ impl Vocabulary {
         self.env.iter().find_map(|prefix| std::env::var_os(format!("{prefix}_{what}")))
     }
 
-    /// Under the names of Redis and Valkey the tool ignores `RUBELLITE_CONFIG`, so that their scripts work as before.
-    pub fn reads_profile(&self) -> bool {
+    /// Only `rubellite cli` reads `RUBELLITE_CONFIG` and implies `-e`, so that scripts for Redis and Valkey work as before.
+    pub fn is_own(&self) -> bool {
         self.tool == OWN.tool
     }
 

@@ -283,3 +283,49 @@ fn readers_that_have_gone() {
         assert_eq!(command.status().unwrap().code(), Some(1));
     }
 }
+
+#[test]
+fn a_transfer_that_breaks_off_keeps_the_earlier_backup() {
+    e2e::rubellite_only!("a backup that replaces its file");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("backup.rdb");
+    std::fs::write(&file, "earlier").unwrap();
+    let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
+    let port = listener.local_addr().unwrap().port().to_string();
+    thread::spawn(move || {
+        let (mut socket, _) = listener.accept()?;
+        socket.write_all(b"+OK\r\n+OK\r\n$100\r\nREDIS")?;
+        socket.shutdown(std::net::Shutdown::Write)?;
+        std::io::copy(&mut socket, &mut std::io::sink())
+    });
+    let ended = cli(&["-p", &port, "--rdb", file.to_str().unwrap()]);
+    assert!(ended.code == Some(1) && ended.err.contains("reading RDB payload"), "{}", ended.err);
+    assert_eq!(std::fs::read_to_string(&file).unwrap(), "earlier");
+    assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 1);
+}
+
+#[test]
+fn under_its_own_name_the_client_stops_at_the_first_failure() {
+    e2e::rubellite_only!("rubellite cli");
+    let server = Server::start(&[]);
+    let code = |mut command: Command, port: u16, input: &str| {
+        let mut child = command.args(["-p", &port.to_string()]).stdin(Stdio::piped()).spawn().unwrap();
+        child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+        child.wait().unwrap().code()
+    };
+    let own = || {
+        let mut command = Program::ours().by_own_name();
+        command.arg("cli");
+        command
+    };
+    assert_eq!(code(own(), server.port(), "SET text a\nMULTI\nGET text\nEXEC\n"), Some(0));
+    for failure in ["INCR text", "MULTI\nINCR text\nEXEC", "GET 'unclosed", "0 PING"] {
+        let input = format!("{failure}\nSET after 1\n");
+        assert_eq!((code(own(), server.port(), &input), server.run("DEL after").integer()), (Some(1), 0), "{failure}");
+        assert_eq!((code(tool("redis-cli"), server.port(), &input), server.run("DEL after").integer()), (Some(0), 1));
+    }
+    assert_eq!(code(own(), ports::claim(), "PING\n"), Some(1));
+    let mut command = own();
+    command.args(["-p", &server.port().to_string(), "INCR", "text"]);
+    assert_eq!(ended(command).code, Some(1));
+}

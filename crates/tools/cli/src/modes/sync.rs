@@ -10,11 +10,15 @@
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, fchown};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Once;
 use std::thread;
 use std::time::Duration;
 
 use client::{Client, Value};
+use runtime::files::{Replacement, remove_temporaries};
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
 
 use super::human_bytes;
 use crate::failure::{Failure, fatal};
@@ -94,11 +98,27 @@ pub fn fetch_rdb(session: &mut Session, path: &Path, functions_only: bool) -> Re
     if functions_only && !replconf(session, "rdb-filter-only", "functions")? {
         return Err(fatal("Failed requesting functions only RDB from server, aborting"));
     }
-    save_rdb(session, path)
+    download(session, path)?.commit()
 }
 
-/// A snapshot into a file, without a word about what we are. A server then need not wait for more replicas to come.
-pub fn save_rdb(session: &mut Session, path: &Path) -> Result<(), Failure> {
+/// A complete snapshot. An earlier file at its path stays until the commit.
+pub struct Download {
+    path: PathBuf,
+    /// `None` for a pipe or a device, which has the bytes already.
+    file: Option<Replacement>,
+}
+
+impl Download {
+    pub fn commit(self) -> Result<(), Failure> {
+        let result = self.file.map_or_else(|| io::stdout().flush(), |file| Ok(file.commit()?));
+        result.map_err(|error| {
+            fatal(format_args!("Fail to fsync '{}': {}", self.path.display(), client::os_text(&error)))
+        })
+    }
+}
+
+/// Receives a snapshot without announcing any capability, so that the server does not wait for more replicas.
+pub fn download(session: &mut Session, path: &Path) -> Result<Download, Failure> {
     let link = session.link.as_mut().ok_or(Failure::Unconnected)?;
     let primary = session.vocabulary.primary;
     link.queue_raw(b"SYNC\r\n");
@@ -108,33 +128,41 @@ pub fn save_rdb(session: &mut Session, path: &Path) -> Result<(), Failure> {
         Payload::Length(n) => complain!("SYNC sent to {primary}, writing {n} bytes to '{shown}'"),
         _ => complain!("SYNC sent to {primary}, writing bytes of bulk transfer until EOF marker to '{shown}'"),
     }
-    let mut file = if path == Path::new("-") { None } else { Some(create(path)?) };
-    let mut write = |bytes: &[u8]| match &mut file {
-        Some(file) => file.write_all(bytes),
-        None => io::stdout().write_all(bytes),
+    let failed = |error| fatal(format_args!("Error opening '{shown}': {}", client::os_text(&error)));
+    let is_descriptor = ["/dev/stdout", "/dev/fd", "/proc"].iter().any(|start| path.starts_with(start));
+    let mut file = None;
+    let output: &mut dyn Write = match path.metadata() {
+        _ if path == "-" => &mut io::stdout(),
+        Ok(it) if is_descriptor || !it.is_file() => &mut File::create(path).map_err(failed)?,
+        _ => file.insert(create(path).map_err(failed)?),
     };
-    let written = transfer(link, &payload, &mut write)?;
+    let written = transfer(link, &payload, &mut |bytes| output.write_all(bytes))?;
     match &payload {
         Payload::Mark(_) => complain!("Transfer finished with success after {written} bytes"),
         _ => complain!("Transfer finished with success."),
     }
     // Close before the file is synced, which may take long, so that the server is not kept.
     session.link = None;
-    match file {
-        None => io::stdout().flush(),
-        Some(file) => file.sync_all(),
-    }
-    .map_err(|error| fatal(format_args!("Fail to fsync '{shown}': {}", client::os_text(&error))))
+    Ok(Download { path: path.to_owned(), file })
 }
 
-fn create(path: &Path) -> Result<File, Failure> {
-    let is_new = !path.exists();
-    let file = runtime::files::Access::Data.creating().write(true).truncate(true).open(path);
+fn create(path: &Path) -> io::Result<Replacement> {
+    static CLEANUP: Once = Once::new();
+    CLEANUP.call_once(|| {
+        let Ok(mut signals) = Signals::new([SIGINT, SIGTERM]) else { return };
+        thread::spawn(move || {
+            for signal in &mut signals {
+                remove_temporaries();
+                let _ = signal_hook::low_level::emulate_default_handler(signal);
+            }
+        });
+    });
+    let file = Replacement::create(path, false)?;
     // After `sudo`, the server that owns the directory must still be able to read it. Other users may not change the group.
-    if is_new && let (Ok(file), Ok(directory)) = (&file, path.with_file_name(".").metadata()) {
-        let _ = fchown(file, None, Some(directory.gid()));
+    if !path.exists() {
+        let _ = fchown(&*file.reader()?, None, path.with_file_name(".").metadata().ok().map(|it| it.gid()));
     }
-    file.map_err(|error| fatal(format_args!("Error opening '{}': {}", path.display(), client::os_text(&error))))
+    Ok(file)
 }
 
 /// Tells the server something about us; whether it understood. Old servers need not.

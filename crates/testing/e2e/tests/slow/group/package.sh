@@ -33,7 +33,7 @@ fresh_host() {
   before=$(state rubellite)
   install_package new
   echo 'maxclient 777' >>$conf
-  [[ $(rubellite cli SHUTDOWN RESTART) = *'of the configuration file'* ]]
+  [[ $(rubellite cli SHUTDOWN RESTART 2>&1 || true) = *'of the configuration file'* ]]
   sed -i 's/^maxclient /maxclients /' $conf
   rubellite cli SHUTDOWN RESTART
   eventually replies 6379 777 CONFIG GET maxclients
@@ -93,7 +93,7 @@ END
   before=$(state redis-server)
   printf '#!/bin/sh\nexit 101\n' | install /dev/stdin /usr/sbin/policy-rc.d
   install_package new
-  [ -z "$(rubellite cli SHUTDOWN RESTART | tee /dev/stderr)" ]
+  rubellite cli SHUTDOWN RESTART
   eventually runs_installed redis-server
   eventually replies 6379 value GET key
   [ "$(state redis-server)" = "$before" ]
