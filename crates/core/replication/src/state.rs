@@ -75,6 +75,8 @@ pub struct State {
     /// `REPLCONF` options by client ID, until the client sends `PSYNC`.
     announced: HashMap<u64, Announced>,
     replicas: Vec<Replica>,
+    /// The replicas that have disconnected and were not replaced, oldest first: each address, and the time in Unix ms.
+    lost: Vec<(String, i64)>,
     pacing: Pacing,
     /// At most one for each data type.
     withheld: Vec<Withheld>,
@@ -96,6 +98,7 @@ impl State {
     pub fn set_role(&mut self, role: &Role, now: i64) {
         self.primary = primary_of(role);
         self.generation += 1;
+        self.lost.clear();
         self.guard.role_changed();
         self.upstream.reset(now, self.primary.is_none());
         if self.primary.is_none() {

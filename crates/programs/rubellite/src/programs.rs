@@ -61,6 +61,7 @@ const LOCAL: &[Program] = &[
 const OPERATIONS: &[Program] = &[
     row("group", "run a group's routine tasks", Own(&operate::GROUP, |it| operate::group_main(it, BACKUPS))),
     row("cluster", "form or change a cluster", Own(&operate::CLUSTER, operate::cluster_main)),
+    row("wait", "wait until a group or cluster is whole", Own(&operate::WAIT, |it| task("wait", it))),
     row("restart", "restart the servers in turn", Own(&operate::RESTART, |it| task("restart", it))),
     row("rotate-password", "change member-password", Own(&operate::ROTATE_PASSWORD, |it| task("rotate-password", it))),
     row("upgrade", "upgrade running servers", Own(&operate::UPGRADE, upgrade)),

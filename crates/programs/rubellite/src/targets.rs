@@ -63,7 +63,8 @@ pub fn restore(arguments: Arguments, backups: Backups) -> Result<(), Failure> {
 /// The directory of `up`, unless the command line or a profile names servers. Without either, the local server.
 pub fn status(mut arguments: Arguments) -> Result<(), Failure> {
     if let [word] = &Vec::from_iter(&arguments.operands)[..]
-        && arguments::bytes(word).contains(&b'/')
+        // A directory with a host's name may only hold its certificates.
+        && (arguments::bytes(word).contains(&b'/') || Path::new(word).join(topology::FILE).is_file())
         && Path::new(word).is_dir()
     {
         return topology::status_of(Path::new(word));

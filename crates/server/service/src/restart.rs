@@ -18,8 +18,9 @@ const UNSAVED: &str =
 const UNSOUND_AOF: &str = "the AOF lacks some of the data. See INFO persistence";
 const DELETED_AOF: &str = "a file of the AOF has been deleted. Run BGREWRITEAOF, and let it finish";
 
-/// Runs `rubellite server --check` for this server, and waits for it. The program attaches this.
-pub struct Checker(pub Arc<dyn Fn() -> Report + Send + Sync>);
+/// Runs `rubellite server --check` for this server, and waits for it. It gets the ID of the client that asks. The program
+/// attaches this.
+pub struct Checker(pub Arc<dyn Fn(u64) -> Report + Send + Sync>);
 
 impl Feature for Checker {
     fn on_event(&self, _: &Handle<'_>, _: Event<'_>) {}
@@ -30,6 +31,8 @@ impl Feature for Checker {
 pub struct Report {
     /// `ok`; `invalid` if that binary refuses the files, however it is started; otherwise `failed`.
     pub result: String,
+    /// The kind of refusal. Empty if there is none, or if 0.9.0 has checked.
+    pub code: String,
     /// These describe the binary that has checked, and are empty if none has.
     pub version: String,
     pub source: String,
@@ -50,8 +53,9 @@ pub(crate) fn check(call: &mut Call<'_, '_>, answer: impl FnOnce(Report, &mut Re
     // A restart undoes unsaved revocations.
     login::check_admin(server, &control, call.client)?;
     let checker = server.features.get::<Checker>().ok_or(NO_RESTART)?.0.clone();
+    let caller = call.client.info.id;
     call.run_task(|task| async move {
-        let report = task.task().compute(true, move || checker()).await;
+        let report = task.task().compute(true, move || checker(caller)).await;
         let mut reply = task.task().reply();
         answer(report, &mut reply).map(|()| reply)
     })

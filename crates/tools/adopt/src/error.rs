@@ -59,6 +59,10 @@ pub enum Error {
     #[error("cannot roll back: `finish` has begun, and some old servers no longer replicate from Rubellite")]
     FinishBegun,
     #[error(
+        "cannot roll back: {0} has joined a group. Run `rubellite adopt finish`, or first dissolve the group with CONFIG SET group \"\""
+    )]
+    InGroup(Address),
+    #[error(
         "{cause}\nThe completed steps stay in effect: rerun with --apply to resume, or roll back with `rubellite adopt back {flags}`"
     )]
     Stopped { cause: Box<Error>, flags: String },

@@ -231,6 +231,11 @@ fn roll_back(mut work: Work, kind: Rollback) -> Result<()> {
     if let Err(error) = (recipe.revive)(&mut work) {
         work.screen.tell(&error.to_string());
     }
+    // A member cannot give up its port, and the other members may have newer data.
+    let mut addresses = work.record.pairs.iter().flat_map(|pair| [pair.old.clone(), pair.ours()]);
+    if let Some(member) = addresses.find(|it| work.info(it).is_ok_and(|info| info.group_state().is_some())) {
+        return Err(Error::InGroup(member));
+    }
     last_copy::before_back(&mut work, force)?;
     if work.record.kind == Kind::Grow {
         grow::before_back(&mut work, force)?;

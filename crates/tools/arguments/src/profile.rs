@@ -108,6 +108,15 @@ impl Profile {
         cluster.or_else(|| Some(self.config.group.list.as_ref()?.name.clone()))
     }
 
+    /// The directives that differ from their defaults, without secrets.
+    pub fn settings(&self) -> Fields {
+        let (mut settings, defaults) = (Fields::default(), Config::default());
+        for it in config::directives::all().filter(|it| !it.flags.sensitive && !it.same(&self.config, &defaults)) {
+            settings.set(it.name, String::from_utf8_lossy(&it.show(&self.config)));
+        }
+        settings
+    }
+
     /// For `cluster shop`, the layout file `shop.shards` beside the profile.
     pub fn layout_file(&self) -> Option<PathBuf> {
         self.config.cluster.name.as_ref()?;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use arguments::login::SentinelLogin;
 use arguments::{Arguments, Login, Server};
 use client::{Address, Client, Error, Options};
+use discovery::Fields;
 use resp::error::common::is_unknown_command;
 use resp::error::proxy::is_connection_limit;
 use resp::value::Limits;
@@ -32,6 +33,8 @@ pub struct Access {
     pub traffic: Traffic,
     /// What Sentinels get in place of the user and password of `server`.
     pub sentinel: SentinelLogin,
+    /// The settings that the profile changes, without secrets. Empty unless the profile has supplied the address.
+    pub profile: Arc<Fields>,
     /// Whether a Sentinel answers at an address. Clones share this.
     kinds: Arc<Mutex<BTreeMap<Address, bool>>>,
 }
@@ -116,6 +119,7 @@ impl Access {
             client_name: None,
             traffic: Traffic::default(),
             sentinel: SentinelLogin::default(),
+            profile: Arc::default(),
             kinds: Arc::default(),
         }
     }
@@ -124,7 +128,10 @@ impl Access {
     pub fn from_arguments(arguments: &mut Arguments, patience: Duration) -> Result<Access, String> {
         arguments.take_server()?;
         let mut access = Access::from_login(arguments, patience)?;
-        arguments.profile()?.map_or(Ok(()), |profile| profile.choose(&mut access.server))?;
+        if let Some(profile) = arguments.profile()?.filter(|_| !access.server.is_named) {
+            profile.choose(&mut access.server)?;
+            access.profile = Arc::new(profile.settings());
+        }
         Ok(access)
     }
 

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use client::Address;
 use cluster_admin::Picture as Cluster;
+use cluster_admin::defect::{self, Defect};
 use discovery::sentinel::Instance;
 use discovery::{Fields, Kind, Node, Unready};
 
@@ -48,6 +50,8 @@ pub struct Server {
     pub own_calls: OwnCalls,
     /// CONFIG GET, with digests in place of secrets.
     pub config: Fields,
+    /// The settings that the profile gives it. See [`crate::access::Access::profile`].
+    pub profile: Arc<Fields>,
     /// The lines of CLIENT LIST.
     pub clients: Vec<Fields>,
     /// The lines of ACL LIST, with the password hashes masked.
@@ -126,6 +130,24 @@ impl Picture {
         !listed.is_empty() && !listed.contains(&server.address) && server.info.is_empty() && is_silent && is_late
     }
 
+    /// Whether a server replicates from a group or a named cluster, but is not known to run Rubellite, such as a Valkey replica that
+    /// is kept as a way back. It need not have the deployment's login, and no task manages it.
+    pub fn is_foreign(&self, server: &Server) -> bool {
+        let is_it = |address: &Address| server.addresses().any(|own| own == address);
+        let peers = || self.data().filter(|it| it.is_peer());
+        let is_node = |it: &Server| it.nodes.iter().any(|node| is_it(&Address::tcp(&node.host, node.port)));
+        let is_standby = |it: &Server| group::addresses(&it.info, "group_standbys").any(|address| is_it(&address));
+        server.program().0 != "Rubellite"
+            && peers().flat_map(|it| it.info.replicas()).any(|link| is_it(&link.address))
+            && !(peers().any(is_node) || self.listed().iter().any(is_it) || peers().any(is_standby))
+    }
+
+    /// Where a server contradicts the profile, or the other nodes of its group or named cluster.
+    pub fn mismatches(&self, server: &Server) -> Vec<Defect> {
+        let peers = Vec::from_iter(self.data().filter(|it| it.is_peer() && server.is_peer()).map(|it| &it.info));
+        defect::mismatches(&server.info, &peers, &server.profile)
+    }
+
     /// The `site-name` of the first server that has one.
     pub fn site_name(&self) -> Option<&str> {
         self.data().find_map(|server| server.info.get("site_name"))
@@ -202,6 +224,7 @@ impl Server {
             info: Fields::default(),
             own_calls: OwnCalls::default(),
             config: Fields::default(),
+            profile: Arc::default(),
             clients: Vec::new(),
             users: Vec::new(),
             logins: Vec::new(),
@@ -352,6 +375,11 @@ impl Server {
         group::is_member(&self.info)
     }
 
+    /// Whether it is a member of a group, or a node of a named cluster.
+    pub fn is_peer(&self) -> bool {
+        self.is_member() || self.info.get("cluster_name").is_some()
+    }
+
     /// The address under which its group lists it. It may have been read at another.
     pub fn listed_address(&self) -> Option<Address> {
         group::listed_address(&self.info)
@@ -439,6 +467,16 @@ mod tests {
         assert!(!has_vanished("d", 1, Failure::TimedOut), "only this host cannot reach it");
         assert!(!has_vanished("d", 5, Failure::Login("WRONGPASS".to_owned())));
         assert!(!has_vanished("a", 5, Failure::TimedOut), "it is listed");
+    }
+
+    #[test]
+    fn only_an_unknown_replica_that_may_run_another_program_is_foreign() {
+        let is_foreign = |host: &str, info: &str| {
+            let primary = group::recorded::member("a", &format!("group_standbys:s:1 slave2:ip={host},port=1"));
+            Picture { servers: vec![primary], ..Picture::default() }.is_foreign(&server(host, info))
+        };
+        assert!(is_foreign("d", "") && is_foreign("d", "valkey_version:9.1.2"));
+        assert!(!is_foreign("d", "rubellite_version:1") && !is_foreign("s", "") && !is_foreign("b", ""));
     }
 
     fn server(host: &str, info: &str) -> Server {

@@ -114,7 +114,7 @@ impl Probe {
         let was_connected = self.client.is_some();
         let mut server = Server::new(self.address.clone(), String::new());
         server.away = Reading { probe: self, server: &mut server }.all(depth).err();
-        server.tool = self.access.at(&self.address).tool();
+        (server.tool, server.profile) = (self.access.at(&self.address).tool(), self.access.profile.clone());
         // A server closes its connections when it restarts or changes its role.
         if was_connected && server.away == Some(Failure::Closed) { self.read(depth) } else { server }
     }

@@ -7,6 +7,7 @@
 //! | [`screen`], [`finding`], `error` | output, the results of preflight checks, and errors |
 //! | [`scan_compare`] | whether any two servers hold the same data, read key by key |
 //! | [`settings`], [`config_file`], [`renames`] | a server's settings and users; its files; its renamed commands |
+//! | [`refusal`] | why a server refuses to restart |
 //! | `fence` | stopping the writes of a group |
 //! | [`upgrade`] | `rubellite upgrade`: a rolling restart |
 //! | `group` | `rubellite group`: the routine tasks of a group, built from the parts of `upgrade` |
@@ -29,6 +30,7 @@ pub mod link;
 pub mod mock;
 mod offset_compare;
 mod redial;
+pub mod refusal;
 pub mod renames;
 pub mod scan_compare;
 pub mod screen;
@@ -41,7 +43,8 @@ use arguments::{Arguments, Failure};
 pub use cluster::GRAMMAR as CLUSTER;
 pub use error::{Error, Result};
 pub use group::{
-    Backups, COMMON as TASK_FLAGS, GRAMMAR as GROUP, RESTART, ROTATE_PASSWORD, SHARDS as SHARD_FLAGS, STATUS,
+    Backups, COMMON as TASK_FLAGS, GRAMMAR as GROUP, Local, RESTART, ROTATE_PASSWORD, SHARDS as SHARD_FLAGS, STATUS,
+    WAIT,
 };
 pub use offset_compare::GRAMMAR as COMPARE;
 use upgrade::directory::OpenDirectory;
@@ -65,6 +68,11 @@ pub fn task_main(name: &str, arguments: Arguments, backups: Backups) -> Result<(
 /// Runs `rubellite status` for servers that `up` has not started.
 pub fn status_main(arguments: Arguments) -> Result<(), Failure> {
     group::status(arguments).map_err(Failure::of)
+}
+
+/// Runs it for the servers of a directory.
+pub fn status_of(nodes: &[Local]) -> Result<(), Failure> {
+    group::run_local(nodes).map_err(Failure::of)
 }
 
 /// Runs `rubellite cluster`.

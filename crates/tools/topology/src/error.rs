@@ -63,8 +63,6 @@ pub enum Error {
     /// The nodes have joined, and only report that they are not ready, as while they build an index.
     #[error("{0}. The nodes keep running; check them with `rubellite status`")]
     StillUnready(String),
-    #[error("{}", .0.join(", "))]
-    Unhealthy(Vec<String>),
     #[error(transparent)]
     Common(#[from] operate::Error),
     #[error("interrupted; the nodes started so far were stopped")]

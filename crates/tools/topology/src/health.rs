@@ -1,4 +1,4 @@
-//! Whether a node is ready, for `up` and `status` alike.
+//! Whether a node is ready, so that `up` can return.
 //!
 //! [`cluster_admin::health`] decides. The shape adds what no server can know: how many others there should be.
 

@@ -53,6 +53,7 @@ use std::time::Duration;
 use arguments::{Arguments, Failure};
 
 pub use error::Error;
+pub use folder::FILE;
 pub use group::open_directory;
 pub use options::{DOWN, UP};
 
@@ -74,7 +75,7 @@ pub fn status_main(mut arguments: Arguments) -> Result<(), Failure> {
 
 /// The same for this directory.
 pub fn status_of(directory: &std::path::Path) -> Result<(), Failure> {
-    status::run(directory).map_err(Failure::of)
+    operate::status_of(&status::servers(directory).map_err(Failure::of)?)
 }
 
 /// Runs `rubellite down`.

@@ -3,11 +3,13 @@
 use std::io::{self, IsTerminal, Write};
 use std::path::Path;
 
+use discovery::Kind;
 use indicatif::{MultiProgress, ProgressBar};
 use operate::screen::{TURN, spinner};
 
 use crate::Error;
-use crate::node::Node;
+use crate::node::{Files, Node};
+use crate::probe::{self, Answers};
 
 /// What each node is about.
 pub struct Progress {
@@ -55,34 +57,15 @@ impl Progress {
     }
 }
 
-/// A line of the table.
-pub struct Row {
-    pub name: String,
-    pub role: &'static str,
-    pub address: String,
-    /// None: it does not run.
-    pub process_id: Option<i32>,
-    pub folder: String,
-    pub state: String,
-}
-
-/// Columns as wide as their widest cell.
-pub fn table(rows: &[Row]) -> String {
-    let head = ["NODE", "ROLE", "ADDRESS", "PROCESS", "DIRECTORY", "STATE"].map(str::to_owned);
-    let cells = rows.iter().map(|row| {
-        let process = row.process_id.map_or_else(|| "-".to_owned(), |id| id.to_string());
-        [row.name.clone(), row.role.to_owned(), row.address.clone(), process, row.folder.clone(), row.state.clone()]
-    });
-    let lines: Vec<[String; 6]> = [head].into_iter().chain(cells).collect();
-    let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
-    let widths = [0, 1, 2, 3, 4, 5].map(width);
-    let mut text = String::new();
-    for line in &lines {
-        let padded = line.iter().zip(widths).map(|(cell, width)| format!("{cell:<width$}"));
-        text.push_str(padded.collect::<Vec<_>>().join("  ").trim_end());
-        text.push('\n');
+/// A line for each node that `up` has started.
+pub fn table(nodes: &[Node], files: &[Files], answers: &Answers) -> String {
+    let mut rows = vec![["NODE", "ROLE", "ADDRESS", "PROCESS", "DIRECTORY", "STATE"].map(str::to_owned)];
+    for ((node, files), info) in nodes.iter().zip(files).zip(answers.iter().flatten()) {
+        let (role, address) = (info.kind().map_or("", Kind::name), format!("127.0.0.1:{}", node.port));
+        let process = probe::process_id(info).map_or("-".to_owned(), |id| id.to_string());
+        rows.push([&node.name, role, &address, &process, &files.folder.to_string_lossy(), "ready"].map(str::to_owned));
     }
-    text
+    operate::screen::table(&rows)
 }
 
 /// A path as a shell takes it.
@@ -102,24 +85,6 @@ pub fn print(text: &str) -> Result<(), Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn columns_are_aligned() {
-        let row = |name: &str, role, process_id| Row {
-            name: name.to_owned(),
-            role,
-            address: "127.0.0.1:7000".to_owned(),
-            process_id,
-            folder: "/d".to_owned(),
-            state: if role == "down" { "not running" } else { "ready" }.to_owned(),
-        };
-        assert_eq!(
-            table(&[row("server-1", "primary", Some(1234)), row("sentinel-1", "down", None)]),
-            "NODE        ROLE     ADDRESS         PROCESS  DIRECTORY  STATE\n\
-             server-1    primary  127.0.0.1:7000  1234     /d         ready\n\
-             sentinel-1  down     127.0.0.1:7000  -        /d         not running\n"
-        );
-    }
 
     #[test]
     fn paths_can_be_pasted_into_a_shell() {

@@ -25,7 +25,7 @@ use crate::options::Up;
 use crate::probe::{self, Answers};
 use crate::screen::{self, Progress};
 use crate::shape::{Recipe, Shape, Sizes, cluster};
-use crate::{Error, INTERVAL, PATIENCE, durable, grow, monitoring, process, proxy, relocate, status};
+use crate::{Error, INTERVAL, PATIENCE, durable, grow, monitoring, process, proxy, relocate};
 
 /// The state of a node that is where it should be.
 const READY: &str = "is ready";
@@ -175,7 +175,7 @@ impl Topology {
     }
 
     fn show(&self, answers: &Answers) -> Result<(), Error> {
-        let mut text = format!("\n{}\nTry next:\n", status::table(&self.nodes, &self.files, answers, &[]));
+        let mut text = format!("\n{}\nTry next:\n", screen::table(&self.nodes, &self.files, answers));
         let authority = tls_directory(&self.folder.path).join(certificates::CA_CERTIFICATE);
         let secure = if authority.exists() {
             format!("--tls --cacert {} ", screen::shell_word(&authority))

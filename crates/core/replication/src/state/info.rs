@@ -40,6 +40,9 @@ impl State {
         }
         let replicas = || self.replicas.iter().filter(|replica| !replica.is_closing());
         put("connected_slaves", replicas().count().to_string());
+        if let lost @ [_, ..] = &self.lost_replicas(config, now)[..] {
+            put("replicas_lost", lost.join(","));
+        }
         put("replicas_waiting_psync", self.channels_waiting().to_string());
         if let Some(good) = self.good_replicas(config, now) {
             put("min_slaves_good_slaves", good.to_string());

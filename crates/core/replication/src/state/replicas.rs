@@ -13,6 +13,9 @@ use super::State;
 use super::lag::{Lag, goes_by_disk};
 use crate::Announced;
 
+/// How many lost replicas are remembered.
+const MAX_LOST: usize = 64;
+
 /// The progress of a replica's sync.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Stage {
@@ -298,6 +301,11 @@ impl State {
         if self.replicas.is_empty() {
             self.alone_since = Some(now);
         }
+        let name = replica.name();
+        if replica.has_acked && replica.announced.port != 0 && self.replicas.iter().all(|it| it.name() != name) {
+            self.lost.push((name, now));
+            self.lost.drain(..self.lost.len().saturating_sub(MAX_LOST));
+        }
         self.channel_closed(&replica, now);
         if let Some(tail) = tail {
             self.keep_for(&replica, tail, config, now);
@@ -377,7 +385,22 @@ impl State {
             }
             news
         };
-        self.change(client, record).unwrap_or_default()
+        let (is_first, has_advanced) = self.change(client, record).unwrap_or_default();
+        if is_first
+            && !self.lost.is_empty()
+            && let Some(replica) = self.replica(client).filter(|it| it.announced.port != 0)
+        {
+            // A recreated container has another address, so an unknown replica takes the place of the oldest lost one.
+            let name = replica.name();
+            self.lost.remove(self.lost.iter().position(|it| it.0 == name).unwrap_or(0));
+        }
+        (is_first, has_advanced)
+    }
+
+    /// The addresses of the replicas that were lost within `repl-backlog-ttl`.
+    pub(super) fn lost_replicas(&self, config: &Config, now: i64) -> Vec<&str> {
+        let ttl = config.replication.repl_backlog_ttl as i64;
+        self.lost.iter().filter(|it| ttl == 0 || (now - it.1) / 1000 <= ttl).map(|it| it.0.as_str()).collect()
     }
 
     /// The replicas that are sent the command stream.

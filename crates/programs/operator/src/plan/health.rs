@@ -141,6 +141,8 @@ fn problem(member: &Member, defect: &Defect) -> Option<Problem> {
         Area::Certificate => Cause::PodFailing,
         // Both are part of every failover.
         Area::Pause | Area::FirstBackup => return None,
+        // These come from comparing servers, which `defects` does not do.
+        Area::Clients | Area::Mismatch | Area::NoWriter => return None,
     };
     Some(cause.with(format!("{} {defect}", member.pod.name)))
 }

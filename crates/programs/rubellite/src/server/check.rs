@@ -1,12 +1,13 @@
 //! `rubellite server --check`: the steps of a start up to the loading of data, on a disk that discards writes.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::unix::net::UnixStream;
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use command::registry::Mode;
 use config::{CommandLine, Config, LineError, Place, directives};
+use operate::refusal::Refusal;
 use platform::{Platform, disk};
 use runtime::listen::Listener;
 use runtime::{Reactor, entropy, errno, log};
@@ -16,14 +17,15 @@ use service::restart::Report;
 use super::dry_disk::DryDisk;
 use super::host::{self, ProcessHost, SystemClock, VERSION};
 use super::listeners::{self, Port};
-use super::load::{self, Purpose, Refusal, Texts};
+use super::load::{self, Purpose, Texts};
 use super::running::Running;
 use super::settings::{self, Outside};
-use super::{archive, checker, ownership, traces};
+use super::{archive, checker, clients, ownership, traces};
 
 const DETAILS: &str = "Run the server's command with --check for details";
 
 struct Failure {
+    kind: Refusal,
     /// The files are at fault, and not the arguments, the environment or the state of the running server.
     is_in_files: bool,
     /// For a client. It quotes no line.
@@ -34,7 +36,13 @@ struct Failure {
 
 impl From<String> for Failure {
     fn from(message: String) -> Failure {
-        Failure { is_in_files: false, summary: message.clone(), message }
+        (Refusal::Start, message).into()
+    }
+}
+
+impl From<(Refusal, String)> for Failure {
+    fn from((kind, message): (Refusal, String)) -> Failure {
+        Failure { kind, is_in_files: false, summary: message.clone(), message }
     }
 }
 
@@ -54,12 +62,12 @@ pub fn main(name: &str, line: &CommandLine, mode: Mode) -> ExitCode {
         (Some(failure), None) => eprintln!("{}", failure.message),
         (None, None) => println!("The configuration is valid."),
         (_, Some(_)) => {
-            let (result, reason) = match &failure {
-                Some(it) => (if it.is_in_files { "invalid" } else { "failed" }, it.summary.clone()),
-                None => ("ok", String::new()),
+            let (result, code, reason) = match &failure {
+                Some(it) => (if it.is_in_files { "invalid" } else { "failed" }, it.kind.code(), it.summary.clone()),
+                None => ("ok", "", String::new()),
             };
-            let [result, version, source] = [result, VERSION, host::SOURCE].map(str::to_owned);
-            println!("{}", checker::encode(&Report { result, version, source, build: host::build(), reason }));
+            let [result, code, version, source] = [result, code, VERSION, host::SOURCE].map(str::to_owned);
+            println!("{}", checker::encode(&Report { result, code, version, source, build: host::build(), reason }));
         }
     }
     ExitCode::from(u8::from(failure.is_some()))
@@ -72,8 +80,10 @@ fn check(name: &str, line: &CommandLine, mode: Mode, running: Option<&Running>) 
     let purpose = if running.is_some() { Purpose::Restart } else { Purpose::Check };
     let Texts { loaded, registry, users: declared, .. } =
         load::load(name, line, mode, purpose).map_err(|refusal| match &refusal {
-            Refusal::File(why) => why.clone().into(),
-            Refusal::Line(error) => Failure {
+            load::Refusal::File(why) => why.clone().into(),
+            load::Refusal::Pipe(why) => (Refusal::Pipe, why.clone()).into(),
+            load::Refusal::Line(error) => Failure {
+                kind: Refusal::Start,
                 is_in_files: error.line.is_some() && error.place != Place::Arguments,
                 summary: summarize_line(error),
                 message: refusal.to_string(),
@@ -94,10 +104,9 @@ fn check(name: &str, line: &CommandLine, mode: Mode, running: Option<&Running>) 
     let platform = Platform { disk: Arc::new(DryDisk), clock: Arc::new(SystemClock), host };
     let config = Arc::new(config);
     let parts = Parts { config: config.clone(), declared, registry, threads: 1, shards: 1 };
-    let server = assemble::assemble(parts, platform).map_err(|message| Failure {
-        is_in_files: true,
-        summary: summarize(&message, &config),
-        message,
+    let server = assemble::assemble(parts, platform).map_err(|message| {
+        let (kind, summary) = summarize(&message, &config);
+        Failure { kind, is_in_files: true, summary, message }
     })?;
     let config = &server.startup_config;
     let hide =
@@ -105,13 +114,16 @@ fn check(name: &str, line: &CommandLine, mode: Mode, running: Option<&Running>) 
     config.archive.url.as_deref().map(archive::open).transpose().map_err(hide("archive-url"))?;
     traces::collector(config).map_err(hide("otlp-endpoint"))?;
     running.map_or(Ok(()), |running| running.compare(&server))?;
-    check_listeners(config, running)?;
+    let sockets = check_listeners(config, running)?;
+    running
+        .map_or(Ok(()), |running| clients::compare(&running.lines, &server, &sockets))
+        .map_err(Refusal::Clients.with())?;
     // This is last, because a tool with a hook goes on with a replica that would start as a primary.
     Ok(running.map_or(Ok(()), |running| running.compare_role(&server.control.load().config))?)
 }
 
-/// A port that the server may be using is left alone, and only its addresses are tried.
-fn check_listeners(config: &Config, running: Option<&Running>) -> Result<(), String> {
+/// Returns where the server would listen. A port that it may be using is left alone, and only its addresses are tried.
+fn check_listeners(config: &Config, running: Option<&Running>) -> Result<Vec<(Port, SocketAddr)>, String> {
     settings::check_reachable(config)?;
     settings::socket_group(config)?;
     if let Some(path) = config.network.unixsocket.as_deref().map(disk::path) {
@@ -143,7 +155,7 @@ fn check_listeners(config: &Config, running: Option<&Running>) -> Result<(), Str
             taken.push((port, number, ip));
         }
     }
-    Ok(())
+    Ok(taken.into_iter().map(|(port, number, ip)| (port, SocketAddr::new(ip, number))).collect())
 }
 
 /// Where a line is, and why it is refused unless the reason could reveal a part of it.
@@ -168,21 +180,22 @@ fn summarize_line(LineError { place, line, reason }: &LineError) -> String {
 }
 
 /// Errors in the users and in `nodes.conf` quote their lines.
-fn summarize(message: &str, config: &Config) -> String {
-    if ["Group: ", "Cluster: ", "Shared configuration: ", "member-password is refused: "]
-        .iter()
-        .any(|topic| message.starts_with(topic))
-    {
-        return message.to_owned();
-    }
-    let what = match () {
-        () if message.starts_with(&log_text::acl::aborting("")) => {
-            "the ACL file that aclfile names is missing or invalid"
+fn summarize(message: &str, config: &Config) -> (Refusal, String) {
+    let is_about = |topic: &str| message.starts_with(topic);
+    let (kind, what) = match () {
+        () if ["Group: ", "Cluster: ", "Shared configuration: "].into_iter().any(is_about) => {
+            return (Refusal::State, message.to_owned());
         }
-        () if config.cluster.enabled => "the users, the cluster's settings or its state file are invalid",
-        () => "the users are invalid",
+        () if is_about("member-password is refused: ") => return (Refusal::Start, message.to_owned()),
+        () if is_about(&log_text::acl::aborting("")) => {
+            (Refusal::Start, "the ACL file that aclfile names is missing or invalid")
+        }
+        () if config.cluster.enabled => {
+            (Refusal::State, "the users, the cluster's settings or its state file are invalid")
+        }
+        () => (Refusal::Start, "the users are invalid"),
     };
-    format!("{what}. {DETAILS}")
+    (kind, format!("{what}. {DETAILS}"))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 //!          ◄─ as the last line of standard output, `rubellite-check RESULT VERSION SOURCE BUILD REASON` ──┘
 //! ```
 //!
-//! Nothing else that the child prints is passed on, because it may quote a file.
+//! The line before it is `rubellite-code CODE`, except from 0.9.0. Nothing else that the child prints is passed on, because it may quote a file.
 
 use std::ffi::OsString;
 use std::io::{self, Read, Write};
@@ -14,6 +14,7 @@ use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
 use node::server::Server;
+use operate::refusal::Refusal;
 use parking_lot::Mutex;
 use runtime::{again, errno, source};
 use service::restart::{self, Checker, Report};
@@ -23,6 +24,7 @@ use super::running::Running;
 pub const FLAG: &str = "--check";
 const VARIABLE: &str = "RUBELLITE_CHECK_RESTART";
 const MARK: &str = "rubellite-check";
+const CODE: &str = "rubellite-code ";
 const TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_OUTPUT: u64 = 16 << 20;
 
@@ -34,16 +36,17 @@ pub fn running() -> Option<Running> {
     std::env::var_os(VARIABLE).map(|_| Running::decode(&source::read_stdin().unwrap_or_default()))
 }
 
-/// The child's last line.
-pub fn encode(Report { result, version, source, build, reason }: &Report) -> String {
-    format!("{MARK} {result} {version} {source} {build} {}", reason.replace(char::is_control, " "))
+/// The child's last lines.
+pub fn encode(Report { result, code, version, source, build, reason }: &Report) -> String {
+    format!("{CODE}{code}\n{MARK} {result} {version} {source} {build} {}", reason.replace(char::is_control, " "))
 }
 
 fn decode(output: &[u8]) -> Option<Report> {
     let output = String::from_utf8_lossy(output);
     let words = Vec::from_iter(output.lines().last()?.splitn(6, ' ').map(str::to_owned));
     let [mark, result, version, source, build, reason] = <[String; 6]>::try_from(words).ok()?;
-    (mark == MARK).then_some(Report { result, version, source, build, reason })
+    let code = output.lines().nth_back(1).and_then(|line| line.strip_prefix(CODE)).unwrap_or_default().to_owned();
+    (mark == MARK).then_some(Report { result, code, version, source, build, reason })
 }
 
 /// `own` is how many of the process's last arguments are those of the server.
@@ -51,16 +54,21 @@ pub fn checker(own: usize, server: Arc<OnceLock<&'static Server>>) -> Checker {
     let mut words = Vec::from_iter(std::env::args_os());
     // In this place, a release without the flag takes it for an unknown directive before it has read any file.
     words.insert(words.len() - own, FLAG.into());
-    Checker(Arc::new(move || {
+    Checker(Arc::new(move |caller| {
         let server = server.get().expect("it runs a command");
-        let failed = |reason, report| Report { result: "failed".to_owned(), reason, ..report };
-        match run(&words, &Running::encode(server)) {
+        let failed = |kind: Refusal, reason, report| Report {
+            result: "failed".to_owned(),
+            code: kind.code().to_owned(),
+            reason,
+            ..report
+        };
+        match run(&words, &Running::encode(server, caller)) {
             Ok(report) if report.result != "ok" => report,
             Ok(report) => match restart::check_files(server) {
                 Ok(()) => report,
-                Err(why) => failed(why.to_owned(), report),
+                Err(why) => failed(Refusal::Data, why.to_owned(), report),
             },
-            Err(why) => failed(format!("{} {why}", again::path().display()), Report::default()),
+            Err(why) => failed(Refusal::Start, format!("{} {why}", again::path().display()), Report::default()),
         }
     }))
 }

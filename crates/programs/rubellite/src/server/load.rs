@@ -29,13 +29,15 @@ pub(super) enum Purpose {
 pub(super) enum Refusal {
     /// The configuration file or standard input cannot be read.
     File(String),
+    /// A restart could not read it again.
+    Pipe(String),
     Line(LineError),
 }
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Refusal::File(why) => f.write_str(why),
+            Refusal::File(why) | Refusal::Pipe(why) => f.write_str(why),
             Refusal::Line(error) => f.write_str(&error.message(VERSION)),
         }
     }
@@ -86,7 +88,7 @@ impl Purpose {
         let is_stream = path.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir()) && path != "/dev/null";
         if self == Purpose::Restart && (is_stream || path == "-") {
             let why = "is not in a regular file, and cannot be read again";
-            return Err(Refusal::File(format!("its configuration from {} {why}", path.display())));
+            return Err(Refusal::Pipe(format!("its configuration from {} {why}", path.display())));
         }
         Ok(())
     }

@@ -43,6 +43,7 @@ fn check(call: &mut Call<'_, '_>) -> Done {
         }
         let fields = [
             ("result", report.result),
+            ("code", report.code),
             ("reason", report.reason),
             ("rubellite_version", report.version),
             ("rubellite_source_id", report.source),

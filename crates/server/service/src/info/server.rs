@@ -73,6 +73,11 @@ pub(super) fn write(page: &mut Page<'_>) {
         page.field("shared_config_items", value.items().join(","));
         page.field("shared_config_overrides", value.overrides(&stored).join(","));
         page.field("shared_config_conflicts", shared.conflicts());
+        let is_on = |name| page.control.users.named(name).is_some_and(|user| user.on);
+        let enabled = stored.users.iter().filter(|user| !user.on && is_on(&user.name));
+        let enabled =
+            Vec::from_iter(enabled.map(|user| String::from_utf8_lossy(&user.name).replace(char::is_control, "?")));
+        page.field("shared_config_enabled_users", enabled.join(" "));
         let local = Vec::from_iter(page.control.overridden.keys().copied()).join(",");
         page.field("shared_config_local", local);
         page.field("shared_config_status", status);

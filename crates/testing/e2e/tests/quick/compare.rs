@@ -345,3 +345,21 @@ fn the_digest_of_each_type_is_fixed() {
         ]
     );
 }
+
+#[test]
+fn a_lost_replica_is_missed_until_another_takes_its_place() {
+    e2e::rubellite_only!("comparisons");
+    let primary = Builder::ours().server();
+    let [_kept, mut lost] = [(); 2].map(|()| Builder::ours().online_replica_of(&primary));
+    assert_compares(&primary, 0, &[]);
+    wait::until("both to acknowledge", || {
+        primary.connect().run_all(&["SET key 1", "WAIT 2 100"]).unwrap()[1].integer() == 2
+    });
+    lost.kill();
+    primary.wait_for_info("replicas_lost", &lost.address().to_string());
+    assert_compares(&primary, 1, &[&format!("{}: not checked: it has disconnected", lost.address())]);
+    assert_eq!(tool("compare", &primary, &["--replicas", "1"]).0, 0);
+    let _other = Builder::ours().online_replica_of(&primary);
+    primary.wait_for_info("replicas_lost", "");
+    assert_compares(&primary, 0, &[]);
+}

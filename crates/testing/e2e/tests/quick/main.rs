@@ -80,6 +80,7 @@ mod slot_migration;
 mod smoke;
 mod start;
 mod state_files;
+mod status;
 mod stock_file;
 mod sync_guard;
 mod threads;

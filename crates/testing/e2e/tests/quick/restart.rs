@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::net::TcpListener;
-use std::os::unix::net::UnixListener;
+use std::os::unix::net::{UnixListener, UnixStream};
 use std::process::Command;
 
 use e2e::{Builder, Program, Server, members, ports, wait};
@@ -193,6 +193,41 @@ fn the_aof_must_not_name_a_database_that_is_left_out() {
         assert_refused(&server, "the AOF still has writes to database 9");
         rewrite();
         assert_passes(&server);
+    }
+}
+
+#[test]
+fn the_connected_clients_must_be_able_to_return() {
+    e2e::rubellite_only!("CONFIG CHECK");
+    for sharing in ["", "shared-config yes\nmember-password between"] {
+        let base = format!("{sharing}\nunixsocket own.sock\nuser idle on >word");
+        let user = format!("{base}\nuser app on >old +@all");
+        let server = start(&user);
+        let mut clients = Vec::from_iter((0..5).map(|_| server.connect()));
+        clients.iter_mut().for_each(|client| client.expect("AUTH app old", "OK"));
+        clients[0].expect("ACL SETUSER default", "OK");
+        clients[0].expect("CONFIG SET maxclients-per-user 0", "OK");
+        let _local = UnixStream::connect(server.file("own.sock")).unwrap();
+        wait::until("the local client", || server.run("CLIENT LIST").text().contains("own.sock"));
+        for (lines, text) in [
+            (format!("{user}\nmaxclients 4"), "maxclients would fall to 4"),
+            (format!("{user}\nmaxclients-per-user 4"), "maxclients-per-user would fall to 4"),
+            (format!("{user}\nport {}", ports::claim()), "port or bind would change"),
+            (format!("{user}\nbind 127.0.0.2"), "port or bind would change"),
+            (format!("{user}\nunixsocket other.sock"), "unixsocket would change"),
+            (user.replace(">old", ">new"), "the user app"),
+            (user.replace("app on", "app off"), "the user app"),
+            (base.clone(), "the user app"),
+        ] {
+            edit(&server, &lines);
+            assert_refused(&server, text);
+            assert_eq!(server.run("CONFIG CHECK DETAILS").field("code"), "clients");
+        }
+        for lines in [format!("{user} >new\nmaxclients 50\nmaxclients-per-user 5"), user.replace("idle on", "idle off")]
+        {
+            edit(&server, &lines);
+            assert_passes(&server);
+        }
     }
 }
 

@@ -27,6 +27,18 @@ fn a_primary_with_two_replicas_comes_goes_and_comes_back() {
     topology.connect(1).expect("GET greeting", "\"hello\"");
     topology.connect(2).expect("GET greeting", "\"hello\"");
 
+    // `status` takes the directory by its name alone, and knows the same defects as for an address.
+    let by_name = || {
+        let mut command = Program::ours().by_own_name();
+        command.args(["status", "topology"]).current_dir(topology.folder.path());
+        e2e::Output::of(command)
+    };
+    assert!(by_name().success().contains(&topology.process_id("server-2")));
+    primary.expect("CONFIG SET min-replicas-to-write 3", "OK");
+    let status = by_name();
+    assert!(!status.status.success() && status.stdout.contains("min-replicas-to-write is 3"), "{status:?}");
+    primary.expect("CONFIG SET min-replicas-to-write 0", "OK");
+
     // A second `up` finds everything running.
     let before = NODES.map(|node| topology.process_id(node));
     let output = topology.up();
@@ -36,10 +48,7 @@ fn a_primary_with_two_replicas_comes_goes_and_comes_back() {
     let output = topology.run(&["down"]);
     let status = topology.run(&["status"]);
     assert_eq!(status.status.code(), Some(1), "{status:?}");
-    assert!(
-        status.stdout.contains("server-1  down  ") && status.stderr.contains("server-3 is not running"),
-        "{status:?}"
-    );
+    assert_eq!(status.stdout.matches("is unreachable").count(), 3, "{status:?}");
     assert!(output.status.success(), "{output:?}");
     for (node, process_id) in NODES.iter().zip(&before) {
         assert!(output.stdout.contains(&format!("{node} stopped (process {process_id})")), "{output:?}");
@@ -95,7 +104,7 @@ fn a_copy_or_a_moved_directory_has_its_own_data() {
 
     // The original's nodes are not taken for those of the copy.
     run("cp", "-R", &original, &copy);
-    assert!(copy.run(&["status"]).stderr.contains("server-1 is not running"));
+    assert!(copy.run(&["status"]).stderr.contains("3 of 3 servers not ok"));
     let said = copy.run(&["down"]).success();
     assert!(said.contains(&format!("process {} listens on port", original.process_id("server-1"))), "{said}");
     assert!(copy.run(&["upgrade"]).stderr.contains("server-1 has no process in this directory"));

@@ -13,7 +13,7 @@ pub fn run(request: &Request, standby: &Address) -> Result<()> {
     let layout = Layout::read(request)?;
     let members = layout.require(request, &layout.members)?;
     if !standbys::known(&layout.picture).contains(standby) {
-        layout.warn_of_stale()?;
+        layout.warn_of_left_out()?;
         return say(&format!("{} has no standby {standby}.", layout.name));
     }
     let is_gone = layout.stale.contains(standby) && layout.require(request, std::slice::from_ref(standby)).is_err();

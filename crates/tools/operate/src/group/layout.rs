@@ -72,7 +72,7 @@ impl Layout {
         let links = Vec::from_iter(picture.data().flat_map(|it| it.info.replicas()).map(|link| link.address));
         let is_standby = |it: &&Server| match it.info.is_empty() {
             _ if it.addresses().any(|own| stale.contains(own) || members.contains(own)) => false,
-            true => links.contains(&it.address) && !picture.has_vanished(it),
+            true => links.contains(&it.address) && !picture.has_vanished(it) && !picture.is_foreign(it),
             false => picture.is_standby(it) && it.program().0 == "Rubellite",
         };
         let standbys = picture.servers.iter().filter(is_standby).map(|it| it.address.clone()).collect();
@@ -123,7 +123,11 @@ impl Layout {
         Ok(servers)
     }
 
-    pub fn warn_of_stale(&self) -> Result<()> {
+    /// Names the replicas that no task manages.
+    pub fn warn_of_left_out(&self) -> Result<()> {
+        for it in self.picture.servers.iter().filter(|it| self.picture.is_foreign(it)) {
+            say(&format!("Warning: the replica {} is not known to run Rubellite, and is left out.", it.address))?;
+        }
         let warn = |it: &Address| {
             say(&format!("Warning: the standby {it} does not follow the group; see `rubellite doctor`."))
         };

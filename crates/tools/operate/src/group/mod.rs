@@ -1,5 +1,5 @@
-//! `rubellite group`: one subcommand, and one file, for each routine task of a group. `restart`, `rotate-password`, `restore`
-//! and `status` are programs too, and work on a named cluster as well.
+//! `rubellite group`: one subcommand, and one file, for each routine task of a group. `restart`, `rotate-password`, `restore`,
+//! `status` and `wait` are programs too, and work on a named cluster as well.
 //!
 //! ```text
 //!   options ─► Layout: members, standbys ─► checks ─► plan ── --apply ──► steps, on an `upgrade::Operation` ─► final check
@@ -35,8 +35,9 @@ mod wait;
 use arguments::Arguments;
 
 pub use self::archive::Backups;
-pub use self::options::{COMMON, GRAMMAR, RESTART, ROTATE_PASSWORD, SHARDS, STATUS};
+pub use self::options::{COMMON, GRAMMAR, RESTART, ROTATE_PASSWORD, SHARDS, STATUS, WAIT};
 use self::options::{Request, Task};
+pub use self::status::{Local, run_local};
 use crate::error::{Error, Result};
 
 pub fn status(mut arguments: Arguments) -> Result<()> {

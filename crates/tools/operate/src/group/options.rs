@@ -150,10 +150,20 @@ Changes member-password on the servers of a group or a named cluster, in their f
     ..RESTART
 };
 
+pub const WAIT: Grammar = Grammar {
+    usage: "\
+Usage: rubellite wait [HOST:PORT] [--within <seconds>] [options]
+
+Waits until a group or a named cluster is whole, so that `rubellite status` succeeds. With the address of a standby, it waits until
+that is in sync.
+",
+    ..RESTART
+};
+
 pub const STATUS: Grammar = Grammar {
     usage: "\
 Usage: rubellite status [HOST:PORT] [options]
-       rubellite status [--dir <directory>]
+       rubellite status [[--dir] <directory>]
 
 Shows the role and state of each server. Without HOST:PORT it shows the deployment of RUBELLITE_CONFIG, else that of `rubellite up`,
 else the local server.
@@ -182,7 +192,7 @@ Usage: rubellite group wait HOST:PORT [options]
 
 The routine tasks of a group: wait until it is whole, restart its servers in turn, replace a member, change member-password, return to
 a point in time, switch to a standby, and forget one. A task prints its plan, and --apply carries it out. It stops at the first error;
-rerun the command to resume. `rubellite restart`, `rotate-password` and `restore` are the same tasks, also for a named cluster.
+rerun the command to resume. `rubellite wait`, `restart`, `rotate-password` and `restore` also work on a named cluster.
 
 Example:
   rubellite group restore db1:6379 --to-time 2026-03-01T14:05:00Z --shell 'ssh \"$RUBELLITE_HOST\" sudo sh' --service 'ssh \"$RUBELLITE_HOST\" sudo systemctl \"$RUBELLITE_ACTION\" rubellite'
@@ -229,7 +239,8 @@ pub fn read(name: &str, mut arguments: Arguments) -> Result<(Task, Request), Str
     let base = Request::of(&mut arguments)?;
     let (shell, records) = (shell.map(|hook| Shell { hook, within }), records.unwrap_or(base.records.clone()));
     let shards = layout.or(base.shards.clone());
-    let accepts_cluster = matches!(task, Task::Restart | Task::RotatePassword { .. } | Task::Restore { .. });
+    let accepts_cluster =
+        matches!(task, Task::Wait | Task::Restart | Task::RotatePassword { .. } | Task::Restore { .. });
     Ok((task, Request { apply, within, shell, service, config, records, shards, accepts_cluster, ..base }))
 }
 

@@ -1,6 +1,7 @@
 //! `replace`: another server takes the place of a member. The list in effect shows how far an earlier run has come.
 
 use client::Address;
+use cluster_admin::defect::disabled_in_files;
 use discovery::{GroupReason, GroupState};
 use inspect::group;
 use inspect::picture::Server;
@@ -10,6 +11,7 @@ use super::layout::{Layout, leads};
 use super::options::Request;
 use super::plan::{carry_out, ensure, joined};
 use crate::error::Result;
+use crate::link::Link;
 use crate::wait::Seen;
 
 const GROUP: &str = "group";
@@ -33,12 +35,14 @@ pub fn run(request: &Request, old: &Address, new: &Address) -> Result<()> {
     let list = format!("{name} {}", joined(&members, " "));
     let may_lead = has_old && layout.picture.find(old).is_some_and(Server::is_member) && !servers.iter().any(leads);
     ensure!(!has_old || may_lead || servers.iter().any(leads), "{name} has no primary; see `rubellite doctor`");
-    let titles = [
+    let retired = retired_users(request, &layout, old, &servers);
+    let mut titles = vec![
         format!("fail over from {old}"),
         format!("change the list to {list}"),
         format!("wait until {new} has joined and {old} has left"),
         SAVE.to_owned(),
     ];
+    titles.extend(retired.iter().map(|user| format!("turn off the user {user}, whom only the files of {old} allow")));
     let note =
         if with_file.len() < servers.len() { "Change --group on the members' command lines yourself.\n" } else { "" };
     carry_out(request, &layout.members, &titles[usize::from(!may_lead)..], note, |operation| {
@@ -79,9 +83,29 @@ pub fn run(request: &Request, old: &Address, new: &Address) -> Result<()> {
             files::update_copy(request, &layout, GROUP, Some(&list))?;
             it.settle()
         })?;
+        for (title, user) in titles[4..].iter().zip(&retired) {
+            operation.step(title, |it| it.send(other, &["ACL", "SETUSER", user, "off"]))?;
+        }
         operation.conclude()?;
         Ok(format!("{name} is whole: {}. {old} is no member, and can be switched off.", joined(&members, ", ")))
     })
+}
+
+/// The users that a server has brought into the group, and that the files of those who stay turn off. One that has clients is left
+/// to the operator.
+fn retired_users(request: &Request, layout: &Layout, old: &Address, servers: &[Server]) -> Vec<String> {
+    let Some(old) = layout.picture.find(old).filter(|it| it.info.get("shared_config_enabled_users").is_some()) else {
+        return Vec::new();
+    };
+    let has_no_clients = |user: &str, server: &Server| {
+        let list =
+            Link::open(&request.access, &server.address).and_then(|mut it| it.ask(&["CLIENT", "LIST", "USER", user]));
+        list.is_ok_and(|list| list.as_bytes() == Some(b""))
+    };
+    // The new member does not have the shared users yet.
+    let staying = Vec::from_iter(servers.iter().filter(|it| layout.members.contains(&it.address)).map(|it| &it.info));
+    let users = disabled_in_files(&staying).into_iter().filter(|user| !disabled_in_files(&[&old.info]).contains(user));
+    users.filter(|user| servers.iter().chain([old]).all(|it| has_no_clients(user, it))).map(str::to_owned).collect()
 }
 
 fn check_new(layout: &Layout, server: &Server) -> Result<()> {

@@ -95,7 +95,7 @@ fn recorded_layout(request: &Request, record: &Record) -> Option<Layout> {
 impl Roll {
     fn plan(request: &Request) -> Result<Roll> {
         let layout = Layout::read(request)?;
-        layout.warn_of_stale()?;
+        layout.warn_of_left_out()?;
         let servers = layout.running();
         layout.require(request, &servers)?.iter().try_for_each(|server| files::check_restart(request, server))?;
         let mut fleet = request.fleet(&servers);

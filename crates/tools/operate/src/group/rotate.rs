@@ -82,7 +82,7 @@ pub fn run(mut request: Request, file: &Path) -> Result<()> {
             it.fleet = Fleet::of(&access, &layout.running(), None);
             it.settle()
         })?;
-        layout.warn_of_stale()?;
+        layout.warn_of_left_out()?;
         operation.conclude()?;
         Ok(format!("Only the new password is valid on {names}, also after a restart. {proxies}").trim_end().to_owned())
     })

@@ -11,6 +11,7 @@ mod keys;
 mod remedy;
 mod round;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use arguments::login::{LOGIN, ONE_SERVER, SENTINEL, SERVER, TLS};
@@ -26,6 +27,13 @@ use self::round::{Outcome, Shard};
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupt;
 use crate::screen::{self, Screen, say};
+use crate::upgrade::fleet::Fleet;
+use crate::upgrade::members::Outdated;
+use crate::upgrade::operation::Operation;
+use crate::wait::TIMEOUT;
+
+/// A comparison that a failover has disturbed is repeated this often.
+const REPEATS: usize = 2;
 
 const EXPECTED: Flags =
     &[flag!("--replicas", "<count>", "Fail unless at least this many replicas are found, in all shards.")];
@@ -38,7 +46,7 @@ Checks that all copies hold the same data: a primary and its replicas, a group, 
 hash their data at one replication offset while clients write. It names the keys that differ, and says how to repair
 them. It changes no data. To compare a Redis or Valkey server with its successor, use `rubellite adopt`.
 
-Outside a group or a cluster, a primary knows only the replicas that are connected. Name a Sentinel, or give --replicas.
+Outside a group or a cluster, a primary remembers a lost replica for repl-backlog-ttl. After removing one, give --replicas.
 ",
     flags: &[EXPECTED, SERVER, LOGIN, SENTINEL, TLS],
     notes: "Exit code: 0 if every copy was checked and is equal, 1 if not, 2 if the server could not be reached.\n",
@@ -60,21 +68,48 @@ pub fn main(mut arguments: Arguments) -> Result<()> {
     let expected = arguments.number("--replicas", 0..=1_000_000).map_err(Error::Usage)?;
     let access = Access::from_arguments(&mut arguments, Duration::from_secs(10)).map_err(Error::Usage)?;
     screen::name_deployment(&access)?;
-    let picture = Surveyor::new(&access, Depth::STATUS).survey(&[access.server.address()]).allow_unreachable()?;
-    let (interrupt, mut counts) = (Interrupt::listen()?, Counts::default());
+    let (mut surveyor, interrupt) = (Surveyor::new(&access, Depth::STATUS), Interrupt::listen()?);
+    let mut picture = surveyor.survey(&[access.server.address()]).allow_unreachable()?;
+    for _ in 0..REPEATS {
+        let result = compare_all(&access, &interrupt, &picture, expected);
+        let addresses = Vec::from_iter(picture.servers.iter().map(|it| it.address.clone()));
+        if !matches!(result, Err(Error::Check(_))) || roles(&surveyor.survey(&addresses).partial()) == roles(&picture) {
+            return result;
+        }
+        let mut operation = Operation::new(Fleet::of(&access, &addresses, None), Outdated::NONE, TIMEOUT)?;
+        // If the former primary stays down, the next comparison reports that.
+        let _ = operation.step("The roles have changed. Waiting to compare again", Operation::settle);
+        interrupt.check()?;
+        picture = surveyor.survey(&addresses).partial();
+    }
+    compare_all(&access, &interrupt, &picture, expected)
+}
+
+/// The primary of each replica.
+fn roles(picture: &Picture) -> BTreeMap<&Address, Option<Address>> {
+    picture.data().map(|server| (&server.address, server.info.primary())).collect()
+}
+
+fn compare_all(access: &Access, interrupt: &Interrupt, picture: &Picture, expected: Option<i64>) -> Result<()> {
+    let mut counts = Counts::default();
     let mut primaries = Vec::from_iter(picture.data().filter(|server| server.role() == "primary"));
     primaries.sort_by_key(|server| order(&server.address));
     let mut covered = Vec::new();
     for primary in primaries {
-        let replicas = descendants(&picture, primary);
+        let replicas = descendants(picture, primary);
         covered.extend(replicas.iter().chain([&primary]).map(|server| server.address.clone()));
         // An empty node of a cluster is no copy of anything.
         if !(replicas.is_empty() && primary.is_in_cluster() && primary.keys() == 0) {
-            let shard = Shard { access: &access, interrupt: &interrupt, screen: Screen::default(), primary, replicas };
+            let shard = Shard { access, interrupt, screen: Screen::default(), primary, replicas };
             compare(shard, &mut counts)?;
         }
     }
-    for (address, why) in left_out(&picture, &covered) {
+    let has_list =
+        expected.is_some() || picture.servers.iter().any(|it| it.is_member() || it.is_in_cluster() || it.is_sentinel());
+    let lost = picture.data().flat_map(|it| it.info.text("replicas_lost").split(',')).filter_map(Address::parse);
+    let lost = lost.filter(|address| !has_list && picture.find(address).is_none());
+    let lost = lost.map(|address| (address, "it has disconnected. If you have removed it, give --replicas".to_owned()));
+    for (address, why) in left_out(picture, &covered).into_iter().chain(lost) {
         counts.unchecked += 1;
         say(&format!("{address}: not checked: {why}"))?;
     }
@@ -85,12 +120,10 @@ pub fn main(mut arguments: Arguments) -> Result<()> {
         counts.unchecked += missing;
         say(&format!("{} could not be found", several(missing, "replica")))?;
     }
-    let has_list =
-        expected.is_some() || picture.servers.iter().any(|it| it.is_member() || it.is_in_cluster() || it.is_sentinel());
     conclude(&counts, has_list)
 }
 
-/// `has_list`: a replica that is disconnected would have been noticed.
+/// `has_list`: a replica that has been disconnected for long would have been noticed.
 fn conclude(&Counts { equal, different, unchecked, failed }: &Counts, has_list: bool) -> Result<()> {
     let (all, text) = (
         if has_list { "copies" } else { "connected replicas" },

@@ -45,13 +45,15 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
         let can_read = servers[at].is_here() && told.file.unreadable.is_empty();
         // The profile is a copy of the files that cannot be read here.
         let copy = fleet.profile().filter(|_| !can_read && !file.is_empty() && !is_standby(&servers[at]));
-        let has_lines = can_read || copy.is_some();
+        let (has_lines, is_copy) = (can_read || copy.is_some(), copy.is_some());
         if let Some((path, lines)) = copy {
             (file, told.file) = (path.display().to_string(), lines);
         }
         let is_kept = |item: &str| match item {
             // A member does not start without its line.
             "group" if can_read && servers[at].is_member() => told.file.arguments("group").next().is_some(),
+            // The profile does not have the lines of each host.
+            _ if is_copy && directives::find(item.as_bytes()).is_some_and(|it| it.flags.per_host) => true,
             // It is in `nodes.conf`.
             "cluster-announce-hostname" if servers[at].info.get("cluster_name").is_some() => {
                 told.file.arguments(item).next().is_none()

@@ -27,8 +27,8 @@ pub const DEPTH: Depth = Depth { settings: true, ..Depth::STATUS };
 pub struct Fleet {
     /// Each server's name in a directory, or its address.
     pub names: Vec<String>,
-    /// The replicas that a group's primary still lists, although they are no members and are gone.
-    pub vanished: Vec<String>,
+    /// A line for each replica that a primary lists, but that is gone or foreign.
+    pub left_out: Vec<String>,
     /// Every reading updates it.
     pub progress: Progress,
     seats: Vec<Seat>,
@@ -50,7 +50,7 @@ enum Starter {
 impl Fleet {
     pub fn open(target: &Target, open_directory: OpenDirectory) -> Result<Fleet> {
         let seat = |access: Access, address, aliases| Seat { probe: Probe::new(&access, address), access, aliases };
-        let (mut names, mut vanished, mut seats) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut names, mut left_out, mut seats) = (Vec::new(), Vec::new(), Vec::new());
         let starter = match target {
             Target::Folder(path) => {
                 let directory = open_directory(path)?;
@@ -66,7 +66,12 @@ impl Fleet {
                     let address = named_address(server).unwrap_or_else(|| server.address.clone());
                     let name = shown(&address.to_string());
                     if picture.has_vanished(server) {
-                        vanished.push(name);
+                        left_out.push(format!(
+                            "{name} is left out: it is no member, is unreachable and has stopped replicating."
+                        ));
+                        continue;
+                    } else if picture.is_foreign(server) {
+                        left_out.push(format!("{name} is left out: it is not known to run Rubellite."));
                         continue;
                     }
                     let access = if server.is_unverified { access.anonymous() } else { (**access).clone() };
@@ -77,7 +82,7 @@ impl Fleet {
                 Starter::Command(restart.clone())
             }
         };
-        Ok(Fleet { names, vanished, progress: Progress::default(), seats, starter })
+        Ok(Fleet { names, left_out, progress: Progress::default(), seats, starter })
     }
 
     /// These servers, whether they run or not.
@@ -86,7 +91,7 @@ impl Fleet {
             |it: &Address| Seat { probe: Probe::new(access, it.clone()), access: access.clone(), aliases: Vec::new() };
         Fleet {
             names: addresses.iter().map(|address| shown(&address.to_string())).collect(),
-            vanished: Vec::new(),
+            left_out: Vec::new(),
             progress: Progress::default(),
             seats: addresses.iter().map(seat).collect(),
             starter: Starter::Command(service),

@@ -110,8 +110,11 @@ fn problem(picture: &Picture, server: &Server, primary: Option<&Server>, is_old:
 
 /// What a server fails to do, or would as the primary. In a group or a named cluster, any replica may take over.
 pub fn defects(picture: &Picture, server: &Server) -> Vec<Defect> {
-    let is_peer = server.is_member() || server.info.get("cluster_name").is_some();
-    defect::defects(&server.info, &server.config, picture.primary_of(server).filter(|_| is_peer).map(|it| &it.info))
+    let primary = picture.primary_of(server).filter(|_| server.is_peer()).map(|it| &it.info);
+    let mut all = defect::defects(&server.info, &server.config, primary);
+    all.extend(picture.mismatches(server));
+    all.sort_by_key(|defect| defect.area);
+    all
 }
 
 /// Why a server has given no reading, as a clause after its name.

@@ -10,6 +10,7 @@ use super::members::Outdated;
 use super::release::Release;
 use crate::error::{Error, Result};
 use crate::link::Link;
+use crate::refusal::Refusal;
 use crate::renames;
 
 const CHECK: [&str; 3] = ["CONFIG", "CHECK", "DETAILS"];
@@ -96,7 +97,7 @@ impl Findings {
 /// task gives a replica its primary again.
 fn refusal(link: &mut Link, server: &Server) -> Result<Option<Fields>> {
     let report = Fields::of_reply(&link.try_ask(&CHECK)?);
-    let is_void = ["regular file", "replicaof is missing"].iter().any(|text| report.text("reason").contains(text));
+    let is_void = is(&report, Refusal::Pipe) || is(&report, Refusal::NoReplicaof);
     let has_run = !report.text("rubellite_version").is_empty() && !is_void;
     let has_files = report.is("result", "invalid") || !server.info.text("config_file").is_empty();
     Ok((has_run && has_files && !report.is("result", "ok")).then_some(report))
@@ -104,9 +105,7 @@ fn refusal(link: &mut Link, server: &Server) -> Result<Option<Fields>> {
 
 /// Before a task that replaces a server's state files, which may be damaged. It also passes if no check is possible.
 pub fn check_configuration(link: &mut Link, server: &Server) -> Result<()> {
-    let topics = ["Group: ", "Cluster: ", "Shared configuration: ", "the users, the cluster"];
-    let is_in_state = |report: &Fields| topics.iter().any(|start| report.text("reason").starts_with(start));
-    let report = refusal(link, server)?.filter(|it| !is_in_state(it));
+    let report = refusal(link, server)?.filter(|it| !is(it, Refusal::State));
     report.map_or(Ok(()), |report| Err(cannot_restart(&server.address.to_string(), &report)))
 }
 
@@ -121,6 +120,30 @@ pub fn check_installed(link: &mut Link, name: &str, ours: &Release) -> Result<()
     ))))
 }
 
+/// Whether a report has this refusal. 0.9.0 sends no code.
+fn is(report: &Fields, refusal: Refusal) -> bool {
+    let reason = report.text("reason");
+    let topics = ["Group: ", "Cluster: ", "Shared configuration: ", "the users, the cluster"];
+    match (report.text("code"), refusal) {
+        ("", Refusal::Pipe) => reason.contains("regular file"),
+        ("", Refusal::NoReplicaof) => reason.contains("replicaof is missing"),
+        ("", Refusal::State) => topics.iter().any(|start| reason.starts_with(start)),
+        (code, _) => code == refusal.code(),
+    }
+}
+
 fn cannot_restart(name: &str, report: &Fields) -> Error {
     Error::Check(shown(&format!("{name} cannot restart: {}", report.text("reason"))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_text_of_a_refusal_counts_only_without_a_code() {
+        let is_pipe = |lines| is(&Fields::of_lines(lines), Refusal::Pipe);
+        assert!(is_pipe("code:pipe\nreason:other words") && is_pipe("reason:not in a regular file"));
+        assert!(!is_pipe("code:start\nreason:not in a regular file"));
+    }
 }

@@ -72,7 +72,7 @@ impl Operation {
             let worst = all.filter(|(at, it, defect)| counts(*at, it, defect)).min_by_key(|(.., defect)| defect.area);
             let Some((at, server, defect)) = worst else { return Ok(Seen::Is(())) };
             let text = shown(&format!("{} {defect}", fleet.names[at]));
-            if defect.area == Area::FirstBackup {
+            if defect.area >= Area::FirstBackup {
                 since = None;
                 fleet.progress.note(at, "upload", server.info.real("archive_uploaded_bytes"));
             } else if !defect.area.may_pass() || since.get_or_insert_with(Instant::now).elapsed() > GRACE {

@@ -19,11 +19,7 @@ pub fn run(request: &Request, ours: Release, open_directory: OpenDirectory) -> R
     let mut fleet = Fleet::open(&request.target, open_directory)?;
     let picture = fleet.read_all();
     screen::print(&format!("This program is {ours}.\n\n{}\n", table(&fleet.names, &picture)))?;
-    for name in &fleet.vanished {
-        screen::print(&format!(
-            "{name} is left out: it is no member, is unreachable and has stopped replicating.\n\n"
-        ))?;
-    }
+    fleet.left_out.iter().try_for_each(|line| screen::print(&format!("{line}\n\n")))?;
     for standby in inspect::standbys::stale(&picture).into_iter().filter(|it| picture.find(it).is_none()) {
         let name = shown(&standby.to_string());
         screen::print(&format!("Warning: the standby {name} is left out, because it does not follow the group.\n\n"))?;

@@ -49,6 +49,18 @@ fn status_and_cli_work_while_any_member_is_down() {
 }
 
 #[test]
+fn wait_names_the_node_that_a_cluster_lacks() {
+    let mut cluster = Operator::start_cluster();
+    let wait = |cluster: &Operator, within: u32| {
+        Output::of(cluster.tool(&format!("wait {} --within {within}", cluster.address(0))))
+    };
+    cluster.set_running(4, false);
+    assert_fails(wait(&cluster, 1), 1, &format!("{} is unreachable", cluster.address(4)));
+    cluster.set_running(4, true);
+    assert!(wait(&cluster, 300).success().contains("shop is whole"));
+}
+
+#[test]
 fn a_restart_reports_the_host_that_a_push_has_missed() {
     let group = with_profile();
     let add =

@@ -48,6 +48,25 @@ fn one_server_is_adopted_taken_back_and_adopted_for_good_under_writes() {
 }
 
 #[test]
+fn back_changes_nothing_once_the_server_has_joined_a_group() {
+    let (mut old, folder) = (Server::prepare_member_file("redis.conf", CONFIG), Folder::new());
+    old.set_program(&Program::valkey());
+    old.boot();
+    succeeds(&folder.path(), &[&old.address().to_string(), "--base-port", &ports::claim_row(3).to_string(), "--apply"]);
+    let mut others = [1, 2].map(|at| e2e::Builder::ours().plan_member(at));
+    let list = e2e::members::list(&[&old, &others[0], &others[1]]);
+    for server in &mut others {
+        server.add_arguments(&["--group", &list]);
+        server.boot();
+    }
+    old.connect().expect(&format!("CONFIG SET group '{list}'"), "OK");
+    old.wait_for_info("durability_copies", "3");
+    let output = adopt(&folder.path(), &["back"]).unwrap();
+    assert!(!output.status.success() && output.stderr.contains("has joined a group"), "{output:?}");
+    succeeds(&folder.path(), &["finish", "--stop-old"]);
+}
+
+#[test]
 fn what_does_not_fit_is_told_before_anything_is_done() {
     let Some(program) = Program::peers().into_iter().next() else { return };
     let old = Server::configured(&program, "redis.conf", &format!("{CONFIG}rename-command CLIENT \"\"\n"));

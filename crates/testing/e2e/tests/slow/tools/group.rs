@@ -215,7 +215,7 @@ fn up_prints_a_failover_to_try_and_resumes_the_group() {
     let replies: Vec<String> = replies.collect();
     assert_eq!([&replies[0], &replies[2]], ["OK\n", "hello\n"], "{output}");
     let status = topology.run(&["status"]);
-    assert!(status.status.code() == Some(1) && status.stderr.contains("server-1 is not running"), "{status:?}");
+    assert!(status.status.code() == Some(1) && status.stdout.contains("is unreachable"), "{status:?}");
     for words in [&["up", "group"][..], &["status"], &["down"], &["up", "group", "--durable"]] {
         topology.run(words).success();
     }

@@ -170,9 +170,12 @@ fn status_says_that_a_group_serves_after_a_failover() {
     topology.start(&Program::ours(), 3, "group");
     assert!(Command::new("kill").args(["-9", &topology.process_id("server-1")]).status().unwrap().success());
     let output = wait::until_some("a serving group", || {
-        Some(topology.run(&["status"])).filter(|it| it.stdout.contains(" primary ") && !it.stderr.contains("not ready"))
+        Some(topology.run(&["status"])).filter(|it| it.stdout.contains(" primary ") && !it.stderr.contains("not ok"))
     });
-    assert_eq!(output.stderr, "rubellite status: server-1 is not running, but the other nodes serve\n");
+    assert!(
+        output.stderr.contains("is not whole: server-1 cannot be reached, but the other nodes serve"),
+        "{output:?}"
+    );
     assert_eq!(output.status.code(), Some(1));
 }
 

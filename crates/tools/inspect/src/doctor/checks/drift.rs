@@ -87,6 +87,21 @@ pub const CHECKS: &[Check] = &[
         }),
     },
     Check {
+        name: "disabled-user-enabled",
+        gravity: Warning,
+        title: "A user that a node's files turn off can log in",
+        why: "The shared users override the files. After a move into a group, the first server's passwords still work.",
+        look: Look::Data(|server| {
+            let names = server.info.get("shared_config_enabled_users").filter(|names| !names.is_empty())?;
+            let case = Case::new(shown(names)).say("Correct the files, or move the clients to other users and run:");
+            Some(
+                names
+                    .split(' ')
+                    .fold(case, |case, it| case.tell(server, &format!("ACL SETUSER {} off", shell_word(it)))),
+            )
+        }),
+    },
+    Check {
         name: "shared-config-overrides",
         gravity: Advice,
         title: "The shared configuration overrides lines of a node's files",
@@ -112,6 +127,13 @@ fn is_about(difference: &Difference, names: &[&str]) -> bool {
 fn of_replica(risk: Risk<'_>, applies: fn(&Difference) -> bool) -> Option<Case> {
     let Risk::Differs(shard, replica, difference) = risk else { return None };
     let server = replica.member.server.filter(|_| applies(difference) && !is_about(difference, &["shared-config"]))?;
+    if let (Difference::Setting { directive, wanted, actual }, Some(primary)) = (difference, shard.primary.server)
+        && server.profile.is(directive.name, actual)
+        && !directive.flags.per_host
+    {
+        let reverse = Difference::Setting { directive, wanted: actual.clone(), actual: wanted.clone() };
+        return Some(case(primary, &reverse, &format!("its replica {}, as in the profile", replica.member.name())));
+    }
     Some(case(server, difference, &format!("its primary {}", shard.primary.name())))
 }
 
@@ -206,6 +228,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("shared-config-failed", "shared_config_status:cannot-save"),
     ("shared-config-off", "shared_config_version:1; another; role:slave; master_link_status:up"),
     ("shared-config-local", "shared_config_local:hz,maxmemory"),
+    ("disabled-user-enabled", "shared_config_enabled_users:default"),
     ("shared-config-overrides", "shared_config_overrides:users,hz"),
 ];
 

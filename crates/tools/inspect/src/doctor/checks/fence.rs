@@ -77,10 +77,11 @@ mod tests {
     use crate::group::recorded::member;
 
     fn advice(min_replicas: &str) -> String {
-        let mut servers = ["a", "b", "c"].map(|host| member(host, "group_standbys:d:1 archive_lag_seconds:9"));
+        let mut servers = ["a", "b", "c"].map(|host| member(host, "group_standbys:d:1"));
         servers.iter_mut().for_each(|it| it.config.set("min-replicas-to-write", min_replicas));
         let refusals = [("serving_write_error", "NOREPLICAS"), ("archive_last_error", "run ARCHIVE TAKEOVER")];
         refusals.into_iter().for_each(|(name, value)| servers[0].info.set(name, value));
+        servers[0].info.set("archive_state", "fenced");
         servers[0].info.set("min_slaves_good_slaves", 2);
         let findings = examine(&Picture { servers: servers.into(), ..Picture::default() });
         findings.iter().map(|it| format!("{} {:?}\n", it.check.name, it.cases)).collect()

@@ -41,15 +41,7 @@ pub const CHECKS: &[Check] = &[
         title: "Writes are not reaching the archive",
         why: "They cannot be restored from archive-url until a primary has uploaded them.",
         look: Look::Data(|server| {
-            let lag = server.info.int("archive_lag_seconds")?;
-            let interval = server.config.int("archive-interval").unwrap_or(1);
-            let age = server.info.int("archive_restorable_age_seconds").unwrap_or(0);
-            let fact = match server.info.text("archive_last_error") {
-                "" if age > interval + 120 => format!("the newest restorable time is {} old", several(age, "second")),
-                "" if lag <= interval + 60 => return None,
-                "" => format!("the oldest unarchived write is {} old", several(lag, "second")),
-                error => shown(error),
-            };
+            let fact = shown(&cluster_admin::defect::archive_trouble(&server.info, &server.config)?);
             if server.info.text("archive_last_error").contains("the store is full") {
                 let advice =
                     "Give the store more space or inodes, or shorten the retention, which deletes the oldest backups:";
@@ -256,7 +248,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("aof-failed", "aof_last_write_status:err"),
     ("archive-behind", "archive_lag_seconds:300"),
     ("archive-behind", "archive_lag_seconds:0; archive_restorable_age_seconds:300"),
-    ("archive-behind", "archive_lag_seconds:0; archive_last_error:cannot write a: the store is full: quota"),
+    ("archive-behind", "archive_state:failing; archive_last_error:cannot write a: the store is full: quota"),
     ("archive-retention", "archive_retention_error:denied"),
     ("shared-files", "process_id:7; dir=/d; dbfilename=a; another 10.0.0.1; dir=/d; dbfilename=a"),
     ("shared-files", "process_id:7; dir=/d; appendfilename=a; another 10.0.0.1; dir=/d; appendfilename=a"),

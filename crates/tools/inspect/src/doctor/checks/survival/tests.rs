@@ -257,6 +257,17 @@ fn a_replica_needs_the_settings_that_clients_rely_on() {
 }
 
 #[test]
+fn the_primary_is_corrected_if_the_profile_agrees_with_its_replica() {
+    let picture = changed(SENTINEL, |it| {
+        it[0].config.set("tls-auto-reload-interval", 0);
+        it[1].config.set("tls-auto-reload-interval", 10);
+        it[1].profile = Fields::of_lines("tls-auto-reload-interval:10").into();
+    });
+    let text = String::from_iter(findings(&picture).into_values().flatten());
+    assert!(text.contains("-p 7000 CONFIG SET tls-auto-reload-interval 10") && !text.contains("interval 0"), "{text}");
+}
+
+#[test]
 fn sharing_is_suggested_where_it_would_help() {
     let suggests = |name, field| {
         let picture = changed(SENTINEL, |it| {
