@@ -122,17 +122,20 @@ pub fn defects(info: &Fields, config: &Fields, primary: Option<&Fields>) -> Vec<
 
 /// Where a server contradicts the `profile`, or its `peers`: the nodes of its group or named cluster, including itself.
 pub fn mismatches(info: &Fields, peers: &[&Fields], profile: &Fields) -> Vec<Defect> {
-    let wants_archive = peers.iter().any(|it| has_archive(it)) || profile.get("archive-url").is_some();
-    let lacks_archive = info.kind() == Some(Kind::Primary) && wants_archive && !has_archive(info);
-    let archive = "has no archive-url, unlike other nodes or the profile, so nothing is backed up. Add it to its file, and \
-                   run `rubellite restart`";
     let lacks_zone = info.zone().is_empty() && peers.iter().any(|it| !it.zone().is_empty());
     let zone = "has no availability-zone, unlike other nodes, so the loss of a zone cannot be checked";
     let users = disabled_in_files(peers).into_iter().filter(|_| info.kind() == Some(Kind::Primary));
     let users = users
         .map(|it| format!("admits the user {it}, which the files of all nodes turn off. Run ACL SETUSER {it} off"));
-    let texts = [(lacks_archive, archive), (lacks_zone, zone)].into_iter().filter(|it| it.0).map(|it| it.1.to_owned());
+    let texts = missing_archive(info, peers, profile).into_iter().chain(lacks_zone.then(|| zone.to_owned()));
     texts.chain(users).map(|text| Defect { area: Area::Mismatch, text }).collect()
+}
+
+/// The one of these mismatches that leaves a shard without backups. `doctor` reports the same.
+pub fn missing_archive(info: &Fields, peers: &[&Fields], profile: &Fields) -> Option<String> {
+    let is_wanted = peers.iter().any(|it| has_archive(it)) || profile.get("archive-url").is_some();
+    let text = "has no archive-url, unlike other nodes or the profile. Add it to its file, and run `rubellite restart`";
+    (info.kind() == Some(Kind::Primary) && is_wanted && !has_archive(info)).then(|| text.to_owned())
 }
 
 /// The users that can log in although the files of all these nodes turn them off, as when a group's founder has left.

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use client::Address;
 use cluster_admin::Picture as Cluster;
-use cluster_admin::defect::{self, Defect};
 use discovery::sentinel::Instance;
 use discovery::{Fields, Kind, Node, Unready};
 
@@ -142,10 +141,9 @@ impl Picture {
             && !(peers().any(is_node) || self.listed().iter().any(is_it) || peers().any(is_standby))
     }
 
-    /// Where a server contradicts the profile, or the other nodes of its group or named cluster.
-    pub fn mismatches(&self, server: &Server) -> Vec<Defect> {
-        let peers = Vec::from_iter(self.data().filter(|it| it.is_peer() && server.is_peer()).map(|it| &it.info));
-        defect::mismatches(&server.info, &peers, &server.profile)
+    /// The `INFO` of each node in a server's group or named cluster, including its own. Empty for any other server.
+    pub fn peers_of(&self, server: &Server) -> Vec<&Fields> {
+        self.data().filter(|it| it.is_peer() && server.is_peer()).map(|it| &it.info).collect()
     }
 
     /// The `site-name` of the first server that has one.

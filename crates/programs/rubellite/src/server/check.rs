@@ -115,11 +115,11 @@ fn check(name: &str, line: &CommandLine, mode: Mode, running: Option<&Running>) 
     traces::collector(config).map_err(hide("otlp-endpoint"))?;
     running.map_or(Ok(()), |running| running.compare(&server))?;
     let sockets = check_listeners(config, running)?;
-    running
-        .map_or(Ok(()), |running| clients::compare(&running.lines, &server, &sockets))
-        .map_err(Refusal::Clients.with())?;
-    // This is last, because a tool with a hook goes on with a replica that would start as a primary.
-    Ok(running.map_or(Ok(()), |running| running.compare_role(&server.control.load().config))?)
+    let Some(running) = running else { return Ok(()) };
+    let role = running.compare_role(&server.control.load().config);
+    let clients = clients::compare(&running.lines, &server, &sockets).map_err(Refusal::Clients.with());
+    // A tool with a hook goes on with a replica that would start as a primary, so that must hide no other refusal.
+    Ok(if matches!(role, Err((Refusal::NoReplicaof, _))) { clients.and(role) } else { role.and(clients) }?)
 }
 
 /// Returns where the server would listen. A port that it may be using is left alone, and only its addresses are tried.

@@ -65,13 +65,9 @@ pub fn describe(server: &Server, caller: u64, lines: &mut Lines) {
         let used = addresses.iter().flatten().filter(|it| it.port() == port.number);
         used.for_each(|address| lines.add(ADDRESS, [port.port.name().to_owned(), address.to_string()]));
     }
-    control
-        .config
-        .network
-        .unixsocket
-        .iter()
-        .filter(|_| addresses.contains(&None))
-        .for_each(|it| lines.add(SOCKET, [&it[..]]));
+    if let Some(path) = control.config.network.unixsocket.as_deref().filter(|_| addresses.contains(&None)) {
+        lines.add(SOCKET, [path]);
+    }
     for user in names.iter().filter_map(|name| control.users.named(name)).filter(|user| user.on) {
         let logins: Words =
             user.passwords().iter().map(|hash| hash.hex()).chain(user.nopass.then(|| NOPASS.to_vec())).collect();
@@ -84,11 +80,8 @@ pub fn describe(server: &Server, caller: u64, lines: &mut Lines) {
 pub fn compare(lines: &Lines, next: &Server, sockets: &[(Port, SocketAddr)]) -> Result<(), String> {
     let (control, files) = (next.control.load().clone(), next.files.stored.lock().clone());
     for ((name, shared), (_, of_files)) in limits(&control.config).into_iter().zip(limits(&files.config)) {
-        let Some([_, count, present, stored]) =
-            lines.all(LIMIT).find(|it| it.first().is_some_and(|it| it == name.as_bytes()))
-        else {
-            continue;
-        };
+        let line = lines.all(LIMIT).find(|it| it.first().is_some_and(|it| it == name.as_bytes()));
+        let Some([_, count, present, stored]) = line else { continue };
         let [count, present, stored] = [count, present, stored].map(|word| parse::<u32>(word).unwrap_or_default());
         let limit = if of_files == stored { shared } else { of_files };
         if (1..count).contains(&limit) && (present == 0 || limit < present) {
@@ -121,12 +114,8 @@ pub fn compare(lines: &Lines, next: &Server, sockets: &[(Port, SocketAddr)]) -> 
         if !admits(&control.users, name, logins) && !control.lacks_users
             || parse(is_stored) == Some(true) && !admits(&files.users, name, logins)
         {
-            let remedy =
-                "Correct the files, save the user with CONFIG REWRITE or ACL SAVE, or change it with ACL SETUSER first";
-            return Err(format!(
-                "the connected clients of the user {} could not log in again. {remedy}",
-                name.escape_ascii()
-            ));
+            let (name, remedy) = (name.escape_ascii(), "Correct the files, or run ACL SETUSER first and save the user");
+            return Err(format!("the connected clients of the user {name} could not log in again. {remedy}"));
         }
     }
     Ok(())

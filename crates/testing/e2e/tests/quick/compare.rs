@@ -363,3 +363,20 @@ fn a_lost_replica_is_missed_until_another_takes_its_place() {
     primary.wait_for_info("replicas_lost", "");
     assert_compares(&primary, 0, &[]);
 }
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_comparison_follows_a_failover() {
+    e2e::rubellite_only!("comparisons");
+    let former = Builder::ours().server();
+    let successor = Builder::ours().online_replica_of(&former);
+    former.connect().expect("CLIENT PAUSE 600000 WRITE", "OK");
+    std::thread::scope(|scope| {
+        let compared = scope.spawn(|| assert_compares(&former, 0, &[&format!("Comparing {}", successor.address())]));
+        let has_asked = || former.run("INFO commandstats").text().contains("cmdstat_durability|compare");
+        wait::until("the first attempt", || has_asked() || compared.is_finished());
+        former.connect().expect("FAILOVER", "OK");
+        successor.wait_for_info("role", "master");
+        former.run("CLIENT UNPAUSE");
+    });
+}

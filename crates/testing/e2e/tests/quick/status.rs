@@ -34,6 +34,7 @@ fn a_primary_without_the_archive_of_its_replicas_is_not_whole() {
     let archive = tempfile::tempdir().unwrap();
     let servers = grow("", &format!("archive-url file://{}", archive.path().display()));
     assert_verdict(&servers[1], 1, "has no archive-url");
+    assert_exits(&["doctor"], &servers[1], 1, "it has no archive-url");
 }
 
 #[test]

@@ -29,7 +29,7 @@ pub struct Local {
 /// The one judgement of a deployment's health.
 pub struct Verdict {
     pub layout: Option<Layout>,
-    picture: Picture,
+    pub picture: Picture,
     /// The name, role, release and state of each server.
     rows: Vec<[String; 4]>,
     warnings: String,

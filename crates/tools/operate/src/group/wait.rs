@@ -51,8 +51,12 @@ pub fn run(request: &Request) -> Result<()> {
         it.await_health(|_, server, defect| {
             !is_standby || server.is_member() && matches!(defect.area, Area::Fence | Area::Writes | Area::Disk)
         })?;
-        it.wait("waiting for all servers", |_| {
+        it.wait("waiting for all servers", |fleet| {
             let verdict = Verdict::ask(request);
+            // A standby may be in a long sync.
+            for (at, server) in verdict.picture.servers.iter().enumerate() {
+                fleet.progress.observe(at, &server.info, verdict.picture.primary_of(server).map(|it| &it.info));
+            }
             Ok(verdict.obstacle().filter(|_| !is_standby).map_or(Seen::Is(verdict), Seen::NotYet))
         })
     })?;

@@ -4,6 +4,7 @@ use client::Address;
 use discovery::Fields;
 use inspect::access::Access;
 use inspect::picture::Server;
+use resp::error::replication::{COMPARE_NOT_WRITING, COMPARE_RUNNING};
 
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupt;
@@ -80,11 +81,17 @@ impl Shard<'_> {
         let mut link = Link::open(self.access, &self.primary.address)?;
         let words = ["DURABILITY", "COMPARE"].map(str::to_owned);
         let words = Vec::from_iter(words.into_iter().chain(buckets.iter().map(usize::to_string)));
-        let id = wait::until(self, "waiting for an earlier comparison", TIMEOUT, |_| {
+        let id = wait::until(self, "waiting to begin", TIMEOUT, |_| {
             let reply = link.try_ask(&words)?;
             match (reply.as_error(), reply.as_str()) {
-                (Some(error), _) if error == resp::error::replication::COMPARE_RUNNING.text() => {
+                (Some(error), _) if error == COMPARE_RUNNING.text() => {
                     Ok(Seen::NotYet(format!("an earlier one has {}", progress(&info(&mut link)?))))
+                }
+                // A planned failover begins with a pause.
+                (Some(error), _)
+                    if error == COMPARE_NOT_WRITING.text() && !link.info()?.is("paused_actions", "none") =>
+                {
+                    Ok(Seen::NotYet("its writes are paused".to_owned()))
                 }
                 (Some(error), _) => Err(link.refused(&["DURABILITY COMPARE"], error)),
                 (None, id) => id.map(|id| Seen::Is(id.to_owned())).ok_or_else(|| link.bad_reply("DURABILITY COMPARE")),

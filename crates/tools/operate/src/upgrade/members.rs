@@ -112,7 +112,7 @@ fn problem(picture: &Picture, server: &Server, primary: Option<&Server>, is_old:
 pub fn defects(picture: &Picture, server: &Server) -> Vec<Defect> {
     let primary = picture.primary_of(server).filter(|_| server.is_peer()).map(|it| &it.info);
     let mut all = defect::defects(&server.info, &server.config, primary);
-    all.extend(picture.mismatches(server));
+    all.extend(defect::mismatches(&server.info, &picture.peers_of(server), &server.profile));
     all.sort_by_key(|defect| defect.area);
     all
 }

@@ -1,5 +1,7 @@
 //! Whether what was written will still be there tomorrow.
 
+use cluster_admin::defect::{archive_trouble, missing_archive};
+
 use super::Gravity::{Advice, Danger, Warning};
 use super::{Case, Check, Look};
 use crate::picture::{Picture, Server, order};
@@ -40,8 +42,11 @@ pub const CHECKS: &[Check] = &[
         gravity: Danger,
         title: "Writes are not reaching the archive",
         why: "They cannot be restored from archive-url until a primary has uploaded them.",
-        look: Look::Data(|server| {
-            let fact = shown(&cluster_admin::defect::archive_trouble(&server.info, &server.config)?);
+        look: Look::Member(|picture, server| {
+            if let Some(fact) = missing_archive(&server.info, &picture.peers_of(server), &server.profile) {
+                return Some(Case::new(format!("it {fact}")));
+            }
+            let fact = shown(&archive_trouble(&server.info, &server.config)?);
             if server.info.text("archive_last_error").contains("the store is full") {
                 let advice =
                     "Give the store more space or inodes, or shorten the retention, which deletes the oldest backups:";
