@@ -1,19 +1,27 @@
 //! `status`, `wait` and the end of a task have one verdict.
 
-use e2e::{Builder, Server, members};
+use e2e::{Builder, Server, members, wait};
 
 use crate::support::doctor::run;
 
-#[track_caller]
-fn assert_exits(words: &[&str], server: &Server, code: i32, text: &str) {
-    let address = server.address().to_string();
-    let (actual, output) = run(&[words, &[&address, "--user", "_member", "-a", "between"]].concat()).unwrap();
-    assert!(actual == code && output.contains(text), "{words:?}: exit code {actual}:\n{output}");
+fn tool(words: &[&str], server: &Server) -> (i32, String) {
+    run(&[words, &[&server.address().to_string(), "--user", "_member", "-a", "between"]].concat()).unwrap()
 }
 
 #[track_caller]
+fn assert_exits(words: &[&str], server: &Server, code: i32, text: &str) {
+    let (actual, output) = tool(words, server);
+    assert!(actual == code && output.contains(text), "{words:?}: exit code {actual}:\n{output}");
+}
+
+/// `status` asks once, so it also reports a member that a busy machine has delayed.
+#[track_caller]
 fn assert_verdict(server: &Server, code: i32, text: &str) {
-    ["wait", "status"].into_iter().for_each(|tool| assert_exits(&[tool], server, code, text));
+    assert_exits(&["wait"], server, code, text);
+    wait::until(
+        "the same verdict",
+        || matches!(tool(&["status"], server), (it, output) if it == code && output.contains(text)),
+    );
 }
 
 /// A running server becomes a group with two new members. Each has its own lines.

@@ -2,9 +2,9 @@
 
 use client::Address;
 use cluster_admin::defect::disabled_in_files;
-use discovery::{GroupReason, GroupState};
-use inspect::group;
+use discovery::{Fields, GroupReason, GroupState};
 use inspect::picture::Server;
+use inspect::{facts, group};
 
 use super::files;
 use super::layout::{Layout, leads};
@@ -97,10 +97,14 @@ fn retired_users(request: &Request, layout: &Layout, old: &Address, servers: &[S
     let Some(old) = layout.picture.find(old).filter(|it| it.info.get("shared_config_enabled_users").is_some()) else {
         return Vec::new();
     };
+    // A member's connection is listed as the default user until it has logged in.
+    let is_logging_in = |it: &Fields| it.number("age") < 5 && matches!(it.text("cmd"), "NULL" | "auth" | "hello");
     let has_no_clients = |user: &str, server: &Server| {
         let list =
             Link::open(&request.access, &server.address).and_then(|mut it| it.ask(&["CLIENT", "LIST", "USER", user]));
-        list.is_ok_and(|list| list.as_bytes() == Some(b""))
+        list.is_ok_and(|list| {
+            facts::clients(&String::from_utf8_lossy(list.as_bytes().unwrap_or_default())).iter().all(is_logging_in)
+        })
     };
     // The new member does not have the shared users yet.
     let staying = Vec::from_iter(servers.iter().filter(|it| layout.members.contains(&it.address)).map(|it| &it.info));
@@ -113,7 +117,7 @@ fn check_new(layout: &Layout, server: &Server) -> Result<()> {
     let twin = layout.members.iter().find(|it| server.listed_address().as_ref() == Some(*it));
     ensure!(twin.is_none(), "{address} is another address of a member");
     ensure!(info.is("group_name", name), "{address} has no line `group {name} ...` in its configuration");
-    let report = discovery::Fields::of_words(info.text("group_report"), ',');
+    let report = Fields::of_words(info.text("group_report"), ',');
     let is_empty = !info.is("loading", "1") && (!report.is("holds", "data") || report.is("backup", "1"));
     let is_standby = layout.standbys.contains(address);
     ensure!(
