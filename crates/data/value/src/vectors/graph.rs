@@ -15,14 +15,13 @@
 //!    insists on it.
 //! 2. The graph is a function of the places, vectors and neighbours that were there and of the change that came; no chance and no
 //!    clock is in it. A replica that has loaded a snapshot goes on exactly as its primary does.
-//! 3. Nobody is without a neighbour on level 0 but an only element.
+//! 3. Level 0 is connected, so a search with enough effort finds every element.
 //!
-//! An element that wants to join one who has as many neighbours as may be takes the place of the farthest of them, if it is
-//! nearer and the other one has enough left. Whoever loses a neighbour that is removed gets the nearest of its other neighbours
-//! that have lost it, too.
+//! A new element links to a full one in place of a farther neighbour, if that keeps enough links and a short path back. The
+//! neighbours of a removed element are linked in pairs. Equal vectors take only a few of each other's links.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BinaryHeap, VecDeque};
 use std::sync::Arc;
 
 use structures::defrag::Defrag;
@@ -36,6 +35,9 @@ pub(super) const MOST_LEVEL: usize = 15;
 
 /// Elements of a list in which moving a part of them costs less than keeping them in heaps.
 const LONGEST_LIST: usize = 1024;
+
+/// Distances that differ by less are equal but for rounding.
+const ROUNDING: f32 = 1e-6;
 
 /// Someone who was seen: distance, place, and whether its neighbours were looked at, in this order of significance. (What is
 /// not negative is ordered as a float as its bits are as a number.)
@@ -79,6 +81,16 @@ impl Seen {
         *word |= bit;
         first
     }
+
+    fn has(&self, at: u32) -> bool {
+        self.0[at as usize / 64] >> (at % 64) & 1 == 1
+    }
+}
+
+/// The one of `others` that is nearest to an element.
+fn nearest<'a>(points: &Points, at: u32, others: impl IntoIterator<Item = &'a u32>) -> Option<u32> {
+    let point = points.get(at);
+    others.into_iter().map(|other| Near::new(point.distance(points.get(*other)), *other)).min().map(Near::at)
 }
 
 /// Neighbours on the levels above 0, level by level: their count, and as many places as there may be.
@@ -344,9 +356,15 @@ impl Graph {
 
     /// Links an element with some of those that are near: rather with a few in each direction than with many in one.
     fn choose(&mut self, points: &Points, at: u32, level: usize, near: &[Near]) {
-        let wanted = self.wanted(level);
+        // Copies of the vector lead in no direction. Were they to take all its links, no search could leave them.
+        let same = points.get(at).distance(points.get(at)) + ROUNDING;
+        let (copies, others) = near.split_at(near.partition_point(|near| near.distance() <= same));
+        let roomy = copies.iter().map(|copy| copy.at()).filter(|copy| self.has_room(*copy, level));
+        let hosts = Vec::from_iter(roomy.take(self.wanted(level).div_ceil(8)));
+        hosts.iter().for_each(|host| self.link(at, *host, level));
+        let wanted = self.wanted(level) - hosts.len();
         let (mut chosen, mut passed) = (Vec::with_capacity(wanted), Vec::new());
-        for near in near {
+        for near in others {
             if chosen.len() >= wanted {
                 break;
             }
@@ -365,8 +383,8 @@ impl Graph {
                 chosen.push(near.at());
             }
         }
-        if chosen.is_empty() {
-            self.squeeze_in(at, level, near);
+        if self.neighbours(at, level).is_empty() {
+            self.squeeze_in(points, at, level, near);
         }
     }
 
@@ -374,31 +392,35 @@ impl Graph {
     fn admit(&mut self, points: &Points, at: u32, host: Near, level: usize) -> bool {
         if !self.has_room(host.at(), level) {
             let (place, enough) = (points.get(host.at()), self.most(level) / 2);
-            let neighbours = self.neighbours(host.at(), level).iter();
-            let spare = neighbours.filter(|other| self.neighbours(**other, level).len() > enough);
+            let mut neighbours = self.neighbours(host.at(), level).to_vec();
+            neighbours.sort_unstable();
+            let spare = neighbours.iter().filter(|other| self.neighbours(**other, level).len() > enough);
             let farthest = spare.map(|other| Near::new(place.distance(points.get(*other)), *other)).max();
-            match farthest {
-                Some(farthest) if farthest.distance() > host.distance() => {
-                    self.unlink(host.at(), farthest.at(), level);
-                }
-                _ => return false,
+            let Some(far) = farthest.filter(|far| far.distance() > host.distance()).map(Near::at) else { return false };
+            if !self.is_near(far, host.at(), level, |other| other != far && neighbours.binary_search(&other).is_ok()) {
+                return false;
             }
+            self.unlink(host.at(), far, level);
         }
         self.link(at, host.at(), level);
         true
     }
 
-    /// Links an element that nobody wants: with the nearest that has room, or with one whose neighbour has other ones.
-    fn squeeze_in(&mut self, at: u32, level: usize, near: &[Near]) {
-        let Some(first) = near.first().map(|near| near.at()) else { return };
-        let roomy = near.iter().map(|near| near.at()).find(|host| self.has_room(*host, level));
-        let beyond = || self.neighbours(first, level).iter().copied().find(|host| self.has_room(*host, level));
-        let host = roomy.or_else(beyond).unwrap_or(first);
-        if !self.has_room(host, level)
-            && let Some(other) = self.neighbours(host, level).last().copied()
+    /// Whether one or two links lead from an element to a goal, other than through `avoided`.
+    fn is_near(&self, from: u32, avoided: u32, level: usize, is_goal: impl Fn(u32) -> bool) -> bool {
+        let mut next = self.neighbours(from, level).iter().copied().filter(|other| *other != avoided);
+        next.clone().any(&is_goal) || next.any(|other| self.neighbours(other, level).iter().copied().any(&is_goal))
+    }
+
+    /// Links an element that no other has admitted: with the nearest that has room, or between the nearest and its nearest neighbour.
+    fn squeeze_in(&mut self, points: &Points, at: u32, level: usize, near: &[Near]) {
+        let roomy = near.iter().find(|host| self.has_room(host.at(), level));
+        let Some(host) = roomy.or(near.first()).map(|host| host.at()) else { return };
+        if roomy.is_none()
+            && let Some(other) = nearest(points, host, self.neighbours(host, level))
         {
-            // Nobody there has room, so that one has many neighbours.
             self.unlink(host, other, level);
+            self.link(at, other, level);
         }
         self.link(at, host, level);
     }
@@ -408,37 +430,67 @@ impl Graph {
         (self.most(level) * 3 / 4).min(self.links)
     }
 
-    /// Takes an element out. Whoever loses it as a neighbour gets another one, if there is one; those who have none left on level
-    /// 0 are the answer, and are to be brought back by [`Graph::rejoin`].
-    pub(super) fn remove(&mut self, points: &Points, at: u32) -> Vec<u32> {
-        let mut bereft = Vec::new();
+    /// Takes an element out, and links its neighbours with each other.
+    pub(super) fn remove(&mut self, points: &Points, at: u32) {
+        let mut former = Vec::new();
         for level in (0..=self.level_of(at)).rev() {
-            bereft = self.neighbours(at, level).to_vec();
-            bereft.iter().for_each(|other| self.unlink(at, *other, level));
-            self.mend(points, &bereft, level);
+            former = self.neighbours(at, level).to_vec();
+            former.iter().for_each(|other| self.unlink(at, *other, level));
+            self.link_in_pairs(points, former.clone(), level);
         }
         self.high.get_mut(at)[0] = None;
         self.top = self.top.filter(|top| *top != at);
-        bereft.retain(|other| self.neighbours(*other, 0).is_empty());
-        bereft
+        self.keep_connected(points, former);
     }
 
-    /// Links those who have lost a neighbour in pairs, the nearest first come.
-    fn mend(&mut self, points: &Points, bereft: &[u32], level: usize) {
-        let mut left = bereft.to_vec();
+    /// Links each element with the nearest of the others that is still unpaired.
+    fn link_in_pairs(&mut self, points: &Points, mut left: Vec<u32>, level: usize) {
         while let Some(at) = left.pop() {
-            if !self.has_room(at, level) {
-                continue;
-            }
-            let place = points.get(at);
             let known = self.neighbours(at, level);
-            let others = left.iter().filter(|other| self.has_room(**other, level) && !known.contains(other));
-            let nearest = others.map(|other| Near::new(place.distance(points.get(*other)), *other)).min();
-            if let Some(nearest) = nearest {
-                self.link(at, nearest.at(), level);
-                left.retain(|other| *other != nearest.at());
+            if let Some(partner) = nearest(points, at, left.iter().filter(|other| !known.contains(other))) {
+                self.link(at, partner, level);
+                left.retain(|other| *other != partner);
             }
         }
+    }
+
+    /// Adds a link on level 0 wherever no short path shows that these elements are connected.
+    fn keep_connected(&mut self, points: &Points, mut left: Vec<u32>) {
+        let (mut reached, mut connected) = (Seen::new(self.low.len()), Vec::new());
+        while !left.is_empty() {
+            let shown = left.iter().position(|at| reached.has(*at));
+            let shown = shown.or_else(|| left.iter().position(|at| self.is_near(*at, *at, 0, |it| reached.has(it))));
+            let at = left.swap_remove(shown.unwrap_or(0));
+            if shown.is_none()
+                && let Some(other) = nearest(points, at, &connected)
+            {
+                let (a, b) = (self.find_room(at), self.find_room(other));
+                if a != b && !self.neighbours(a, 0).contains(&b) {
+                    self.link(a, b, 0);
+                }
+            }
+            self.neighbours(at, 0).iter().chain([&at]).for_each(|other| _ = reached.first(*other));
+            connected.push(at);
+        }
+    }
+
+    /// The closest element to `start` that has room on level 0, or that gets some by giving up a link in a cycle.
+    fn find_room(&mut self, start: u32) -> u32 {
+        let (mut seen, mut queue) = (Seen::new(self.low.len()), VecDeque::from([(start, start)]));
+        seen.first(start);
+        while let Some((at, parent)) = queue.pop_front() {
+            if self.has_room(at, 0) {
+                return at;
+            }
+            for other in self.neighbours(at, 0).to_vec().into_iter().filter(|other| *other != parent) {
+                if !seen.first(other) {
+                    self.unlink(at, other, 0);
+                    return at;
+                }
+                queue.push_back((other, at));
+            }
+        }
+        unreachable!("a graph without a cycle has a leaf, which has room")
     }
 
     /// Whether searches have a beginning.
@@ -446,11 +498,27 @@ impl Graph {
         self.top.is_some()
     }
 
-    /// Finds neighbours on level 0 for an element that has lost all. `start` is any other one.
-    pub(super) fn rejoin(&mut self, points: &Points, at: u32, start: u32, effort: usize) {
-        if self.neighbours(at, 0).is_empty() {
-            let near = self.around(points, points.get(at), start, 0, effort);
+    /// Establishes invariant 3 for a loaded graph: the elements outside its largest connected part join that part anew.
+    pub(super) fn repair(&mut self, points: &Points, places: impl Iterator<Item = u32>) {
+        const EFFORT: usize = 100;
+        let mut seen = Seen::new(self.low.len());
+        let mut parts = Vec::new();
+        for at in places {
+            let (mut part, mut next) = (Vec::from_iter(seen.first(at).then_some(at)), 0);
+            while let Some(&at) = part.get(next) {
+                part.extend(self.neighbours(at, 0).iter().filter(|other| seen.first(**other)));
+                next += 1;
+            }
+            parts.extend((next > 0).then_some(part));
+        }
+        parts.sort_by_key(|part| Reverse(part.len()));
+        let Some((largest, islands)) = parts.split_first() else { return };
+        let mut start = largest[0];
+        for &at in islands.iter().flatten() {
+            self.neighbours(at, 0).to_vec().into_iter().for_each(|other| self.unlink(at, other, 0));
+            let near = self.around(points, points.get(at), start, 0, EFFORT);
             self.choose(points, at, 0, &near);
+            start = at;
         }
     }
 

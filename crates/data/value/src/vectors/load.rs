@@ -140,8 +140,6 @@ impl Loader {
 
     /// The set, when all have come.
     pub fn finish(mut self) -> Result<VectorSet, Misfit> {
-        /// How well those are looked for who have nobody.
-        const EFFORT: usize = 64;
         if self.open != 0 {
             return Err(Misfit);
         }
@@ -158,12 +156,7 @@ impl Loader {
         for (at, level, other) in self.surplus {
             parts.graph.unlink(at, other, level);
         }
-        let alone: Vec<u32> = parts.places.iter().filter(|at| parts.graph.neighbours(*at, 0).is_empty()).collect();
-        for at in alone {
-            if let Some(start) = parts.places.iter().find(|other| *other != at) {
-                parts.graph.rejoin(&parts.points, at, start, EFFORT);
-            }
-        }
+        parts.graph.repair(&parts.points, parts.places.iter());
         Ok(self.set)
     }
 }

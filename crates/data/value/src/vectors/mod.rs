@@ -367,22 +367,16 @@ impl Parts {
         self.points.put(at, vector);
     }
 
-    /// Takes an element out, and brings those back who knew nobody else.
+    /// Takes an element out.
     fn take_out(&mut self, name: &[u8], at: u32) -> Label {
-        const EFFORT: usize = 64;
         self.names.remove(name);
         self.places.give_back(at);
         let label = std::mem::take(&mut self.labels.get_mut(at)[0]);
         self.label_bytes -= label.memory();
         self.save(|| Step::Removed(Name { text: label.name.clone(), at }));
-        let alone = self.graph.remove(&self.points, at);
+        self.graph.remove(&self.points, at);
         if !self.graph.has_top() {
             self.places.iter().for_each(|at| self.graph.crown(at));
-        }
-        for at in alone {
-            if let Some(start) = self.places.iter().find(|other| *other != at) {
-                self.graph.rejoin(&self.points, at, start, EFFORT);
-            }
         }
         if self.undo.is_none() {
             self.cut();

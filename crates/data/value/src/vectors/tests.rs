@@ -47,6 +47,8 @@ fn check_graph(set: &VectorSet) {
             assert_eq!(neighbours.len(), set.neighbours(at, level).len(), "a neighbour twice");
         }
     }
+    let any = vector(&vec![1.0; set.dim()], set.quant());
+    assert_eq!(set.search(&any, set.len()).len(), set.len(), "level 0 is not connected");
     assert_eq!(set.top_level(), set.places().map(|at| set.level(at)).max().unwrap_or(0));
 }
 
@@ -211,6 +213,42 @@ fn nine_of_ten_nearest_are_found_with_little_effort() {
         }
         assert!(found * 10 >= tries * 10 * 9, "{quant:?}: {found} of {}", tries * 10);
     }
+}
+
+#[test]
+fn repeated_vectors_are_found_also_after_removals() {
+    for (quant, noise) in [(Quant::Bytes, 0.0), (Quant::Floats, 0.0), (Quant::Floats, 0.01)] {
+        let (mut set, mut rng) = (VectorSet::of(Shape { dim: 16, quant, links: 4, projection: None }), test_rng(1));
+        let texts = Vec::from_iter((0..12).map(|_| random_vector(&mut rng, 16)));
+        for (text, copy) in (0..12).flat_map(|text| (0..30).map(move |copy| (text, copy))) {
+            let parts = texts[usize::from(text)].iter().zip(random_vector(&mut rng, 16)).map(|(a, b)| a + noise * b);
+            set.add(&[text, copy], &vector(&Vec::from_iter(parts), quant), 100);
+        }
+        for removed in [0..0, 0..20] {
+            removed.for_each(|copy| (0..12).for_each(|text| assert!(set.remove(&[text, copy]))));
+            check_graph(&set);
+            for (text, parts) in (0..).zip(&texts) {
+                assert_eq!(set.name(set.search(&vector(parts, quant), 200)[0].at)[0], text, "{quant:?} {noise}");
+            }
+        }
+    }
+}
+
+#[test]
+fn islands_are_joined_when_a_graph_is_loaded() {
+    // In each island of nine equal vectors, all links are taken.
+    let (mut loader, mut rng) = (Loader::new(Shape { dim: DIM, links: 4, ..Shape::default() }), test_rng(1));
+    for first in [1, 10, 19, 28] {
+        let vector = &vector(&random_vector(&mut rng, DIM), Quant::Bytes);
+        for id in first..first + 9 {
+            let neighbours = &[(first..first + 9).filter(|other| *other != id).collect()];
+            loader.add(&LoadedNode { name: &[id as u8], attributes: None, vector, id, neighbours }).expect("it fits");
+        }
+    }
+    let set = loader.finish().expect("it is sound");
+    check_graph(&set);
+    let again = reloaded(&set, |at| u64::from(at) + 1, false).expect("it is sound");
+    assert_eq!(picture(&again), picture(&set), "a replica has its primary's graph");
 }
 
 #[test]
