@@ -16,6 +16,8 @@ const OTHER_DEFAULTS: &[(&str, &str)] = &[
     ("propagation-error-behavior", "ignore"),
     ("repl-backlog-size", "1048576"),
     ("replica-lazy-flush", "no"),
+    ("search-max-prefix-expansions", "200"),
+    ("search-min-prefix", "2"),
     ("syslog-ident", "redis"),
     ("syslog-ident", "valkey"),
 ];

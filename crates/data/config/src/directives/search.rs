@@ -49,10 +49,10 @@ section! {
     build_wait: u32 = 5000 => "search-build-wait", int(0, INT_MAX);
     /// The dialect of a query without `DIALECT`.
     default_dialect: u32 = 1 => "search-default-dialect", int(1, 4);
-    /// The most terms that a prefix, wildcard or fuzzy term expands to.
-    max_prefix_expansions: u32 = 200 => "search-max-prefix-expansions" | "search-max-expansions", int(1, INT_MAX);
-    /// The fewest characters of a prefix in a query.
-    min_prefix: u32 = 2 => "search-min-prefix", int(1, INT_MAX);
+    /// The most terms that a prefix, wildcard or fuzzy term expands to; the rest are ignored, with a warning only in RESP3. 0 means no limit.
+    max_prefix_expansions: u32 = 0 => "search-max-prefix-expansions" | "search-max-expansions", int(0, INT_MAX);
+    /// The fewest characters of a prefix, suffix or infix in a query. A shorter one matches nothing.
+    min_prefix: u32 = 1 => "search-min-prefix", int(1, INT_MAX);
     /// The most results that `FT.SEARCH` can page through. -1 means no limit.
     max_search_results: i64 = 1_000_000 => "search-max-search-results", int(-1, LONG_MAX);
     /// The largest count in a `LIMIT` of `FT.AGGREGATE`. -1 means no limit.

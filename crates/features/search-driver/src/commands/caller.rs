@@ -100,7 +100,7 @@ impl Caller {
         let config = &self.control.config.search;
         Settings {
             default_dialect: config.default_dialect as u8,
-            max_expansions: config.max_prefix_expansions as usize,
+            max_expansions: Some(config.max_prefix_expansions as usize).filter(|most| *most > 0).unwrap_or(usize::MAX),
             min_prefix: config.min_prefix as usize,
             min_stemmed: config.min_stem_len as usize,
             scorer: config.default_scorer.name(),

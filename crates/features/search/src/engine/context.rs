@@ -35,8 +35,8 @@ impl Default for Settings {
     fn default() -> Self {
         Settings {
             default_dialect: 1,
-            max_expansions: 200,
-            min_prefix: 2,
+            max_expansions: usize::MAX,
+            min_prefix: 1,
             min_stemmed: 4,
             scorer: "BM25STD",
             tanh_factor: 4,

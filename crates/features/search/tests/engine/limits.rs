@@ -60,8 +60,19 @@ fn nesting_is_limited_and_length_is_not_nesting() {
 }
 
 #[test]
+fn a_pattern_matches_all_its_terms() {
+    let store = numbered(1000);
+    for query in
+        ["w*", "*ing", "*ord*", "w'w*g' DIALECT 2", "%%%word100ing%%%", "@t:{tag*}", "@t:{*ag*}", "`common wo*` SLOP 0"]
+    {
+        assert_eq!(store.search(&format!("{query} LIMIT 0 0")), "[1000]", "{query}");
+    }
+}
+
+#[test]
 fn expansions_rows_and_time_are_limited() {
     let mut store = numbered(3000);
+    store.settings.max_expansions = 200;
     assert_eq!(store.search("word* LIMIT 0 0"), "[200]");
     for query in ["*other*|*else*", "-x|-y|-z", "common|common|common", "`@n:[0 inf]|@n:[1 inf]|@n:[2 inf]`"] {
         let outcome = store.run(Command::Search, &format!("{query} LIMIT 0 0"), 1, &|| true);

@@ -200,6 +200,20 @@ fn escapes_mean_the_same_in_every_form_of_a_tag() {
 }
 
 #[test]
+fn unescaped_spaces_in_a_tag_count_once() {
+    let store = Store::new("SCHEMA t TAG", &["t `New York`", "t `New  York`"]);
+    assert_eq!([r"`@t:{ new  york }`", r"`@t:{new\ \ york}`"].map(|query| store.keys(query)), ["1", "2"]);
+}
+
+#[test]
+fn contains_counts_overlapping_occurrences() {
+    let store = Store::new("SCHEMA t TAG", &["t x"]);
+    for (call, count) in [("contains('aaa','aa')", 2), ("contains('ab','')", 3), ("contains('a','b')", 0)] {
+        assert_eq!(store.aggregate(&format!("* APPLY {call} AS n")), format!("[1 [n {count}]]"));
+    }
+}
+
+#[test]
 fn a_parameter_may_be_an_excluded_bound() {
     let store = Store::new("SCHEMA n NUMERIC", &["n 5", "n 6"]);
     assert_eq!(store.keys("`@n:[$low 9]` PARAMS 2 low (5"), "2");

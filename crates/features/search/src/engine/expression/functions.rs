@@ -19,7 +19,7 @@ enum Body {
     Math(fn(f64) -> f64),
     Time(fn(DateTime<Utc>) -> i64),
     Plain(fn(&[Datum]) -> Option<Datum>),
-    /// Its result can be much larger than any argument, so it asks the meter as it goes.
+    /// Its result or its work can be much larger than any argument, so it asks the meter as it goes.
     Metered(fn(&[Datum], &Meter<'_>) -> Result<Datum, Failure>),
 }
 
@@ -52,7 +52,7 @@ const FUNCTIONS: &[(&str, RangeInclusive<usize>, Body)] = &[
     ("lower", 1..=1, Plain(|args| Some(Datum::text(utf8(&args[0])?.to_lowercase().as_bytes())))),
     ("strlen", 1..=1, Plain(|args| Some(Datum::Number(args[0].to_text()?.len() as f64)))),
     ("startswith", 2..=2, Plain(|args| Some(args[0].to_text()?.starts_with(&args[1].to_text()?).into()))),
-    ("contains", 2..=2, Plain(count_occurrences)),
+    ("contains", 2..=2, Metered(count_occurrences)),
     ("substr", 3..=3, Plain(substring)),
     ("format", 1..=usize::MAX, Metered(format)),
     ("split", 1..=3, Metered(split)),
@@ -115,8 +115,15 @@ fn parse_time(args: &[Datum]) -> Option<Datum> {
     Some(Datum::Number(parsed.timestamp().or_else(from_parts)? as f64))
 }
 
-fn count_occurrences(args: &[Datum]) -> Option<Datum> {
-    Some(Datum::Number(memchr::memmem::find_iter(&args[0].to_text()?, &args[1].to_text()?).count() as f64))
+/// Occurrences may overlap.
+fn count_occurrences(args: &[Datum], meter: &Meter<'_>) -> Result<Datum, Failure> {
+    let (Some(text), Some(part)) = (args[0].to_text(), args[1].to_text()) else { return Ok(Datum::Null) };
+    let (finder, mut from, mut count) = (memchr::memmem::Finder::new(&*part), 0, 0.0);
+    while let Some(at) = text.get(from..).and_then(|rest| finder.find(rest)) {
+        meter.budget.spend(1 + part.len() / 16)?;
+        (from, count) = (from + at + 1, count + 1.0);
+    }
+    Ok(Datum::Number(count))
 }
 
 /// A negative offset counts from the end, and a count of -1 means the rest.

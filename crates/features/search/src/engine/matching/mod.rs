@@ -42,6 +42,7 @@ pub struct Found {
     /// For each vector clause, by document.
     pub distances: Vec<Vec<Neighbour>>,
     pub hit_expansion_limit: bool,
+    pub expanded_terms: usize,
     /// The results of dictionary scans, by the address of the pattern in the query. Phrases and highlights need them again.
     pub expansions: Map<usize, Vec<Form>>,
 }

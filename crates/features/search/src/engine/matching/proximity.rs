@@ -23,6 +23,7 @@ impl Matcher<'_> {
         if slots.len() < 2 {
             return Ok(hits);
         }
+        slots.iter_mut().for_each(|slot| slot.sort_unstable_by_key(|(form, _)| form.term));
         let terms: Vec<TermId> = slots.iter().flatten().map(|(form, _)| form.term).collect();
         let phrase = (proximity == Proximity::PHRASE && terms.len() == slots.len()).then(|| Phrase::new(&terms));
         let (text, mut close) = (&self.view.contents.text, Vec::new());
@@ -64,10 +65,11 @@ impl Matcher<'_> {
             .any(|field| slots.iter().flatten().all(|it| self.weight(it.0, it.1, doc, field).is_some())))
     }
 
+    /// Each slot is sorted by term.
     fn is_close(&self, doc: DocId, slots: &[Slot<'_>], proximity: Proximity) -> Result<bool, Stopped> {
         // In order: the latest start of a chain up to each slot. Otherwise: the latest position of each slot.
         let (mut field, mut latest) = (0, vec![None; slots.len()]);
-        let cost = 1 + slots.iter().map(Vec::len).sum::<usize>() / 8;
+        let cost = 1 + slots.iter().map(|slot| 1 + slot.len().ilog2() as usize).sum::<usize>() / 8;
         for (position, token) in self.view.contents.text.sequence(doc).tokens().enumerate() {
             self.budget.spend(cost)?;
             if let Token::Start(next) = token {
@@ -75,9 +77,10 @@ impl Matcher<'_> {
                 latest.fill(None);
             }
             for (at, slot) in slots.iter().enumerate().rev() {
-                if slot.iter().any(|&(form, scope)| {
-                    Token::Term(form.term) == token && self.weight(form, scope, doc, field).is_some()
-                }) {
+                let Token::Term(term) = token else { break };
+                let from = slot.partition_point(|(form, _)| form.term < term);
+                let mut forms = slot[from..].iter().take_while(|(form, _)| form.term == term);
+                if forms.any(|&(form, scope)| self.weight(form, scope, doc, field).is_some()) {
                     latest[at] = if proximity.is_ordered && at > 0 { latest[at - 1] } else { Some(position) };
                 }
             }

@@ -15,6 +15,9 @@ const MAX_RESERVED: usize = 1 << 16;
 /// The most patterns of a query whose dictionary scans are kept.
 const MAX_KEPT_EXPANSIONS: usize = 1024;
 
+/// A query whose patterns expand to more terms in all is stopped, as by its timeout. That bounds its memory.
+const MAX_EXPANDED_TERMS: usize = 1 << 24;
+
 /// A term that a pattern stands for, and where it counts.
 #[derive(Clone, Copy)]
 pub struct Form {
@@ -117,9 +120,15 @@ impl Matcher<'_> {
         (applies && scope.contains(id) && self.view.is_alive(doc, id)).then(|| field.weight())
     }
 
-    /// Terms that occur only in other fields do not count towards the limit.
     pub fn expand(&mut self, terms: &Terms, pattern: &Pattern, scope: &Scope) -> Result<Vec<Form>, Stopped> {
         self.budget.spend(30)?;
+        let forms = self.find_forms(terms, pattern, scope)?;
+        self.found.expanded_terms += forms.len();
+        if self.found.expanded_terms > MAX_EXPANDED_TERMS { Err(Stopped) } else { Ok(forms) }
+    }
+
+    /// Terms that occur only in other fields do not count towards `max_expansions`.
+    fn find_forms(&mut self, terms: &Terms, pattern: &Pattern, scope: &Scope) -> Result<Vec<Form>, Stopped> {
         let address = std::ptr::from_ref(pattern).addr();
         if let Some(forms) = self.look_up(terms, pattern)?.or_else(|| self.found.expansions.get(&address).cloned()) {
             return Ok(forms);

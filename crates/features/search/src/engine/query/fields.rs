@@ -167,18 +167,21 @@ impl Parser<'_> {
         Ok(self.affix(is_open, fold(tag)))
     }
 
-    /// Ends at punctuation that has a meaning in queries.
+    /// Ends at punctuation that has a meaning in queries. Any unescaped white space between its words stands for one space.
     fn bare_tag(&mut self) -> Result<Vec<u8>, Error> {
-        let (start, mut end) = (self.at, self.at);
+        let mut tag = Vec::new();
         loop {
+            let end = self.at;
             self.skip_space();
-            self.at += match self.rest() {
+            let len = match self.rest() {
                 [b'\\', _, ..] | [b'-', b'0'..=b'9', ..] => 2,
                 [byte, ..] if is_word_byte(*byte) || b".,/+#&?!^'=<>`".contains(byte) => 1,
-                _ if end == start => return Err(self.unexpected()),
-                _ => return Ok(unescape(&self.text[start..end])),
+                _ if tag.is_empty() => return Err(self.unexpected()),
+                _ => return Ok(unescape(&tag)),
             };
-            end = self.at;
+            tag.extend((self.at > end).then_some(b' '));
+            tag.extend_from_slice(&self.rest()[..len]);
+            self.at += len;
         }
     }
 }
