@@ -19,7 +19,7 @@ pub fn write(run: &mut Run<'_>, reply: &mut Reply) -> Result<Outcome, Ended> {
         Cause::Error | Cause::Depth => {}
     }
     let (message, is_counted) = describe(run);
-    if run.is_final() {
+    if run.is_ended() {
         // Its metatable has a say in what an error's fields are.
         return Err(Ended);
     }

@@ -186,7 +186,7 @@ fn run(
     let task = Task { host: Some(&mut session), ..Task::new(image, program) };
     memory.go_on(task, |run| match run.main() {
         Ok(_) => Ok(()),
-        Err(_) if run.is_final() => Err(script::registration_failed(script::LOAD_TIMEOUT.text())),
+        Err(_) if run.is_ended() => Err(script::registration_failed(script::LOAD_TIMEOUT.text())),
         Err(_) => Err(script::registration_failed(&failure::describe(run).0)),
     })?;
     Ok(registered)

@@ -42,6 +42,13 @@ pub enum Outcome {
     TooDeep,
 }
 
+impl Outcome {
+    /// Whether a limit has ended the run, so that its writes are to be rolled back.
+    pub fn exceeds_limit(self) -> bool {
+        matches!(self, Outcome::OutOfMemory | Outcome::TooDeep)
+    }
+}
+
 /// The memory of a thread's scripts.
 #[derive(Default)]
 pub struct Runner {
@@ -260,7 +267,7 @@ fn answer(
     let Ok(value) = result else { return failure::write(run, reply) };
     if to_reply::write(run, value, protocol.get(), reply).is_err() {
         reply.truncate(start);
-        return Err(Ended);
+        return failure::write(run, reply);
     }
     if reply.error_since(start).is_none() {
         return Ok(Outcome::Done);

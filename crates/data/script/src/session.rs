@@ -103,7 +103,7 @@ impl lua::Host for Session<'_> {
 impl Session<'_> {
     /// `redis.call`, which throws errors, and `redis.pcall`, which returns them.
     fn call(&mut self, run: &mut Run<'_>, arguments: Arguments, throws: bool) -> Result<usize, Thrown> {
-        if let Err(error) = self.buffers.take(run, arguments) {
+        if let Err(error) = self.buffers.take(run, arguments)? {
             let error = table::error_table(run, error.text());
             return if throws { Err(run.throw(error)) } else { run.give(arguments, error) };
         }
@@ -130,7 +130,7 @@ impl Session<'_> {
     }
 
     fn check_rights(&mut self, run: &mut Run<'_>, arguments: Arguments) -> Result<usize, Thrown> {
-        if let Err(error) = self.buffers.take(run, arguments) {
+        if let Err(error) = self.buffers.take(run, arguments)? {
             return Err(throw(run, &error));
         }
         match self.host.may_run(self.buffers.request.args()) {
@@ -203,12 +203,10 @@ fn whole(run: &Run<'_>, arguments: Arguments) -> i64 {
     run.to_number(run.argument(arguments, 0)).unwrap_or(0.0) as i64
 }
 
-/// Refuses arguments that are too long together.
 #[cold]
-fn measure(run: &Run<'_>, arguments: Arguments) -> Result<(), Error> {
+fn are_too_long(run: &Run<'_>, arguments: Arguments) -> bool {
     let length = |at| run.bytes_of(run.argument(arguments, at)).map_or(0, <[u8]>::len);
-    let most = MOST_BYTES.min(run.memory_limit);
-    if (0..arguments.count).map(length).sum::<usize>() > most { Err(script::CALL_TOO_LONG) } else { Ok(()) }
+    (0..arguments.count).map(length).sum::<usize>() > MOST_BYTES.min(run.memory_limit)
 }
 
 impl Buffers {
@@ -225,25 +223,29 @@ impl Buffers {
         }
     }
 
-    /// Makes a request of the arguments on the stack, straight from there.
-    fn take(&mut self, run: &Run<'_>, arguments: Arguments) -> Result<(), Error> {
+    /// Makes a request of the arguments on the stack, straight from there. The inner error is one that the script may catch.
+    fn take(&mut self, run: &mut Run<'_>, arguments: Arguments) -> Result<Result<(), Error>, Thrown> {
         if arguments.count == 0 {
-            return Err(script::CALL_NO_ARGS);
+            return Ok(Err(script::CALL_NO_ARGS));
         }
         let (request, mut unmeasured) = (&mut self.request, LONG);
         request.begin(arguments.count);
         for &value in run.arguments(arguments) {
             let Some(text) = run.bytes_of(value) else {
-                push_number(request, value)?;
+                if let Err(error) = push_number(request, value) {
+                    return Ok(Err(error));
+                }
                 continue;
             };
             if request.size() + text.len() > unmeasured {
-                measure(run, arguments)?;
+                if are_too_long(run, arguments) {
+                    return Err(run.too_large("the command's arguments are too long"));
+                }
                 unmeasured = usize::MAX;
             }
             request.push(text);
         }
-        Ok(())
+        Ok(Ok(()))
     }
 }
 

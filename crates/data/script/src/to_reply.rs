@@ -33,9 +33,8 @@ enum Open {
     Set { keys: std::vec::IntoIter<Value>, written: usize, header: Deferred },
 }
 
-/// Writes a value. `protocol` is what the script has chosen, `reply` knows the client's. An `Err` is the run's: the host has ended it.
+/// Writes a value. `protocol` is what the script has chosen, `reply` knows the client's. After an `Err` the reply is incomplete.
 pub fn write(run: &mut Run<'_>, value: Value, protocol: Proto, reply: &mut Reply) -> Result<(), Thrown> {
-    let start = reply.mark();
     let from = reply.len();
     let mut open: Vec<Open> = Vec::new();
     let mut next = Some(value);
@@ -50,9 +49,7 @@ pub fn write(run: &mut Run<'_>, value: Value, protocol: Proto, reply: &mut Reply
         let Some(last) = open.last_mut() else { return Ok(()) };
         run.spend(1)?;
         if reply.len() - from > LONGEST {
-            reply.truncate(start);
-            reply.error(&script::REPLY_TOO_LONG);
-            return Ok(());
+            return Err(run.too_large("the reply of the script is too long"));
         }
         if reply.overflows() {
             return Ok(());

@@ -65,8 +65,6 @@ pub fn misconf_aof(product: &str, reason: &str) -> Error {
 // --- within a script
 pub const CALL_NO_ARGS: Error = Error::fixed("ERR Please specify at least one argument for this call");
 pub const CALL_ARG_TYPE: Error = Error::fixed("ERR Command arguments must be strings or integers");
-/// Ours: what one call may carry has a bound.
-pub const CALL_TOO_LONG: Error = Error::fixed("ERR Command arguments are too long");
 pub const CALL_NOT_ALLOWED: Error = Error::fixed("ERR This Valkey command is not allowed from script");
 pub const CALL_ARITY: Error = Error::fixed("ERR Wrong number of args calling command from script");
 pub const CALL_UNKNOWN: Error = Error::fixed("ERR Unknown command called from script");
@@ -90,8 +88,6 @@ pub const LOG_LEVEL: Error = Error::fixed("ERR Invalid log level.");
 pub const UNKNOWN_ERROR: Error = Error::fixed("ERR unknown error");
 /// What a script returns is nested too deeply.
 pub const REPLY_DEPTH: Error = Error::fixed("ERR reached lua stack limit");
-/// Ours: a table that holds another many times can stand for a reply of any length.
-pub const REPLY_TOO_LONG: Error = Error::fixed("ERR The reply of the script is too long");
 /// Ours.
 pub const OUT_OF_TIME: Error =
     Error::fixed("ERR Script killed: it ran for longer than lua-kill-after. Its changes were rolled back.");

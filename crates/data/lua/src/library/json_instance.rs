@@ -10,7 +10,7 @@ use crate::run::{Arguments, Run, Thrown};
 use crate::value::Value;
 
 pub fn new(run: &mut Run, arguments: Arguments) -> Result<usize, Thrown> {
-    let settings = run.make_table(9, 0);
+    let settings = run.make_table(10, 0);
     store(run, settings, Settings::default());
     let instance = run.make_table(0, FUNCTIONS.len() + 3);
     for (number, &(name, _)) in FUNCTIONS.iter().enumerate() {
@@ -53,6 +53,7 @@ fn store(run: &mut Run, table: Value, settings: Settings) {
         choice(settings.convert_sparse),
         settings.sparse_ratio.into(),
         settings.sparse_safe.into(),
+        choice(settings.marks_arrays),
     ];
     for (at, value) in values.into_iter().enumerate() {
         run.set_element(table, at + 1, Value::number(value));
@@ -76,5 +77,6 @@ fn load(run: &Run, table: Value) -> Settings {
         convert_sparse: choice(7),
         sparse_ratio: number(8),
         sparse_safe: number(9),
+        marks_arrays: choice(10),
     }
 }

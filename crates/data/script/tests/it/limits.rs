@@ -61,7 +61,7 @@ fn one_call_carries_so_much_and_no_more() {
     let text =
         "local s = ('x'):rep(2^24) local t = {'echo'} for i = 2, 100 do t[i] = s end return redis.call(unpack(t))";
     let reply = run(text, 64 << 20, &mut Map::default()).unwrap();
-    assert_eq!(reply, "-ERR Command arguments are too long script: on @user_script:1.");
+    assert_eq!(reply, "-ERR Error running script, the command's arguments are too long");
 }
 
 #[test]

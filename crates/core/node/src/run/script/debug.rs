@@ -152,12 +152,15 @@ fn pass(
     let mut calls = Calls::begin(call.executor, call.client, rules, &script.habits, call.meanwhile, &about);
     calls.try_out();
     let outcome = runner.debug(script, arguments, &mut calls, debugger, reply);
+    if outcome.is_ok_and(::script::Outcome::exceeds_limit) {
+        calls.exceed_limit();
+    }
     let ended = calls.finish_trial(is_sync && !debugger.waits());
     call.executor.scripts.runner = Some(runner);
     match ended {
         Err(End::Killed(e)) => Err(e),
         Err(End::Again(_)) => Err(text::KILLED),
         Ok(()) if outcome.is_err() && !debugger.waits() => Err(text::KILLED),
-        Ok(()) => Ok(()),
+        Ok(()) | Err(End::Limit) => Ok(()),
     }
 }

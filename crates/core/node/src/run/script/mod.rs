@@ -5,7 +5,7 @@
 //!               ▲                                       │        judge.rs: whether the command may run; keeping.rs: a long one
 //!               └──── reply, or an error to catch ◄─────┘
 //!   its end ─► one append to the journal, in a MULTI if there are several commands: never the script
-//!   killed, or to run again ─► rolled back
+//!   killed, over a limit, or to run again ─► rolled back
 //! ```
 //!
 //! What may fail for want of memory, of replicas or of a disk is asked before the first write only, as on the peers.
@@ -119,6 +119,8 @@ pub struct Calls<'c, 's> {
 pub enum End {
     /// It was killed, or the server ends.
     Killed(Error),
+    /// It has exceeded a limit on memory or depth. Its reply says so already.
+    Limit,
     /// It has touched what others have, and begins again.
     Again(Rerun),
 }
@@ -215,6 +217,16 @@ impl<'c, 's> Calls<'c, 's> {
         self.finish()
     }
 
+    /// A limit has ended the script, so [`Calls::finish`] rolls it back if it can.
+    pub fn exceed_limit(&mut self) {
+        if self.is_provisional() {
+            // Only under the global lock can one script of a transaction be rolled back.
+            self.rerun_with_global_lock();
+        } else if !self.is_final {
+            self.ended.get_or_insert(End::Limit);
+        }
+    }
+
     /// The script is over: what it has done stays, or is taken back if it was to end before its time.
     pub fn finish(&mut self) -> Result<(), End> {
         if self.executor.scripts.provisional.is_some() {
@@ -226,7 +238,7 @@ impl<'c, 's> Calls<'c, 's> {
         let is_spared = match self.ended {
             None => self.is_final || self.watch.settles(),
             Some(End::Again(_)) => self.watch.withdraw(),
-            Some(End::Killed(_)) => true,
+            Some(End::Killed(_) | End::Limit) => true,
         };
         if !is_spared {
             self.note_kill();

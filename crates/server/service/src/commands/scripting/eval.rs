@@ -88,7 +88,7 @@ fn run(call: &mut Call<'_, '_>, keys: usize, flags: Flags, callee: &Callee<'_>) 
     };
     let mut runner = call.executor.scripts.runner.take().unwrap_or_default();
     let arguments = arguments(call, keys);
-    let start = call.client.out.len();
+    let (start, mark) = (call.client.out.len(), call.client.out.mark());
     let habits = match callee {
         Callee::Script(script) => &script.habits,
         Callee::Function(function) => function.habits(),
@@ -106,14 +106,21 @@ fn run(call: &mut Call<'_, '_>, keys: usize, flags: Flags, callee: &Callee<'_>) 
             Callee::Script(script) => runner.run(script, arguments, &mut calls, &mut call.client.out),
             Callee::Function(function) => runner.call(function, arguments, &mut calls, &mut call.client.out),
         };
+        if outcome.is_ok_and(Outcome::exceeds_limit) {
+            calls.exceed_limit();
+        }
         (outcome, calls.finish())
     };
     call.executor.counters.script_memory.set(runner.bytes() as u64);
     call.executor.scripts.runner = Some(runner);
     match ended {
-        Ok(()) => habits.note_end(),
-        Err(End::Killed(e)) => return Err(e),
+        Ok(()) | Err(End::Limit) => habits.note_end(),
+        Err(End::Killed(e)) => {
+            call.client.out.truncate(mark);
+            return Err(e);
+        }
         Err(End::Again(rerun)) => {
+            call.client.out.truncate(mark);
             call.executor.request_restart(call.client, rerun);
             return Ok(());
         }

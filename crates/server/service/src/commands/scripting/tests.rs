@@ -318,6 +318,48 @@ fn each_limit_ends_a_script_and_is_counted() {
 }
 
 #[test]
+fn a_limit_on_memory_or_depth_rolls_back_one_script() {
+    both("lua-memory-limit 1mb\nlua-depth-limit 100", |mut node| {
+        let a = node.connect();
+        for (excess, error) in [
+            ("string.rep('x', 2e6)", "not enough memory"),
+            ("pcall(string.rep, 'x', 2e6)", "not enough memory"),
+            ("local s = ('x'):rep(3e5) redis.pcall('EXISTS', s, s, s, s)", "arguments are too long"),
+            ("pcall(string.find, ('x'):rep(3000), ('x?'):rep(3000))", "pattern too complex"),
+            ("local function f() return 1 + f() end pcall(f)", "stack overflow"),
+        ] {
+            let script = format!("EVAL \"redis.call('INCR', KEYS[1]) {excess} redis.call('DECR', KEYS[1])\" 1 k");
+            node.say(a, "SET k 0");
+            let reply = node.say(a, &script);
+            assert!(reply.contains(error) && reply.lines().count() == 1, "{reply}");
+            for line in ["MULTI", "INCR k", &script, "INCR k"] {
+                node.say(a, line);
+            }
+            assert_eq!(node.say(a, "EXEC"), format!("*3\r\n:1\r\n{reply}:2\r\n"));
+        }
+    });
+}
+
+#[test]
+fn cjson_keeps_empty_arrays_as_redis_8_8_does() {
+    let mut node = Node::with_threads("", 2, 8);
+    let a = node.connect();
+    for (script, expected) in [
+        ("return cjson.encode(cjson.decode('[[]]'))", "[{}]"),
+        ("local c = cjson.new() c.decode_array_with_array_mt('on') return cjson.encode(c.decode('[]'))", "[]"),
+        ("return tostring(cjson.decode_array_with_array_mt())", "false"),
+        ("return tostring(cjson.decode_array_with_array_mt(true))", "true"),
+        ("return cjson.encode(cjson.decode('[[],{},[1]]'))", "[[],{},[1]]"),
+        ("local a = cjson.decode('[1,2]') a.x, a[500] = 1, 1 return cjson.encode(a)", "[1,2]"),
+        ("return cjson.encode(setmetatable({}, {__is_cjson_array = 0}))", "[]"),
+        ("return cjson.encode(setmetatable({}, {__is_cjson_array = false}))", "{}"),
+        ("return cjson.encode(setmetatable({}, setmetatable({}, {__index = {__is_cjson_array = true}})))", "[]"),
+    ] {
+        assert_eq!(node.say(a, &format!("EVAL \"{script}\" 0")).lines().nth(1), Some(expected), "{script}");
+    }
+}
+
+#[test]
 fn a_thread_tells_its_recent_scripts_apart_and_forgets_them_with_the_server() {
     let mut node = Node::with_threads("", 2, 8);
     let (a, b) = (node.connect(), node.connect_to(1, "127.0.0.1:7000"));
