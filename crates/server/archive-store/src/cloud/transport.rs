@@ -19,7 +19,7 @@ use reqwest::{Body, Certificate, Client, NoProxy, Proxy};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::redact::describe;
-use super::xml::without_invalid_keys;
+use super::xml::{element, without_invalid_keys};
 
 /// The progress of an upload is observed in steps of this size.
 const CHUNK: usize = 64 << 10;
@@ -106,7 +106,15 @@ impl HttpService for Transport {
         if !reply.status().is_success() {
             body = without_credentials(&body, &head.headers).into();
         } else if has("list-type=") {
-            body = without_invalid_keys(&String::from_utf8_lossy(&body), "Contents", "Key").into();
+            let listing = without_invalid_keys(&String::from_utf8_lossy(&body), "Contents", "Key");
+            // `object_store` would take it for the last page.
+            if element(&listing, "IsTruncated").is_some_and(|value| is_true(value.trim()))
+                && element(&listing, "NextContinuationToken").is_none_or(str::is_empty)
+            {
+                let cause = "the store's listing is truncated, and has no continuation token";
+                return Err(HttpError::new_boxed(HttpErrorKind::Decode, cause.into()));
+            }
+            body = listing.into();
         } else if has("comp=list") {
             body = without_invalid_keys(&String::from_utf8_lossy(&body), "Blob", "Name").into();
         }

@@ -139,6 +139,16 @@ fn a_listing_that_goes_in_circles_is_an_error() {
 }
 
 #[test]
+fn a_truncated_listing_without_a_token_is_an_error() {
+    for token in ["", "<NextContinuationToken></NextContinuationToken>", "<NextContinuationToken/>"] {
+        let page = listing(&["db/a"], &format!("<IsTruncated>true</IsTruncated>{token}"));
+        let store = Mock::new(move |_| (200, page.clone())).s3();
+        let error = store.list("", "", END).find_map(Result::err).expect("an error");
+        assert!(error.to_string().contains("no continuation token"), "{error}");
+    }
+}
+
+#[test]
 fn a_full_store_is_recognised() {
     for reply in [(507, ""), (403, "<Code>QuotaExceeded</Code>")] {
         assert!(matches!(put(&Mock::scripted(&[reply]).s3(), 1, 0), Err(StoreError::Full(_))));
