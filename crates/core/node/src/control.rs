@@ -12,7 +12,7 @@ use acl::Users;
 use authority::{Authority, Situation};
 use command::context::{CursorMark, DefaultRule, Defaults, Env, FilterDefaults, Interceptor, SeriesDefaults};
 use config::directives::replication::Durability;
-use config::directives::snapshot::{RdbCompatibleWith, RdbVersionCheck};
+use config::directives::snapshot::{RdbCompatibleWith, RdbVersionCheck, RedisVersion};
 use config::{Config, Endpoint};
 use keyspace::{ShardMap, UnixMillis};
 use session::pubsub::Subscriber;
@@ -106,8 +106,6 @@ pub struct Control {
     pub users: Arc<Users>,
     /// Primary or replica.
     pub role: Role,
-    /// Whether scan cursors name the group's primary. It is fixed at the start, because a change would misread running scans.
-    pub marks_cursors: bool,
     /// Who owns which slot; `None` outside of a cluster.
     pub cluster: Option<Arc<::cluster::View>>,
     /// The slots that this node has gained last.
@@ -178,7 +176,6 @@ impl Control {
         let guard_ms = config.replication.sentinel_guard_ms;
         Control {
             overridden: BTreeMap::new(),
-            marks_cursors: config.group.list.is_some() && config.process.hash_seed.as_ref().is_none_or(Vec::is_empty),
             config,
             env,
             env_no_block,
@@ -230,23 +227,6 @@ impl Control {
     pub fn intercept(&mut self, interceptor: Option<Arc<dyn Interceptor>>) {
         for env in [&mut self.env, &mut self.env_no_block] {
             Arc::make_mut(env).interceptor.clone_from(&interceptor);
-        }
-    }
-
-    /// Marks scan cursors with the rank of the group's primary. Replicas use it too, so that a scan across them still ends.
-    pub(crate) fn update_cursor_mark(&mut self) {
-        if !self.marks_cursors {
-            return;
-        }
-        let name = |it: &Endpoint| (it.host.to_ascii_lowercase(), it.port);
-        let primary = match &self.role {
-            Role::Primary => self.config.member_address().map(name),
-            Role::Replica { host, port, .. } => Some((host.to_ascii_lowercase().into_bytes(), *port)),
-        };
-        let members = self.config.group.list.iter().flat_map(|list| &list.members);
-        let mark = CursorMark::of_rank(members.filter(|it| Some(name(it)) < primary).count());
-        for env in [&mut self.env, &mut self.env_no_block].into_iter().filter(|env| env.cursor_mark != mark) {
-            Arc::make_mut(env).cursor_mark = mark;
         }
     }
 
@@ -371,6 +351,17 @@ fn defaults_of(config: &Config) -> Defaults {
     Defaults { series, filters, rules: DefaultRule::parse_all(&types.ts_compaction_policy).unwrap_or_default() }
 }
 
+/// With a `hash-seed`, servers and their restarts share one order, so cursors need no mark.
+fn cursor_mark_of(config: &Config) -> CursorMark {
+    if config.process.hash_seed.as_ref().is_some_and(|seed| !seed.is_empty()) {
+        return CursorMark::default();
+    }
+    let name = |it: &Endpoint| (it.host.to_ascii_lowercase(), it.port);
+    let (own, members) = (config.member_address().map(name), config.group.list.iter().flat_map(|list| &list.members));
+    let rank = members.clone().filter(|it| Some(name(it)) < own).count();
+    CursorMark::new(structures::hash::hash(&structures::hash::name()), rank, members.count())
+}
+
 /// What commands may depend on, taken out of the configuration.
 fn env_of(config: &Config) -> Env {
     let e = &config.encodings;
@@ -401,6 +392,7 @@ fn env_of(config: &Config) -> Env {
             false => config.general.databases as u16,
         },
         cluster: config.cluster.enabled,
+        cursor_mark: cursor_mark_of(config),
         offsets_by_key: config.aof.appendonly || config.replication.durability == Durability::Replicated,
         lfu: config.memory.maxmemory_policy.is_lfu(),
         lazy_user_del: config.lazyfree.lazy_user_del,
@@ -409,6 +401,7 @@ fn env_of(config: &Config) -> Env {
         lazy_user_flush: config.lazyfree.lazy_user_flush,
         rdb_version: u32::from(persistence::version::newest_rdb(config.snapshot.rdb_compatible_with.reader()).0),
         for_redis_8_8: config.snapshot.rdb_compatible_with.reader() == RdbCompatibleWith::Redis88,
+        is_from_later_redis: config.snapshot.rdb_compatible_with.origin > Some(RedisVersion(8, 8)),
         rdb_relaxed: config.snapshot.rdb_version_check == RdbVersionCheck::Relaxed,
         rdb_compression: config.snapshot.rdbcompression,
         ..Env::default()

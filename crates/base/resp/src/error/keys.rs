@@ -13,6 +13,9 @@ pub fn unsupported_option(option: &[u8]) -> Error {
 
 // --- SCAN and its family
 pub const INVALID_CURSOR: Error = Error::fixed("ERR invalid cursor");
+/// Ours.
+pub const FOREIGN_CURSOR: Error =
+    Error::fixed("ERR invalid cursor: it is from another server. Send all calls of a scan to the same one");
 pub const NOVALUES_ONLY_HSCAN: Error = Error::fixed("ERR NOVALUES option can only be used in HSCAN");
 pub const NOSCORES_ONLY_ZSCAN: Error = Error::fixed("ERR NOSCORES option can only be used in ZSCAN");
 pub const SLOT_TWICE: Error = Error::fixed("ERR SLOT option can only be specified once");

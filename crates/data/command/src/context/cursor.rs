@@ -1,32 +1,46 @@
-//! Lets the primary of a group recognise the scan cursors of another member.
+//! Lets a server recognise the scan cursors of another server, or of an earlier start.
 //!
-//! Each server orders its keys differently, so a scan that went on with such a cursor would omit keys. Starting again only
-//! repeats some, which a scan may.
+//! Each process orders its keys differently, so a scan that went on with such a cursor would omit keys. Starting again only
+//! repeats some, which a scan may. A scan that alternates between servers would never end that way, so it fails in the end.
+//!
+//! ```text
+//!   position | name of the order: 10 | restarts of this scan: 2
+//! ```
+//!
+//! The names are random, so one foreign cursor in 1,024 is not recognised. More bits would take the cursors for a million keys
+//! beyond 2^31, which programs rely on.
 
-/// The low bits of each cursor but 0. No mark is the end of another one. The default has no bits.
+use resp::error::{Error, keys};
+
+const NAMES: u64 = 1 << 10;
+const RESTARTS: u64 = 1 << 2;
+
+/// The low bits of each cursor but 0. The default has none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct CursorMark {
-    bits: u8,
-    value: u8,
-}
+pub struct CursorMark(Option<u64>);
 
 impl CursorMark {
-    /// The mark of a primary with this rank among the members. The usual three take two bits, since cursors must stay small.
-    pub fn of_rank(rank: usize) -> CursorMark {
-        match rank {
-            0..3 => CursorMark { bits: 2, value: rank as u8 },
-            _ => CursorMark { bits: 5, value: ((rank % 8) as u8) << 2 | 3 },
-        }
+    /// The mark of a process with a random `order`. Members of one group never share a mark, since their ranks differ.
+    pub fn new(order: u64, rank: usize, members: usize) -> CursorMark {
+        let members = (members as u64).clamp(1, NAMES);
+        CursorMark(Some((order % (NAMES / members) * members + rank as u64 % members) * RESTARTS))
     }
 
     /// The cursor that a client gets.
-    pub fn encode(self, cursor: u64) -> u64 {
-        if cursor == 0 { 0 } else { cursor << self.bits | u64::from(self.value) }
+    pub fn encode(self, position: u64) -> u64 {
+        self.0.filter(|_| position != 0).map_or(position, |mark| position.wrapping_mul(NAMES * RESTARTS) | mark)
     }
 
-    /// Where a client's cursor continues: at the start if it has another mark.
-    pub fn decode(self, cursor: u64) -> u64 {
-        if cursor & ((1 << self.bits) - 1) == u64::from(self.value) { cursor >> self.bits } else { 0 }
+    /// The position at which a client's cursor continues, and the mark of its next cursor.
+    pub fn decode(self, cursor: u64) -> Result<(u64, CursorMark), Error> {
+        let Some(own) = self.0 else { return Ok((cursor, self)) };
+        let (position, mark) = (cursor / (NAMES * RESTARTS), cursor % (NAMES * RESTARTS));
+        match mark % RESTARTS + 1 {
+            _ if position == 0 => Ok((0, self)),
+            _ if mark / RESTARTS == own / RESTARTS => Ok((position, CursorMark(Some(mark)))),
+            RESTARTS => Err(keys::FOREIGN_CURSOR),
+            restarts => Ok((0, CursorMark(Some(own + restarts)))),
+        }
     }
 }
 
@@ -36,11 +50,23 @@ mod tests {
 
     #[test]
     fn only_the_issuer_continues_a_scan() {
-        for (issuer, reader) in (0..11).flat_map(|issuer| (0..11).map(move |reader| (issuer, reader))) {
-            for cursor in (0..64).chain([1 << 40]) {
-                let continued = CursorMark::of_rank(reader).decode(CursorMark::of_rank(issuer).encode(cursor));
-                assert_eq!(continued, if issuer == reader { cursor } else { 0 }, "{issuer} to {reader}");
+        let members = (0..7).map(|rank| CursorMark::new(5, rank, 7));
+        let marks = Vec::from_iter(members.chain([0, 1, 1023].map(|order| CursorMark::new(order, 0, 0))));
+        for (issuer, reader) in (0..10).flat_map(|issuer| (0..10).map(move |reader| (issuer, reader))) {
+            for position in (0..64).chain([1 << 40]) {
+                let (continued, _) = marks[reader].decode(marks[issuer].encode(position)).unwrap();
+                assert_eq!(continued, if issuer == reader { position } else { 0 }, "{issuer} to {reader}");
             }
         }
+    }
+
+    #[test]
+    fn a_scan_that_keeps_changing_servers_fails() {
+        let page = |cursor, order| {
+            let (position, mark) = CursorMark::new(order, 0, 0).decode(cursor)?;
+            Ok(mark.encode(position + 1))
+        };
+        let cursor = [1, 1, 2, 2, 1, 2, 2].into_iter().try_fold(0, page).unwrap();
+        assert_eq!(page(cursor, 1), Err(keys::FOREIGN_CURSOR));
     }
 }

@@ -12,8 +12,7 @@ use crate::keys::scan::{ScanOptions, Scanned, cursor};
 
 pub(super) fn hscan(ctx: &mut Context<'_, '_>) -> Done {
     let (key, moment) = (ctx.key(1), ctx.space.moment());
-    let mark = ctx.env.cursor_mark;
-    let cursor = cursor(ctx.args.at(2), mark)?;
+    let (cursor, mark) = cursor(ctx.args.at(2), ctx.env.cursor_mark)?;
     let Some(hash) = ctx.space.read::<Hash>(&key)? else {
         ctx.reply.array(2);
         ctx.reply.bulk(b"0");

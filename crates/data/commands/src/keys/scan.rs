@@ -9,7 +9,7 @@
 //!
 //! The shards are visited one after the other; a [`Scan`] goes from one to the next, so that only one is locked at a time
 //! (in EXEC and in scripts, which hold them all, the handler itself goes through them). Positions are places in hash order, so they stay valid whatever the
-//! table does in between, and every number is a valid cursor. The guarantee is Redis': a key that is there during the
+//! table does in between; [`CursorMark`] covers a change of servers. The guarantee is Redis': a key that is there during the
 //! whole scan is answered at least once.
 //!
 //! Filters act on what was visited, so a call may well answer nothing and still not be the last. A call ends when it
@@ -107,9 +107,9 @@ impl<'a> ScanOptions<'a> {
     }
 }
 
-/// Reads a client's cursor.
-pub(crate) fn cursor(arg: &[u8], mark: CursorMark) -> Result<u64, Error> {
-    number::parse_u64(arg).map(|cursor| mark.decode(cursor)).ok_or(error::keys::INVALID_CURSOR)
+/// Reads a client's cursor, as [`CursorMark::decode`] does.
+pub(crate) fn cursor(arg: &[u8], mark: CursorMark) -> Result<(u64, CursorMark), Error> {
+    mark.decode(number::parse_u64(arg).ok_or(error::keys::INVALID_CURSOR)?)
 }
 
 /// Where a scan is.
@@ -210,7 +210,7 @@ pub struct Scan<'a> {
 impl<'a> Scan<'a> {
     /// Reads the arguments.
     pub fn begin(args: &Args<'a>, map: ShardMap, mark: CursorMark) -> Result<Self, Error> {
-        let cursor = cursor(args.at(1), mark)?;
+        let (cursor, mark) = cursor(args.at(1), mark)?;
         let options = ScanOptions::parse(args, 2, Scanned::Keyspace)?;
         let (shard, position) = map.of_cursor(cursor);
         let mut place = Place { shard, position };

@@ -15,8 +15,7 @@ use crate::keys::scan::{ScanOptions, Scanned, cursor};
 
 pub(super) fn zscan(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(1);
-    let mark = ctx.env.cursor_mark;
-    let cursor = cursor(ctx.args.at(2), mark)?;
+    let (cursor, mark) = cursor(ctx.args.at(2), ctx.env.cursor_mark)?;
     let Some(zset) = ctx.space.read::<Zset>(&key)? else {
         ctx.reply.array(2);
         ctx.reply.bulk(b"0");

@@ -51,3 +51,26 @@ fn a_cluster_is_walked_alone_and_in_a_transaction() {
     assert_eq!(node.say(client, "EXEC"), format!("*1\r\n{all}"));
     assert_eq!(node.say(client, "CLUSTERSCAN x"), "-ERR Invalid cursor\r\n");
 }
+
+#[test]
+fn the_cursor_of_another_process_starts_a_scan_again() {
+    let mut node = Node::with_threads("", 2, 8);
+    let client = node.connect();
+    for n in 0..600 {
+        for add in [format!("SET k{n} v"), format!("HSET h f{n} v"), format!("SADD s m{n}"), format!("ZADD z 1 m{n}")] {
+            node.say(client, &add);
+        }
+    }
+    for command in ["SCAN", "HSCAN h", "SSCAN s", "ZSCAN z"] {
+        let mut page = |cursor: u64| {
+            let reply = node.say(client, &format!("{command} {cursor}"));
+            let lines = Vec::from_iter(reply.splitn(4, "\r\n"));
+            (lines[2].parse::<u64>().unwrap(), lines[3].to_owned())
+        };
+        let (cursor, first) = page(0);
+        assert_ne!(page(cursor).1, first, "{command}");
+        // This bit is in the name of the order.
+        let (restarted, again) = page(cursor ^ 4);
+        assert_eq!((again, page(restarted).1), (first, page(cursor).1), "{command}");
+    }
+}

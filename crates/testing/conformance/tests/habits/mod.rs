@@ -21,10 +21,13 @@ struct Habit {
     valkey: RangeInclusive<u64>,
 }
 
+/// What our cursors have beyond those of Valkey, to name their server.
+const MARK_BITS: u64 = 12;
+
 #[rustfmt::skip]
 const HABITS: &[Habit] = &[
-    Habit { what: "bits in a cursor of SCAN over 5,000 keys", relied_on_by: "node-redis 4, which keeps it in a double", measure: cursors::bits_of_scan, valkey: 1..=13 },
-    Habit { what: "bits in a cursor of HSCAN, SSCAN or ZSCAN over 5,000 elements", relied_on_by: "programs that keep it in 32 bits", measure: cursors::bits_of_element_scans, valkey: 1..=13 },
+    Habit { what: "bits in a cursor of SCAN over 5,000 keys", relied_on_by: "node-redis 4, which keeps it in a double", measure: cursors::bits_of_scan, valkey: 1..=13 + MARK_BITS },
+    Habit { what: "bits in a cursor of HSCAN, SSCAN or ZSCAN over 5,000 elements", relied_on_by: "programs that keep it in 32 bits", measure: cursors::bits_of_element_scans, valkey: 1..=13 + MARK_BITS },
     Habit { what: "keys of 1,000 that a script finds with a cursor from tonumber", relied_on_by: "scripts that delete keys by pattern", measure: cursors::found_by_script, valkey: 1000..=1000 },
     Habit { what: "keys that a scan of unchanged data repeats", relied_on_by: "scripts that count keys", measure: cursors::repeated, valkey: 0..=0 },
     Habit { what: "calls to scan five keys", relied_on_by: "tests that call SCAN once", measure: cursors::calls_for_few_keys, valkey: 1..=1 },

@@ -227,7 +227,6 @@ impl<'s> Executor<'s> {
             self.server.clients.memory.configure(&control.config);
         }
         control.update_authority();
-        control.update_cursor_mark();
         let eased = control.pause < before.pause || control.authority != before.authority;
         let has_group = before.config.group.list.is_some() || control.config.group.list.is_some();
         let global = self.lease.global().expect("a control value is published by a unit that is alone");
