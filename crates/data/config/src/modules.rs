@@ -10,7 +10,8 @@ use crate::directives::{self, Config};
 use crate::reason::{self, Reason};
 
 /// The module of each prefix of directives.
-const PREFIXES: &[(&str, &str)] = &[("search", "search-"), ("timeseries", "ts-"), ("bf", "bf-"), ("bf", "cf-")];
+const PREFIXES: &[(&str, &str)] =
+    &[("search", "search-"), ("timeseries", "ts-"), ("bf", "bf-"), ("bf", "cf-"), ("ReJSON", "json-")];
 const RENAMED: &[(&str, &str)] = &[("CHUNK_TYPE", "ENCODING"), ("IGNORE_MAX_VALUE_DIFF", "IGNORE_MAX_VAL_DIFF")];
 /// They take no value.
 const FLAGS: &[&str] =

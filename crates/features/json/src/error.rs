@@ -8,6 +8,8 @@ const SHOWN: usize = 256;
 const AROUND: usize = 24;
 
 pub const NO_KEY: Error = Error::fixed("ERR could not perform this operation on a key that doesn't exist");
+pub const REPLAY_WITHOUT_PATH: Error =
+    Error::fixed("ERR the path of a replicated or replayed JSON write does not exist");
 pub const NOT_AT_ROOT: Error = Error::fixed("ERR new objects must be created at the root");
 pub const NOT_STATIC: Error = Error::fixed("ERR wrong static path");
 pub const SET_OUT_OF_RANGE: Error = Error::fixed("ERR array index out of range");

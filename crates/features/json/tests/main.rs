@@ -182,3 +182,21 @@ fn saving_a_large_document_holds_only_a_part_of_its_text() {
     document.digest(&mut Default::default());
     assert!(ALLOCATED.get() - before < text.len() / 4, "{} bytes", ALLOCATED.get() - before);
 }
+
+#[test]
+fn a_replayed_write_to_a_missing_path_fails() {
+    let mut keyspace = keyspace();
+    keyspace.run("JSON.SET k $ {}");
+    keyspace.env.is_from_later_redis = true;
+    let mset = "JSON.MSET k $.x 1 k $.a.b 1";
+    for line in ["JSON.SET k $.a.b 1", "JSON.MERGE k $.a.b 1", "JSON.NUMINCRBY k $.a 1", "JSON.ARRAPPEND k $.a 1", mset]
+    {
+        for obey in [false, true] {
+            keyspace.env.obey = obey;
+            assert_eq!(keyspace.run(line).contains("replayed JSON write does not exist"), obey, "{line}");
+        }
+    }
+    keyspace.env.is_from_later_redis = false;
+    assert!(!keyspace.run(mset).starts_with('-'));
+    assert!(keyspace.run("JSON.MSET k $.a.b 1").starts_with('-'));
+}

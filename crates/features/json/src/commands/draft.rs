@@ -66,6 +66,9 @@ impl<'a, 'l> Draft<'a, 'l> {
         mut edit: impl FnMut(&mut Place<'_>, usize) -> Result<R, Error>,
     ) -> Result<Vec<Option<R>>, Error> {
         let matches = self.matches(ctx, path)?;
+        if matches.is_empty() {
+            check_missing_path(ctx)?;
+        }
         let mut results: Vec<_> = matches.iter().map(|_| None).collect();
         let fitting = matches.into_iter().enumerate().filter(|(_, found)| found.value.kind() == kind);
         let mut targets: Vec<_> = fitting.map(|(number, found)| (number, found.location)).collect();
@@ -105,6 +108,12 @@ impl<'a, 'l> Draft<'a, 'l> {
             ctx.changed(&key, class::MODULE, event, 1);
         }
     }
+}
+
+/// A client's write to a missing path does nothing, and is not propagated. So one from a primary or an AOF had an effect there,
+/// as with `json-auto-create-deep-paths` of Redis, and must not be skipped.
+pub fn check_missing_path(ctx: &Context) -> Result<(), Error> {
+    if ctx.env.obey { Err(error::REPLAY_WITHOUT_PATH) } else { Ok(()) }
 }
 
 /// The locations that are not inside another, each once, from the end of the document to its start.

@@ -7,7 +7,7 @@ use command::context::{Context, Done};
 use command::effects::class;
 use resp::error::{Error, common};
 
-use super::draft::{Draft, outermost};
+use super::draft::{Draft, check_missing_path, outermost};
 use super::{arguments, limits};
 use crate::change::{Log, Place};
 use crate::error;
@@ -54,6 +54,14 @@ pub fn mset(ctx: &mut Context, log: Option<&Log>) -> Done {
             applied.push(at);
         }
     }
+    let is_partial = applied.len() < ctx.args.len() / 3;
+    // Rubellite 0.9.0 and Redis up to 8.8 propagate the triplets that they skip along with the others.
+    if applied.is_empty() || is_partial && ctx.env.obey && ctx.env.is_from_later_redis {
+        check_missing_path(ctx)?;
+    } else if is_partial {
+        let words = std::iter::once(0).chain(applied.iter().flat_map(|&at| at..at + 3));
+        ctx.effects.rewrite(ctx.space.db, &Vec::from_iter(words.map(|at| ctx.args.at(at))));
+    }
     for at in applied {
         let key = drafts.remove(ctx.args.at(at)).map(|draft| draft.store(ctx)).unwrap_or_else(|| ctx.key(at));
         ctx.changed(&key, class::MODULE, "json.mset", 1);
@@ -88,6 +96,7 @@ fn finish(ctx: &mut Context, draft: Draft<'_, '_>, event: &'static str, is_set: 
     if is_set {
         ctx.reply.ok()
     } else {
+        check_missing_path(ctx)?;
         ctx.reply.null()
     }
     Ok(())
