@@ -163,6 +163,8 @@ pub struct Client {
     pub subscriptions: Subscriptions,
     /// The subscriber link whose ordinary messages it receives.
     pub home: Option<Key>,
+    /// The cluster node of that link, from its loss until its subscriptions are restored.
+    pub lost_home: Option<Endpoint>,
     pub tracking: Option<Tracking>,
     /// `CLIENT CACHING` for the current request, and for the next one.
     pub caching: Option<bool>,
@@ -223,6 +225,7 @@ impl Client {
             cursors: Cursors::default(),
             subscriptions: Subscriptions::default(),
             home: None,
+            lost_home: None,
             tracking: None,
             caching: None,
             next_caching: None,

@@ -6,10 +6,10 @@ mod fan_out;
 mod foreign;
 pub mod forward;
 mod info;
-pub mod keyless;
 mod list_pop;
 pub mod merge;
 mod scan;
+pub mod script_check;
 pub mod session;
 mod split;
 mod stream_read;
@@ -29,7 +29,7 @@ use crate::class::{Class, Handling, Merge};
 use crate::client::{Access, Client};
 use crate::part::{Form, Via};
 use crate::router::Router;
-use crate::scripts;
+use crate::scripts::{self, Callee, Sha};
 
 #[inline]
 pub fn dispatch(router: &mut Router, client: &mut Client, args: Args<'_>) -> Flow {
@@ -80,16 +80,19 @@ fn dispatch_slowly(
     if session::is_subscriber_only(client) && !row.is(Traits::WHILE_SUBSCRIBED) {
         return reject(client, &common::not_in_pubsub(row.fullname));
     }
-    match class {
-        Class::Eval => remember_script(router, client, &args[1]),
-        Class::ScriptLoad => remember_script(router, client, &args[2]),
-        _ => {}
-    }
-    if matches!(class, Class::Eval | Class::EvalSha | Class::Fcall)
-        && &args[2] == b"0"
-        && let Some(flow) = keyless::check(router, client, class, args)
-    {
+    let callee = match class {
+        Class::Eval => Some(Callee::Script(remember_script(router, client, &args[1]))),
+        Class::EvalSha => scripts::parse_sha(&args[1]).map(Callee::Script),
+        Class::Fcall => Some(Callee::Function(scripts::sha(&args[1]))),
+        _ => None,
+    };
+    if let Some(flow) = callee.and_then(|callee| script_check::check(router, client, class, callee, args)) {
         return flow;
+    }
+    if class == Class::ScriptLoad {
+        remember_script(router, client, &args[2]);
+    } else if writes && row.fullname.starts_with("function|") {
+        router.shared.scripts.lock().forget_functions();
     }
     if client.transaction.is_some() && !matches!(class, Class::Exec | Class::Discard | Class::Reset | Class::Quit) {
         if row.has(Flags::NO_MULTI) {
@@ -166,8 +169,9 @@ fn dispatch_slowly(
     }
 }
 
-fn remember_script(router: &Router, client: &mut Client, body: &[u8]) {
+fn remember_script(router: &Router, client: &mut Client, body: &[u8]) -> Sha {
     client.scripts_epoch.get_or_insert(router.epoch);
     let sha = scripts::sha(body);
     router.shared.scripts.lock().insert(sha, body);
+    sha
 }

@@ -16,7 +16,7 @@ use resp::{Args, Error};
 use crate::class::Class;
 use crate::client::{Access, Client, Transaction, Watch};
 use crate::commands::forward::{self, CrossSlot};
-use crate::commands::{dispatch, keyless};
+use crate::commands::{dispatch, script_check};
 use crate::pool::Profile;
 use crate::router::Router;
 use crate::slab::Slab;
@@ -127,7 +127,7 @@ impl DryRun {
             (Ok(Some(place)), None) => {
                 format!("the script uses '{}' and declares no key. Pass it in KEYS", place.key.escape_ascii())
             }
-            _ if !keyless::is_complete(&router, &args[0], args.get(1), false) => {
+            _ if !script_check::is_complete(&router, &args[0], args.get(1), false) => {
                 format!("the script calls {name}, which would see one shard only. Call it from the client")
             }
             _ => refused_by_node(row, args, true)?,
@@ -156,6 +156,10 @@ fn run(
     let client = clients.get_mut(key)?;
     client.access = Access::Granted;
     (client.transaction, client.watch) = std::mem::take(session);
+    if matches!(class, Class::EvalSha | Class::Fcall) && &args[2] != b"0" {
+        // No server can be asked for the code. `script_call` judges what it calls.
+        client.lookup = Some(Ok(()));
+    }
     dispatch(&mut router, client, args);
     if class == Class::Watch {
         client.watch.get_or_insert_with(|| Watch { key: args[1].to_vec(), link: None, is_asking: false });

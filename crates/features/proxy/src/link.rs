@@ -55,8 +55,8 @@ pub enum Recipient {
         client: Key,
         number: u64,
     },
-    /// The part waits until the server has accepted an empty transaction on this link.
-    TransactionCheck {
+    /// The part waits for a request without effect: an empty transaction before a real one, or the probe after a script's error.
+    Check {
         client: Key,
         number: u64,
     },

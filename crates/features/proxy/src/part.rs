@@ -111,6 +111,8 @@ pub struct Part {
     pub ends_batch: bool,
     /// It contains `EVALSHA`, or may.
     pub calls_scripts: bool,
+    /// Whether the server has refused a script, once a probe has told that from an error of the script itself.
+    pub was_refused: Option<bool>,
     /// How often its link was lost after it was sent.
     pub losses: u8,
     pub retries: u32,
@@ -136,6 +138,7 @@ impl Part {
             caching: None,
             ends_batch: false,
             calls_scripts: false,
+            was_refused: None,
             losses: 0,
             retries: 0,
             sent_at: 0,

@@ -5,8 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use resp::integer;
+
 /// A longer text counts as an indirect call.
 const MOST_TOKENS: usize = 1 << 20;
+
+/// A pattern is looked for among so many tokens of its call, and followed through so many of them.
+const PATTERN_TOKENS: usize = 32;
 
 /// What the text shows.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -15,11 +20,21 @@ pub struct Calls<'a> {
     pub commands: Vec<&'a [u8]>,
     /// The first argument of each of `commands`, if it is a literal.
     pub arguments: Vec<Option<&'a [u8]>>,
+    /// For each of `commands`, what is known of the start of the pattern that it would have as `KEYS` or `SCAN`.
+    pub patterns: Vec<Vec<Operand<'a>>>,
     /// The script's first argument is the name of a command that it calls.
     pub calls_argument: bool,
     /// It may call any other command too.
     pub is_indirect: bool,
     pub catches_errors: bool,
+}
+
+/// A part of a string that is joined with `..`. Keys and arguments count from 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Operand<'a> {
+    Literal(&'a [u8]),
+    Key(usize),
+    Argument(usize),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -38,7 +53,7 @@ pub fn calls<'a>(code: &'a [u8], function: Option<&[u8]>) -> Calls<'a> {
         return Calls { is_indirect: true, ..Calls::default() };
     }
     let tokens = function.and_then(|name| reachable(&all, name)).unwrap_or(all);
-    let mut calls = Calls::default();
+    let (mut calls, constants) = (Calls::default(), constants(&tokens));
     // The names of the API's table, and those of its `call` and `pcall`.
     let (mut tables, mut callers) = (BTreeSet::from([&b"redis"[..], b"server"]), BTreeSet::new());
     for (at, token) in tokens.iter().enumerate() {
@@ -62,7 +77,7 @@ pub fn calls<'a>(code: &'a [u8], function: Option<&[u8]>) -> Calls<'a> {
                 let names = if is_caller { &mut callers } else { &mut tables };
                 names.insert(*alias);
             }
-            _ if is_caller => calls.record(rest),
+            _ if is_caller => calls.record(rest, &constants),
             _ => calls.is_indirect = true,
         }
     }
@@ -72,7 +87,7 @@ pub fn calls<'a>(code: &'a [u8], function: Option<&[u8]>) -> Calls<'a> {
 
 impl<'a> Calls<'a> {
     /// Reads what follows `redis.call`.
-    fn record(&mut self, tokens: &[Token<'a>]) {
+    fn record(&mut self, tokens: &[Token<'a>], constants: &Constants<'_, 'a>) {
         let (name, argument) = match *tokens {
             [Sign(b'('), Text(name), Sign(b','), Text(argument), Sign(b',' | b')'), ..] => (name, Some(argument)),
             [Sign(b'('), Text(name), Sign(b',' | b')'), ..] | [Text(name), ..] => (name, None),
@@ -88,7 +103,64 @@ impl<'a> Calls<'a> {
         };
         self.commands.push(name);
         self.arguments.push(argument);
+        let is_option = |token: &Token<'_>| matches!(token, Text(text) if text.eq_ignore_ascii_case(b"match"));
+        let mut depth = 0;
+        let is_in_call = |token: &&Token<'_>| {
+            depth += i32::from(**token == Sign(b'(')) - i32::from(**token == Sign(b')'));
+            depth > 0
+        };
+        let before = match &name.to_ascii_lowercase()[..] {
+            b"keys" => Some(1),
+            b"scan" => tokens.iter().take(PATTERN_TOKENS).take_while(is_in_call).position(is_option),
+            _ => None,
+        };
+        self.patterns.push(leading_operands(before.and_then(|at| tokens.get(at + 2..)).unwrap_or_default(), constants));
     }
+}
+
+/// For each local variable that is assigned once, the tokens from its value on.
+type Constants<'t, 'a> = BTreeMap<&'a [u8], &'t [Token<'a>]>;
+
+fn constants<'t, 'a>(tokens: &'t [Token<'a>]) -> Constants<'t, 'a> {
+    let assignments = assignments(tokens);
+    let constant = |at: usize| match tokens[at..] {
+        [Word(b"local"), Word(name), Sign(b'='), ref value @ ..] if assignments.get(name) == Some(&1) => {
+            Some((name, value))
+        }
+        _ => None,
+    };
+    (0..tokens.len()).filter_map(constant).collect()
+}
+
+/// The operands with which an expression starts, as far as the text shows them.
+fn leading_operands<'a>(tokens: &[Token<'a>], constants: &Constants<'_, 'a>) -> Vec<Operand<'a>> {
+    // `outer` has what follows each variable whose value is being read.
+    let (mut operands, mut rest, mut outer) = (Vec::new(), tokens, Vec::new());
+    for _ in 0..PATTERN_TOKENS {
+        let (operand, mut after) = match *rest {
+            [Text(text), ref after @ ..] => (Operand::Literal(text), after),
+            [Word(table), Sign(b'['), Word(index), Sign(b']'), ref after @ ..] => {
+                match (table, integer::parse_unsigned(index)) {
+                    (b"KEYS" | b"keys", Some(index)) => (Operand::Key(index as usize), after),
+                    (b"ARGV" | b"argv" | b"args", Some(index)) => (Operand::Argument(index as usize), after),
+                    _ => break,
+                }
+            }
+            [Word(name), ref after @ ..] if let Some(&value) = constants.get(name) => {
+                outer.push(after);
+                rest = value;
+                continue;
+            }
+            _ => break,
+        };
+        operands.push(operand);
+        while !matches!(after, [Sign(b'.'), Sign(b'.'), ..]) {
+            let Some(next) = outer.pop() else { return operands };
+            after = next;
+        }
+        rest = &after[2..];
+    }
+    operands
 }
 
 /// Whether `ARGV[1]` and `unpack` are only read.

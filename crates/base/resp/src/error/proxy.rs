@@ -22,6 +22,10 @@ pub const KEYLESS_SCRIPT: Error = Error::fixed(
     "CROSSSLOT The script declares no keys and accesses data, so it would see only one shard of the cluster. Declare its \
      keys, or use a Sentinel group",
 );
+pub const WIDE_SCRIPT: Error = Error::fixed(
+    "CROSSSLOT The script uses the whole keyspace, as with KEYS or SCAN, but would see only one shard of the cluster. Start \
+     its pattern with the hash tag of its keys, or run that command outside the script",
+);
 
 pub fn unsupported(fullname: &str) -> Error {
     formatted(format_args!("ERR The proxy does not support '{fullname}'; connect to a server directly"))

@@ -12,7 +12,7 @@ use resp::{Error, Proto};
 use super::Router;
 use crate::client::{Client, Outage, WINDOW_BYTES, Written};
 use crate::frame;
-use crate::link::{End, Link};
+use crate::link::{End, Link, Recipient};
 use crate::part::{Delivery, Form, Part, State, Target, Via};
 use crate::slab::Key;
 use crate::stats::Stat;
@@ -80,7 +80,14 @@ impl Router {
         let cause = if is_transaction { queued.or(errors::execabort_cause(error)).unwrap_or(error) } else { error };
         // Without `MULTI`, `EXEC` fails with another code, and the commands have run.
         let has_run = is_transaction && queued.is_some() && error == multi::EXEC_WITHOUT_MULTI.text();
-        if !has_run && self.is_refusal(part, cause) {
+        if !has_run && part.was_refused != Some(false) && self.is_refusal(part, cause) {
+            // An empty script writes nothing, so a replica would run it. `is_refusal` has asked the topology about those errors.
+            if (part.form, part.was_refused) == (Form::Script, None)
+                && !matches!(Refusal::parse(cause), None | Some(Refusal::ReadOnly | Refusal::MasterDown))
+                && self.links.get(link).is_some_and(|link| link.end.is_none() && !link.is_half_closed)
+            {
+                return self.probe_script(client, index, link, cause);
+            }
             if !matches!(Refusal::parse(cause), Some(Refusal::TryAgain) | None) && !self.is_known_ask(cause) {
                 self.shared.request_refresh();
             }
@@ -111,6 +118,22 @@ impl Router {
         }
         self.succeeded(client, index);
         client.update(index, State::Answered, |part| part.set_error(&error));
+    }
+
+    /// A script can return the text of a refusal after it has written. The same request with an empty script or name tells the
+    /// difference: a server refuses that too, or else it has run the script.
+    fn probe_script(&mut self, client: &mut Client, index: usize, link: Key, error: &[u8]) {
+        let recipient = Recipient::Check { client: client.key, number: client.first + index as u64 };
+        self.send_aside(link, &client.queue[index].request_with(1, b""), 1, recipient, 0);
+        client.update(index, State::Sent, |part| part.set_error(&Error::foreign(error)));
+    }
+
+    /// The server has answered the probe, with this error or none.
+    pub fn probed_script(&mut self, client: &mut Client, index: usize, link: Key, error: Option<&[u8]>) {
+        let part = &mut client.queue[index];
+        part.was_refused = Some(error.and_then(Refusal::parse).is_some());
+        let first_error = frame::error(part.reply()).unwrap_or_default().to_vec();
+        self.answered_error(client, index, link, &first_error, None);
     }
 
     /// Whether a refusal means that the shard has no primary or is changing it, and not that a slot is migrating.

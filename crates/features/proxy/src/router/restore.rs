@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::Router;
 use crate::class::Topic;
 use crate::client::Client;
-use crate::link::{self, Purpose, Recipient};
+use crate::link::{self, End, Link, Purpose, Recipient};
 use crate::part::Target;
 use crate::slab::Key;
 use crate::topology::NodeIndex;
@@ -14,6 +14,25 @@ impl Router {
     /// Sends what is missing. `needs_restore` stays set until the servers have confirmed everything.
     pub fn restore(&mut self, client: &mut Client) {
         client.needs_restore = !(self.restore_subscriptions(client) & self.restore_tracking(client));
+    }
+
+    /// Disconnects a client whose subscriber link has failed, as a server would: Pub/Sub has no other way to report lost messages.
+    ///
+    /// There are two exceptions. In a planned failover, publishers wait for the new subscriptions. And a cluster's ordinary channels
+    /// continue on another node if theirs has died; the client is disconnected later if the same node takes them back.
+    pub fn lose_subscriptions(&self, client: &mut Client, link: &Link) {
+        if !matches!(link.end, Some(End::Failed(_))) || link.node.is_none() || self.topology.is_held {
+            return;
+        }
+        for (topic, name) in
+            link.subscriptions.iter().filter(|(topic, name)| client.subscriptions.of(*topic).contains(*name))
+        {
+            if !self.topology.is_cluster() || topic.targets(name, &self.topology) != [Target::Home] {
+                client.is_closing = true;
+            } else if client.home == Some(link.key) {
+                client.lost_home = Some(link.endpoint);
+            }
+        }
     }
 
     /// Broadcast invalidations come only from nodes that the client is connected to.

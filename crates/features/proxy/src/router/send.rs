@@ -90,7 +90,7 @@ impl Router {
             link.script_loads > 0 && part.calls_scripts && matches!(part.form, Form::Transaction(_)) && !part.is_once;
         if is_unchecked || awaits_scripts {
             link.put(EMPTY_TRANSACTION);
-            link.expect(Recipient::TransactionCheck { client: client.key, number }, 0, 1, 0, self.now);
+            link.expect(Recipient::Check { client: client.key, number }, 0, 1, 0, self.now);
             client.is_exclusive = true;
         } else {
             let mut ignored = 0;

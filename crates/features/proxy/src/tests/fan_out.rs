@@ -82,6 +82,50 @@ fn a_keyless_script_runs_unless_it_could_succeed_on_part_of_the_data() {
 }
 
 #[test]
+fn a_script_with_keys_may_list_only_the_keys_of_its_hash_tag() {
+    for (command, runs) in [
+        ("EVAL redis.call('KEYS',KEYS[1]) 1 {b}*", true),
+        ("EVAL redis.call('SCAN',0,'MATCH',ARGV[1]..'{b}'..x) 1 b p:", true),
+        ("EVAL local\tp=KEYS[1]..':'local\tq=p..'*'redis.call('KEYS',q) 1 {b}", true),
+        ("EVAL redis.call(x,KEYS[1]);redis.pcall('INFO') 1 b", true),
+        ("EVAL redis.call(ARGV[1],KEYS[1]) 1 b GET", true),
+        ("EVAL redis.call(ARGV[1],KEYS[1]) 1 b KEYS", false),
+        ("EVAL redis.call('KEYS',KEYS[1]..'*') 1 b", false),
+        ("EVAL redis.call('KEYS',KEYS[1]) 1 *{b}", false),
+        ("EVAL redis.call('KEYS',ARGV[1]) 1 {b} {a}*", false),
+        ("EVAL local\tp=KEYS[1];p='*'redis.call('KEYS',p) 1 {b}", false),
+        ("EVAL redis.call('SCAN',0);f('MATCH',KEYS[1]) 1 {b}", false),
+        ("EVAL redis.call('DBSIZE') 1 {b}", false),
+    ] {
+        let mut rig = Rig::cluster(&[]);
+        let client = rig.client();
+        rig.send(client, &[command]);
+        let seen = (rig.requests(1) == [command], rig.replies(client).contains("uses the whole keyspace"));
+        assert_eq!(seen, (runs, !runs), "{command}");
+    }
+}
+
+#[test]
+fn the_code_of_a_function_with_keys_is_read_once_in_a_while() {
+    let library = |command: &str| {
+        let code = format!("redis.register_function('f',function(keys)redis.call('{command}',keys[1])end)");
+        format!("*1|*4|+functions|*1|*2|+name|$1|f|+library_code|${}|{code}", code.len())
+    };
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    for reply in [library("GET"), "-NOPERM no".to_owned()] {
+        rig.send(client, &["FCALL f 1 a", "FCALL f 1 a"]);
+        rig.serve(3, &["FUNCTION LIST WITHCODE"], &reply);
+        rig.serve(3, &["FCALL f 1 a", "FCALL f 1 a"], ":1|:2");
+        assert_eq!(rig.replies(client), ":1|:2");
+        rig.pass(1000);
+    }
+    rig.send(client, &["FCALL f 1 a"]);
+    rig.serve(3, &["FUNCTION LIST WITHCODE"], &library("KEYS"));
+    assert!(rig.replies(client).contains("uses the whole keyspace"));
+}
+
+#[test]
 fn a_command_for_all_shards_is_refused_under_a_name_that_the_proxy_was_not_given() {
     let mut rig = Rig::cluster(&[]);
     let client = rig.client();

@@ -169,6 +169,23 @@ fn errors_that_a_script_raises_are_final() {
 }
 
 #[test]
+fn a_script_is_repeated_only_if_its_server_refuses_a_probe_too() {
+    for error in ["-MOVED 3300 host:2", "-LOADING Valkey is loading the dataset in memory"] {
+        let mut rig = Rig::cluster(&[]);
+        let client = rig.client();
+        rig.send(client, &["EVAL x 1 b"]);
+        rig.serve(1, &["EVAL x 1 b"], error);
+        rig.serve(1, &["EVAL  1 b"], "$-1");
+        assert_eq!(rig.replies(client), error);
+        rig.send(client, &["EVAL x 1 b"]);
+        rig.serve(1, &["EVAL x 1 b"], error);
+        rig.serve(1, &["EVAL  1 b"], error);
+        rig.serve(if error.contains("MOVED") { 2 } else { 1 }, &["EVAL x 1 b"], ":1");
+        assert_eq!(rig.replies(client), ":1");
+    }
+}
+
+#[test]
 fn noscript_is_repaired_once() {
     const SHA: &str = "11f6ad8ec52a2984abaafd7c3b516503785c2072";
     let mut rig = Rig::cluster(&[]);

@@ -132,6 +132,25 @@ fn a_subscriber_keeps_its_link_when_it_logs_in_again() {
 }
 
 #[test]
+fn a_subscriber_whose_link_is_lost_is_disconnected() {
+    for (command, confirmation) in
+        [("subscribe", "*3|$9|subscribe|$1|b|:1"), ("ssubscribe", "*3|$10|ssubscribe|$1|b|:1")]
+    {
+        let mut rig = Rig::cluster(&[]);
+        let (client, request) = (rig.client(), format!("{command} b"));
+        rig.send(client, &[&request]);
+        let link = rig.expect(1, &[&request]);
+        rig.answer(link, confirmation);
+        rig.close(link);
+        if command == "subscribe" {
+            rig.pass(200);
+            rig.serve(1, &[&request], confirmation);
+        }
+        assert_eq!((rig.replies(client), rig.is_open(client)), (confirmation.to_owned(), false));
+    }
+}
+
+#[test]
 fn outdated_credentials_disconnect_the_clients_that_need_a_new_link() {
     let mut rig = Rig::cluster(&[]);
     let (worker, idle) = (rig.client(), rig.client());

@@ -12,6 +12,7 @@ use crate::client::WINDOW_BYTES;
 use crate::commands::session::is_turned_away;
 use crate::frame;
 use crate::link::{Check, End, Link, Purpose, Recipient};
+use crate::part::Form;
 use crate::slab::Key;
 use crate::stats::Stat;
 use crate::subscription::is_notification;
@@ -113,14 +114,21 @@ impl Worker {
                 }
                 self.schedule(client);
             }
-            Recipient::TransactionCheck { client, number } => {
+            Recipient::Check { client, number } => {
                 let error = queue_error.as_deref().or(frame::error(frame));
-                link.accepts_transactions = error.is_none();
-                let script_refusal = link.script_refusal.take();
-                let error = error.or(script_refusal.as_deref());
                 let Some(connection) = self.connections.get_mut(client) else { return Ok(()) };
                 let index = (number - connection.client.first) as usize;
-                self.router.checked_transactions(&mut connection.client, index, error);
+                if connection.client.queue[index].form == Form::Script {
+                    self.router.probed_script(&mut connection.client, index, key, error);
+                } else {
+                    link.accepts_transactions = error.is_none();
+                    let script_refusal = link.script_refusal.take();
+                    self.router.checked_transactions(
+                        &mut connection.client,
+                        index,
+                        error.or(script_refusal.as_deref()),
+                    );
+                }
                 self.schedule(client);
             }
             Recipient::ListWaiter if frame::is_null(frame) => self.router.arm(key),
@@ -175,6 +183,7 @@ impl Worker {
             }
             if word == topic.subscribe() {
                 link.subscriptions.of_mut(topic).insert(name.to_vec());
+                client.is_closing |= client.lost_home.take_if(|_| client.home == Some(key)) == Some(link.endpoint);
             } else if word == topic.unsubscribe() {
                 link.subscriptions.of_mut(topic).remove(name);
                 // A server ends a shard subscription by itself when the slot moves.
@@ -223,8 +232,7 @@ impl Worker {
         }
         self.note_failure(&link);
         for pending in &link.pending {
-            if let Recipient::Part { client, number } | Recipient::TransactionCheck { client, number } =
-                pending.recipient
+            if let Recipient::Part { client, number } | Recipient::Check { client, number } = pending.recipient
                 && let Some(connection) = self.connections.get_mut(client)
             {
                 let was_sent = link.has_sent(pending) && matches!(pending.recipient, Recipient::Part { .. });
@@ -251,7 +259,10 @@ impl Worker {
             // A server, too, disconnects a subscriber whose user has lost its permission.
             Purpose::Subscriber if is_rejected && !client.subscriptions.is_empty() => client.is_closing = true,
             Purpose::Private if is_rejected && client.tracking.is_some() => client.is_closing = true,
-            Purpose::Subscriber => client.needs_restore = true,
+            Purpose::Subscriber => {
+                client.needs_restore = true;
+                self.router.lose_subscriptions(client, &link);
+            }
             Purpose::Private
                 if client.tracking.is_some() && link.end.as_ref().is_some_and(|end| !matches!(end, End::Unused)) =>
             {

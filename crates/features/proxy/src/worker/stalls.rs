@@ -66,8 +66,7 @@ impl Worker {
         let Some(link) = self.router.links.get_mut(key) else { return };
         let (mut reads, mut staying) = (Vec::new(), BTreeSet::new());
         for (place, pending) in link.pending.iter().enumerate() {
-            if let Recipient::Part { client, number } | Recipient::TransactionCheck { client, number } =
-                pending.recipient
+            if let Recipient::Part { client, number } | Recipient::Check { client, number } = pending.recipient
                 && let Some(connection) = self.connections.get(client)
             {
                 let index = (number - connection.client.first) as usize;
