@@ -73,7 +73,7 @@ words! {
         Loading = "loading", SiteRefilling = "site-refilling", GroupWaiting = "group-waiting",
         RestartGuard = "restart-guard", AwaitingSentinels = "awaiting-sentinels", StaleData = "stale-data",
         DiskStalled = "disk-stalled", ClusterRecovering = "cluster-recovering", ClusterDown = "cluster-down",
-        LeaseExpired = "lease-expired", AwaitingWitnesses = "awaiting-witnesses",
+        LeaseExpired = "lease-expired", AwaitingWitnesses = "awaiting-witnesses", Isolated = "isolated",
     }
 }
 

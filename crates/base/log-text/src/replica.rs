@@ -170,7 +170,7 @@ pub const SAVING_FIRST: &str =
 
 /// `outcome` says where the files are, or why they are not kept.
 pub fn overwritten(outcome: &str) -> String {
-    format!("The primary has unrelated or restored data, so a full sync replaces this replica's. {outcome}")
+    format!("The primary lacks data of this server, which a full sync discards. {outcome}")
 }
 
 pub const PRIMARY_LOADING: &str = "the primary is still loading its data";

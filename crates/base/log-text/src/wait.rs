@@ -1,8 +1,9 @@
-//! Why a primary without a roster holds its writes. `INFO` shows these texts too, so they have no colon or comma of their own.
+//! Why a primary without a roster holds or refuses its writes. `INFO` shows these texts too, so they have no colon or comma of their own.
 
 pub const RESTARTED: &str = "This primary has restarted and waits for its Sentinels to confirm its role";
 pub const STALLED: &str = "This primary was unresponsive and waits for its Sentinels to confirm its role";
 pub const REPLACED: &str = "A Sentinel names another server as the primary and will reconfigure this one";
+pub const ISOLATED: &str = "This primary is cut off from its Sentinels and replicas and may have been replaced";
 pub const PAUSED: &str = "A Sentinel has paused this restarted primary because a replica may have more data";
 pub const REFUSED: &str = "Replicas refuse to sync from this restarted primary and min-replicas-to-write is not met";
 pub const COMPARING: &str = "This primary has restarted and a replica may have more data";

@@ -99,6 +99,15 @@ impl Dataset {
         !self.has_roster && (!is_related || self.state == Some(DataState::Edited)) && self.lacks(replica).is_some()
     }
 
+    /// The offset after which this primary lacks the log of `replica`, if they have a common beginning.
+    pub fn fork_from(&self, replica: &Dataset) -> Option<ReplOffset> {
+        match self.log()?.compare(ReplOffset(self.end), &replica.log()?, ReplOffset(replica.end)) {
+            Relation::Diverged(fork) => Some(fork),
+            Relation::Behind => Some(ReplOffset(self.end)),
+            Relation::Same | Relation::Ahead | Relation::Unknown => None,
+        }
+    }
+
     /// Whether either has a current or previous replication ID of the other.
     pub fn is_related_to(&self, other: &Dataset) -> bool {
         other.history.iter().any(|id| self.has_id(id)) || self.history.iter().any(|id| other.has_id(id))

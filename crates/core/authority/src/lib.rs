@@ -19,6 +19,7 @@
 //! | Reads while `durability-min-copies` stops commits | `witness_lease.rs` |
 //! | Which of two data sets is newer | `dataset.rs`, `compare.rs` |
 //! | What a server knows of its Sentinels | `monitored.rs`, `hello.rs` |
+//! | Whether a primary is cut off from them | `monitored/isolation.rs` |
 //! | What a primary reports for an early failover | `offset_report.rs` |
 //! | What must be guessed about Redis and Valkey | [`roster::guesses`] |
 //!

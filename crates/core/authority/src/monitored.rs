@@ -9,6 +9,8 @@
 //!   another is named  ─┘                └─ no Sentinel is heard                                   ─► writes continue
 //!
 //!   it is unsettled, and a replica claims more data ─► stale: writes wait, syncs are refused, Sentinels get an error for PING
+//!
+//!   it is cut off (`isolation.rs`) ─► writes are refused ─► contact returns ─► writes wait, as after a stall
 //! ```
 //!
 //! Sentinels of every make publish hellos and count that error as no answer, so this works with those of Redis and Valkey too.
@@ -19,6 +21,7 @@
 //!
 //! Times are milliseconds on the monotonic clock.
 
+pub mod isolation;
 mod memory;
 mod settlement;
 mod trust;
@@ -27,6 +30,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use journal::{History, ReplId, ReplOffset};
 
+use self::isolation::Isolation;
 use self::memory::{Memory, Outcome, Watcher};
 pub use self::settlement::{Activity, Start};
 use self::settlement::{Refusers, Unsettled};
@@ -56,6 +60,8 @@ pub enum Verdict {
     Waits,
     /// A replica has newer data.
     Stale,
+    /// It is cut off from its Sentinels and replicas, and refuses writes.
+    Isolated,
 }
 
 /// The answer to a replica that asks for a sync.
@@ -83,6 +89,12 @@ pub enum Contact {
 /// What a data server knows of the Sentinels that monitor it.
 #[derive(Default, Debug)]
 pub struct Monitored {
+    /// Whether this primary is in contact with its Sentinels and replicas.
+    pub isolation: Isolation,
+    /// It was isolated at the last tick.
+    was_isolated: bool,
+    /// It has taken writes as a primary, and has not synced since its demotion.
+    pub has_own_writes: bool,
     memory: Memory,
     trust: Trust,
     origin: Origin,
@@ -158,7 +170,7 @@ impl Monitored {
 
     /// The link to a primary is up, so the data have that primary's replication ID.
     pub fn synced(&mut self) {
-        self.trust = Trust::default();
+        (self.trust, self.has_own_writes) = (Trust::default(), false);
         self.accept_leftover();
         if matches!(self.origin, Origin::Untracked | Origin::Unverified) {
             self.origin = Origin::Loaded;
@@ -175,7 +187,8 @@ impl Monitored {
     /// `REPLICAOF` has confirmed the current role.
     pub fn role_confirmed(&mut self, now: i64) {
         self.release(now, None);
-        (self.started, self.unsettled) = (None, None);
+        (self.started, self.unsettled, self.was_isolated) = (None, None, false);
+        self.isolation.forget_all();
     }
 
     /// The server has a new role, or another primary.
@@ -263,6 +276,17 @@ impl Monitored {
         if is_replica || self.is_holding && !is_guarded {
             self.role_confirmed(now);
         }
+        if self.memory.has_roster {
+            self.isolation.forget_all();
+        }
+        if self.isolation.is_isolated() {
+            (self.was_isolated, self.is_holding) = (true, is_guarded);
+            return Some(Verdict::Isolated);
+        }
+        // The first input may have been sent before a failover.
+        if std::mem::take(&mut self.was_isolated) {
+            self.memory.wait_after_stall(now, now);
+        }
         let outcome = match self.claims {
             Some((first, last)) => (now - last >= CLAIM_MS || now - first >= FAILOVER_MS).then_some(Outcome::Silence),
             None => self.memory.outcome(now),
@@ -284,6 +308,10 @@ impl Monitored {
 
     /// The name and text of the file, if it has to be written.
     pub fn unwritten(&mut self, now: i64, name: Vec<u8>) -> Option<(Vec<u8>, Vec<u8>)> {
+        // Otherwise the Sentinels on this side of a partition would become the majority that confirms this primary.
+        if !self.isolation.is_in_doubt() {
+            self.memory.forget_silent(now);
+        }
         self.memory.unwritten(now, name)
     }
 
@@ -378,6 +406,45 @@ mod tests {
             it = start(true, "900", it.unwritten(10_000, Vec::new()));
             assert_eq!(it.tick(0, false, true), Some(if waits { Verdict::Waits } else { Verdict::Open }));
         }
+    }
+
+    /// A primary that has heard only its first Sentinel for 40 seconds.
+    fn isolated() -> Monitored {
+        let mut it = primary();
+        for n in 1..=4 {
+            let kind = if n < 4 { isolation::PeerKind::Sentinel } else { isolation::PeerKind::Replica };
+            it.isolation.connected(0, kind, (String::new(), n), n.into());
+        }
+        it.isolation.set_timeout(30_000);
+        for now in (0..=40_000).step_by(1_000) {
+            hellos(&mut it, now, &[1], OWN, 1);
+            it.isolation.tick(now, |client| Some(if client == 1 { now as u64 } else { 0 }));
+            assert_eq!(
+                it.tick(now, false, now > 30_000),
+                Some(if now < 30_000 { Verdict::Open } else { Verdict::Isolated })
+            );
+            it.unwritten(now, Vec::new());
+        }
+        it
+    }
+
+    #[test]
+    fn after_an_isolation_the_sentinel_on_the_primarys_side_does_not_confirm_it() {
+        let mut it = isolated();
+        it.isolation.tick(40_100, |_| Some(1));
+        assert_eq!(it.tick(40_100, false, true), Some(Verdict::Waits));
+        hellos(&mut it, 41_000, &[1], OWN, 1);
+        assert_eq!(it.tick(41_000, false, true), Some(Verdict::Waits));
+        hellos(&mut it, 42_000, &[2], OWN, 1);
+        assert_eq!(it.tick(42_000, false, true), Some(Verdict::Released(CONFIRMED)));
+    }
+
+    #[test]
+    fn an_operator_ends_an_isolation_at_once() {
+        let mut it = isolated();
+        assert_eq!(it.cause().as_deref(), Some(log_text::wait::ISOLATED));
+        it.role_confirmed(40_000);
+        assert_eq!((it.tick(40_100, false, false), it.cause()), (Some(Verdict::Open), None));
     }
 
     #[test]

@@ -22,6 +22,8 @@ pub enum Reason {
     AwaitingSentinels,
     /// A replica has reported that it has data which this primary lacks.
     StaleData,
+    /// A primary has lost contact with most of its Sentinels and all replicas that can be promoted.
+    Isolated,
     /// A primary's writes wait for a disk call that does not return.
     DiskStalled,
     /// A restarted cluster primary has yet to compare its data with those of its replicas.
@@ -70,6 +72,7 @@ impl Reason {
             Reason::RestartGuard => "restart-guard",
             Reason::AwaitingSentinels => "awaiting-sentinels",
             Reason::StaleData => "stale-data",
+            Reason::Isolated => "isolated",
             Reason::DiskStalled => "disk-stalled",
             Reason::ClusterRecovering => "cluster-recovering",
             Reason::ClusterDown => "cluster-down",
@@ -88,6 +91,7 @@ impl Reason {
             Reason::RestartGuard => "this primary has just started, and sentinel-guard-ms has not passed",
             Reason::AwaitingSentinels => "waiting for the Sentinels to confirm that this server is the primary",
             Reason::StaleData => "a replica has data that this primary lacks",
+            Reason::Isolated => "this primary is cut off from its Sentinels and replicas",
             Reason::DiskStalled => "writes are waiting for a disk that does not respond",
             Reason::ClusterRecovering => "this primary has restarted, and a replica may have newer data",
             Reason::ClusterDown => "this node has not joined a cluster, or the cluster is down",

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   role     start ─┬─► Timed ── sentinel-guard-ms has passed ──► Confirmed ◄── an operator, or the Sentinels
-//!                   └─► Awaited ◄──► Stale                            │ a stall, or a hello that names another primary
+//!                   └─► Awaited ◄──► Stale, Isolated                  │ a stall, or a hello that names another primary
 //!                          ▲──────────────────────────────────────────┘
 //!   roster   Off ◄──► Pending ◄──► Leading ◄──► Stalled        any ──► Outside ── half a second ──► Deposed
 //! ```
@@ -53,6 +53,8 @@ pub enum Sentinels {
     Unconfirmed,
     /// A replica has newer data.
     Stale,
+    /// It is cut off from them and from its replicas.
+    Isolated,
 }
 
 /// What the cluster bus has found. Outside a cluster it is the default.
@@ -82,6 +84,7 @@ enum Role {
     },
     Awaited,
     Stale,
+    Isolated,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -133,6 +136,7 @@ impl Authority {
             (Evidence::Sentinels(Sentinels::NoDoubt), _) => self.role = Role::Confirmed,
             (Evidence::Sentinels(Sentinels::Unconfirmed), _) => self.role = Role::Awaited,
             (Evidence::Sentinels(Sentinels::Stale), _) => self.role = Role::Stale,
+            (Evidence::Sentinels(Sentinels::Isolated), _) => self.role = Role::Isolated,
             (Evidence::Roster(standing), _) => self.roster = self.roster.next(now, standing),
             (Evidence::Disk(disk), _) => self.disk = disk,
             (Evidence::GroupWaiting(waits), _) => self.waits_for_group = waits,
@@ -165,6 +169,7 @@ impl Authority {
             Role::Timed { .. } => Verdict::Refuse(Reason::RestartGuard),
             Role::Awaited => Verdict::Hold(Reason::AwaitingSentinels),
             Role::Stale => Verdict::Hold(Reason::StaleData),
+            Role::Isolated => Verdict::Refuse(Reason::Isolated),
         };
         self.data = match self.roster {
             _ if self.waits_for_group => Verdict::Refuse(Reason::GroupWaiting),

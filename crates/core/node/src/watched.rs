@@ -1,21 +1,28 @@
 //! Shares [`Monitored`], what this server knows of its Sentinels, between threads.
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::time::Duration;
 
-use authority::hello::Hello;
+use authority::hello::{DOWN_AFTER, Hello};
 use authority::monitored::Monitored;
+use authority::monitored::isolation::{Address, PeerKind};
 use journal::{ReplId, ReplOffset};
 use parking_lot::Mutex;
+use platform::sockets::{Peer, PeerReply, PeerRequest};
 use platform::{Host, LogLevel};
 use session::{ClientInfo, Flag};
 
 use crate::control::Control;
 
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// The Sentinels that monitor this server.
 #[derive(Default)]
 pub struct Watched {
-    state: Mutex<Monitored>,
+    state: Arc<Mutex<Monitored>>,
     /// When the process was last seen running; 0 unless this is a monitored primary. The wall clock also counts a suspended VM.
     heartbeat: AtomicI64,
     /// The pass of the disk thread that writes the file.
@@ -79,11 +86,34 @@ impl Watched {
         });
         let is_replaced = self.with(|monitored| {
             monitored.sentinel_seen(now, &hello, route);
+            let address = (String::from_utf8_lossy(hello.host).into_owned(), hello.port);
+            monitored.isolation.connected(now, PeerKind::Sentinel, address, from.id);
             !control.is_replica() && monitored.hello(now, &hello, names_this)
         });
         if is_replaced {
             host.log(LogLevel::Warning, log_text::start::REPLACED);
         }
+    }
+
+    /// A client has sent `INFO` with this last argument. Only one that may publish hellos is believed to be a Sentinel.
+    pub fn note_info(&self, from: &ClientInfo, argument: &[u8]) {
+        let ms = argument.strip_prefix(DOWN_AFTER.as_bytes()).and_then(structures::number::parse_u64);
+        if let Some(ms) = ms.filter(|_| from.is(Flag::SentHello)) {
+            self.with(|monitored| monitored.isolation.set_timeout(u32::try_from(ms).unwrap_or(u32::MAX)));
+        }
+    }
+
+    /// Finds out whether a silent Sentinel or replica refuses connections. It sends no login.
+    pub(crate) fn probe(&self, host: &dyn Host, control: &Control, address: Address) {
+        let source = control.config.network.bind_source_addr.clone();
+        let peer = Peer { host: address.0.clone(), port: address.1, source, is_upstream: true, ..Peer::default() };
+        let command = b"PING\r\n".to_vec();
+        let state = self.state.clone();
+        let done = move |reply: PeerReply| {
+            let is_refused = reply.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused);
+            state.lock().isolation.probed(&address, is_refused);
+        };
+        host.ask(PeerRequest { peer, command, max_age: Duration::ZERO, timeout: PROBE_TIMEOUT }, Box::new(done));
     }
 }
 

@@ -128,6 +128,11 @@ impl SyncGuard {
         Dataset { history, started_empty, chain: Some(Box::new(chain)), keys: u64::MAX, ..Dataset::default() }
     }
 
+    /// Whether a link to a primary has been up in this process.
+    pub fn has_synced(&self) -> bool {
+        self.has_synced
+    }
+
     /// Whether a full sync has been refused in the current role, and no link has been up since.
     pub fn has_refused(&self) -> bool {
         self.has_refused

@@ -169,6 +169,8 @@ pub(crate) struct Terms<'a> {
     pub roster: &'a Roster,
     pub proposal: Option<&'a Roster>,
     pub min_copies: usize,
+    /// See [`crate::Marks::had_three`].
+    pub had_three: bool,
     pub is_group: bool,
     /// The roster must keep a real copy in every majority of five or more servers.
     pub is_large: bool,
@@ -534,7 +536,9 @@ impl Leader {
         let kept = terms.roster.members.iter().filter(|copy| !dropped.contains(copy)).copied();
         // A silent member that stays may be the former ID of a wiped server, and one that goes a real copy.
         let is_guess = || self.count_present(now, kept.clone().chain(newcomer), terms) < terms.min_copies;
-        if terms.is_large && !dropped.is_empty() && terms.roster.members.len() < MOST_MEMBERS && is_guess() {
+        // A newcomer learns that two copies are needed from a version with three.
+        let only_adds = terms.is_large && is_guess() || terms.had_three && newcomer.is_some();
+        if only_adds && !dropped.is_empty() && terms.roster.members.len() < MOST_MEMBERS {
             return newcomer.map(|newcomer| terms.roster.members.iter().copied().chain([newcomer]).collect());
         }
         (newcomer.is_some() || !dropped.is_empty()).then(|| kept.chain(newcomer).collect())

@@ -68,6 +68,7 @@ pub struct Settings {
     /// A first roster needs the votes of at least so many witnesses. In a group, that is all of them.
     pub founding_witnesses: usize,
     pub is_replicated: bool,
+    /// 0 if the directive is not set.
     pub min_copies: usize,
     pub timeout_ms: u32,
     /// False while a restarted primary has yet to show that no replica has newer data. A first roster would declare it complete.
@@ -356,7 +357,7 @@ impl Member {
     }
 
     fn copies_needed(&self, seats: usize) -> usize {
-        self.servers.copies_needed(seats, self.settings.min_copies)
+        self.servers.copies_needed(seats, self.servers.least_copies(&self.stored, self.settings.min_copies))
     }
 
     fn timeout(&self) -> u64 {
@@ -648,7 +649,7 @@ impl Member {
 
     /// The data are about to be replaced, or may differ from the stream: the server goes on as a newcomer.
     pub fn discard_copy(&mut self, now: u64) {
-        let Marks { former, rejected, inherited, proposed, .. } = self.stored.marks;
+        let Marks { former, rejected, inherited, proposed, had_three, .. } = self.stored.marks;
         // An ID that has acknowledged may have been added without knowing it.
         let is_likelier =
             |roster: &Roster, former: &CopyId| roster.members.contains(former) || self.link.acked.is_none();
@@ -656,7 +657,7 @@ impl Member {
         let former = self
             .roster()
             .map(|it| former.filter(|copy| !it.members.contains(&me) && is_likelier(it, copy)).unwrap_or(me));
-        self.stored.marks = Marks { former, rejected, inherited, proposed, ..Marks::default() };
+        self.stored.marks = Marks { former, rejected, inherited, proposed, had_three, ..Marks::default() };
         (self.stored.copy, self.stored.proof, self.next_proof) = (CopyId(self.random.draw()), Proof::None, None);
         self.is_unsaved |= self.stored.roster.is_some();
         (self.link.acked, self.unverified, self.provisional, self.premise) = (None, None, None, None);
@@ -789,7 +790,8 @@ fn terms<'a>(
     stored.roster.as_ref().map(|roster| Terms {
         roster,
         proposal,
-        min_copies: servers.copies_needed(roster.witnesses.len(), settings.min_copies),
+        min_copies: servers.copies_needed(roster.witnesses.len(), servers.least_copies(stored, settings.min_copies)),
+        had_three: stored.marks.had_three,
         is_group: settings.is_group,
         is_large: servers.voters(roster.witnesses.len()) >= 5 && !is_weak(Rule::Keep),
     })

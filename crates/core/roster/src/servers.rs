@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::stored::Stored;
 use crate::weaken::{Rule, is_weak};
 
 /// One address in a group's list.
@@ -72,6 +73,15 @@ impl Servers {
     /// How many of so many seats can belong to listed members. The others are leaving, or have no copy beside them.
     pub fn voters(&self, seats: usize) -> usize {
         seats.min(self.listed.len())
+    }
+
+    /// `durability-min-copies`. Its default of 0 means 2 where there have been three copies, unless a shard has fewer nodes now.
+    pub fn least_copies(&self, stored: &Stored, directive: usize) -> usize {
+        let has_had_three = stored.marks.had_three || stored.roster.as_ref().is_some_and(|it| it.members.len() >= 3);
+        match directive {
+            0 if has_had_three && !(1..3).contains(&self.shard_size) => 2,
+            copies => copies.max(1),
+        }
     }
 
     /// How many copies a commit needs in a roster with so many seats: enough to meet every majority (rule 2).

@@ -91,6 +91,8 @@ pub struct Marks {
     pub proposed: Option<CopyId>,
     /// A start has cut a tail off the AOF that may have been acknowledged, and the copy has not been verified since (rule 22).
     pub is_doubtful: bool,
+    /// The roster has shrunk from three or more members to this copy and one other, and `durability-min-copies` is not set (rule 2).
+    pub had_three: bool,
 }
 
 impl fmt::Display for Marks {
@@ -101,6 +103,7 @@ impl fmt::Display for Marks {
         self.inherited.iter().try_for_each(|offset| write!(f, " inherited {offset}"))?;
         self.proposed.iter().try_for_each(|copy| write!(f, " proposed {copy}"))?;
         self.floor.iter().try_for_each(|offset| write!(f, " floor {offset}"))?;
+        f.write_str(if self.had_three { " three" } else { "" })?;
         f.write_str(if self.is_doubtful { " doubtful" } else { "" })
     }
 }
@@ -155,6 +158,7 @@ impl Stored {
                 "inherited" => marks.inherited = Some(fields.value()?),
                 "floor" => marks.floor = Some(fields.value()?),
                 "proposed" => marks.proposed = Some(fields.value()?),
+                "three" => marks.had_three = true,
                 "doubtful" => marks.is_doubtful = true,
                 "replid" => history.ids.push(fields.value()?),
                 "reign" => _ = history.enter(fields.value()?, fields.value()?),

@@ -191,3 +191,46 @@ fn a_primary_that_enters_the_mode_is_ranked_with_its_writes_since_the_last_tick(
     primary.configure(at, Settings::default());
     assert_eq!(primary.copy_info(at).offset, 30);
 }
+
+#[test]
+fn without_the_directive_two_copies_are_needed_once_there_have_been_three() -> Verdict {
+    for (servers, directive, goes_on) in [(3, 0, false), (3, 1, true), (2, 0, true)] {
+        let mut model = settled(servers, 3, directive)?;
+        for replica in 1..servers {
+            assert!(commits(&mut model, 0, 2 * TIMEOUT)?);
+            model.crash(replica);
+        }
+        assert_eq!(commits(&mut model, 0, 4 * TIMEOUT)?, goes_on);
+        assert_eq!(model.servers[0].member.minimal_reign().is_some(), !goes_on, "the witnesses renew the read lease");
+        model.crash(0);
+        model.restart(0)?;
+        assert_eq!(model.servers[0].member.min_copies(), if goes_on { 1 } else { 2 });
+    }
+    Ok(())
+}
+
+#[test]
+fn a_new_replica_learns_that_there_have_been_three_copies() -> Verdict {
+    let mut model = settled(3, 3, 0)?;
+    model.crash(1);
+    model.run(2 * TIMEOUT)?;
+    model.wipe(2);
+    model.run(2 * TIMEOUT)?;
+    model.restart(2)?;
+    assert!(commits(&mut model, 0, 4 * TIMEOUT)?);
+    assert_eq!((copies(&model, 2), model.servers[2].member.min_copies()), (2, 2));
+    Ok(())
+}
+
+#[test]
+fn a_shard_that_has_given_up_its_third_node_needs_one_copy() -> Verdict {
+    let mut model = settled(3, 3, 0)?;
+    model.crash(1);
+    model.crash(2);
+    assert!(!commits(&mut model, 0, 2 * TIMEOUT)?);
+    model.call(0, |member, _| member.set_shard_size(2))?;
+    assert!(commits(&mut model, 0, 2 * TIMEOUT)?);
+    model.call(0, |member, _| member.set_shard_size(3))?;
+    assert!(commits(&mut model, 0, 2 * TIMEOUT)?, "a new node has yet to sync");
+    Ok(())
+}

@@ -47,7 +47,7 @@ fn every_value_that_a_server_writes_is_parsed() {
 
     let mut serving = all!(authority::Reason: Loading, RestartGuard, AwaitingSentinels, StaleData, DiskStalled,
         ClusterRecovering, ClusterDown, LeaseExpired, AwaitingWitnesses, CannotCommit(reasons[0]), CannotLead(reasons[0]),
-        SiteRefilling, GroupWaiting);
+        SiteRefilling, GroupWaiting, Isolated);
     serving.extend(reasons.into_iter().map(authority::Reason::CannotLead));
     check("serving_reason", serving.iter().map(|it| it.name()), Fields::serving_reason, ServingReason::Unknown);
     let states = all!(Verdict: Open, Hold(serving[0]), Refuse(serving[0]));

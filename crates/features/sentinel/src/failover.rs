@@ -307,7 +307,8 @@ impl Sentinel {
         let in_place = elected && self.has_last_replica_at_primary(id, chosen);
         if in_place {
             let primary = self.group(id).primary;
-            let what = " is the only replica with this deployment's data, and is promoted at the primary's address";
+            let what =
+                " is the replica with the most of this deployment's data, and is promoted at the primary's address";
             self.log(LogLevel::Warning, text!(self.described(primary), what), out);
         }
         let Some(replica) = chosen.filter(|_| !in_place) else {

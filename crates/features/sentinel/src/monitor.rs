@@ -118,8 +118,12 @@ impl Sentinel {
     }
 
     pub(crate) fn send_info(&mut self, id: InstanceId, out: &mut Outbox) -> bool {
-        let info = self.renamed(id, "INFO");
-        let sent = self.send(id, vec![info], Asked::Info, out);
+        let mut info = vec![self.renamed(id, "INFO")];
+        // Only a Rubellite primary without a roster reports that state. Redis 6 refuses a second argument.
+        if self.is_identified(id) && self.instance(id).data.state.is_some() {
+            info.extend([b"default".to_vec(), text!(authority::hello::DOWN_AFTER, self.group_of(id).down_after)]);
+        }
+        let sent = self.send(id, info, Asked::Info, out);
         if sent {
             self.instance_mut(id).info_asked = Some(self.now);
         }

@@ -60,7 +60,8 @@ impl Sentinel {
             self.note_followed_history(id, &report);
             // A failover may have replaced this server before its INFO showed all that refused it.
             if self.is_our_channel(id) {
-                self.note_replicas(self.group(group).primary, &report.refusers, out);
+                let named = if self.has_late_replicas(id) { &report.replicas } else { &report.refusers };
+                self.note_replicas(self.group(group).primary, named, out);
             }
         }
         let foreign = self.check_foreign(id, out);

@@ -7,7 +7,7 @@ use crate::event::Outbox;
 use crate::failover::Failover;
 use crate::instance::{Credentials, Group, GroupId, Identity, Instance, InstanceId, Kind, Ms, Role};
 use crate::machine::Sentinel;
-use crate::succession::Succession;
+use crate::succession::{Succession, Verdict};
 use crate::witness::Part;
 use std::collections::BTreeMap;
 
@@ -179,9 +179,12 @@ impl Sentinel {
         let (promoted, replicas): (Vec<_>, Vec<_>) =
             servers.map(|server| (server.addr.clone(), server.identity.clone())).partition(|(at, _)| at.same(&addr));
         let identity = promoted.into_iter().next().map(|(_, identity)| identity).unwrap_or_default();
+        let replaced =
+            (group.succession.verdict == Verdict::Stale).then(|| (self.primary_of(id).addr.clone(), self.now));
         self.reset_group(id, false, out);
         self.group_mut(id).vouched_until = None;
         self.group_mut(id).succession = Succession::of(identity.member.clone().map(|(runid, _)| runid));
+        self.group_mut(id).succession.replaced = replaced;
         let primary = self.instance_mut(self.group(id).primary);
         (primary.addr, primary.identity) = (addr, Identity { was_replica: false, ..identity });
         for (addr, identity) in replicas {

@@ -123,14 +123,21 @@ impl Sentinel {
         self.reachable(id).any(|server| is_stray(server) && server.calls.part.leads())
     }
 
-    /// Whether a replica with the group's data has moved to the primary's address, and `chosen` has none.
+    /// Whether a replica with the group's data has moved to the primary's address, and `chosen` has none. Of two servers that
+    /// follow each other, the one with more data is promoted.
     pub(crate) fn has_last_replica_at_primary(&self, id: GroupId, chosen: Option<InstanceId>) -> bool {
         let (group, server) = (self.group(id), self.primary_of(id));
         let is_orphan = server.role_reported == Role::Replica && !server.primary_link_up && server.priority != 0;
         // Then no successor has newer data, even if this Sentinel does not know the history.
         let follows_empty = || self.reachable(id).any(|other| self.follows(server, other) && self.is_empty(id, other));
+        let is_ahead = |other: &Instance| self.is_in_circle(other) && has_more_data(server, other);
         // If it has restarted there, it cannot be told from the primary.
         let verdict = group.succession.verdict;
+        let is_best =
+            || self.reachable(id).any(is_ahead) && chosen.is_none_or(|it| has_more_data(server, self.instance(it)));
+        if verdict.serves() && !self.is_durable(id) && is_orphan && self.takes_orders(server.id) && is_best() {
+            return true;
+        }
         (verdict == Verdict::Stranger || verdict.serves() && !self.is_durable(id))
             && is_orphan
             && server.data.keys > 0
@@ -138,6 +145,12 @@ impl Sentinel {
             && self.takes_orders(server.id)
             && (self.is_primary_overdue(id) || verdict.serves() && self.are_all_replicas_empty(id))
             && chosen.is_none_or(|chosen| self.is_empty(id, self.instance(chosen)))
+    }
+
+    /// Whether a replica and the server at the primary's address follow each other.
+    fn is_in_circle(&self, replica: &Instance) -> bool {
+        let primary = self.primary_of(replica.group);
+        self.follows(replica, primary) && self.follows(primary, replica) && !replica.data.loading
     }
 
     /// Whether a server has none of the group's data, for all that it shows. A history that two of the group share is no
@@ -238,7 +251,7 @@ impl Sentinel {
         let primary = self.primary_of(id);
         let succession = &self.group(id).succession;
         // Old data are better than none, and those of a member are not old.
-        if succession.verdict == Verdict::Stale || replica.calls.part.is_member {
+        if succession.verdict == Verdict::Stale || replica.calls.part.is_member || self.is_in_circle(replica) {
             return true;
         }
         // SDOWN may have been declared long after the last sign of life: in TILT, or while a stranger answered.
@@ -287,6 +300,11 @@ impl Sentinel {
             })
             .map(|replica| replica.id)
     }
+}
+
+/// Whether `other` lacks data of `one`. If each lacks some, the number of keys decides.
+fn has_more_data(one: &Instance, other: &Instance) -> bool {
+    other.data.lacks(&one.data).is_some() && (one.data.lacks(&other.data).is_none() || one.data.keys >= other.data.keys)
 }
 
 /// Whether a server without persistence has been down since before this Sentinel started.

@@ -23,6 +23,7 @@ use authority::compare::Loss;
 use authority::monitored::FAILOVER_MS;
 use roster::weaken::{Rule, is_weak};
 
+use crate::address::Addr;
 use crate::dataset::{DataState, Dataset, Origin};
 use crate::event::Outbox;
 use crate::instance::{GroupId, Guard, Instance, InstanceId, Ms, Role, place_in};
@@ -83,6 +84,8 @@ pub(crate) struct Succession {
     replaceable_since: Option<Ms>,
     /// Its progress towards leading a durability roster.
     pub startup: roster::StartupWatch,
+    /// The stale primary that this one has replaced, and when. That is done at once, so some of its replicas may not have started yet.
+    pub replaced: Option<(Addr, Ms)>,
 }
 
 impl Succession {
@@ -110,6 +113,12 @@ impl Sentinel {
             self.ask_candidates(id, out);
         }
         self.judge_primary(id, out);
+    }
+
+    /// Whether this server was replaced as stale so lately that a replica which follows it still takes it for the primary.
+    pub(crate) fn has_late_replicas(&self, id: InstanceId) -> bool {
+        let replaced = self.group_of(id).succession.replaced.as_ref();
+        replaced.is_some_and(|(addr, at)| addr.same(&self.instance(id).addr) && self.now - at < FAILOVER_MS)
     }
 
     /// A server has answered `CLIENT PAUSE`.

@@ -733,3 +733,38 @@ fn a_durable_replica_that_dials_a_dead_server_is_redirected_unless_it_knows_a_la
         assert_eq!(it.server(2).primary == Some(server_at(1)), is_redirected, "{}", it.story());
     }
 }
+
+#[test]
+fn of_two_servers_that_follow_each_other_the_one_with_more_data_is_promoted() {
+    for (keys, best, other) in [([100, 0], 1, 2), ([0, 100], 2, 1), ([100, 10], 1, 2), ([10, 100], 2, 1)] {
+        let mut it = Universe::new(3, FILE, 31).with_servers(1);
+        it.server(1).primary = Some(server_at(2));
+        it.server(1).extra_info = "slave0:ip=10.0.0.2,port=6379,state=refuses,offset=0,lag=0\r\n".to_owned();
+        for (number, keys) in [1, 2].into_iter().zip(keys) {
+            let server = it.server(number);
+            (server.keys, server.offset) = (keys, keys);
+            server.extra_info += "master_link_down_since_seconds:3600\r\n";
+        }
+        it.start_all();
+        it.run_until(60_000, |it| it.server(1).primary.is_none() || it.server(2).primary.is_none());
+        it.run(30_000);
+        let primaries = (it.server(best).primary, it.server(other).primary);
+        assert_eq!(primaries, (None, Some(server_at(best))), "{keys:?}: {}", it.story());
+    }
+}
+
+#[test]
+fn a_replica_that_starts_after_its_stale_primary_was_replaced_is_found_behind_that() {
+    for (delay_ms, primary) in [(0, 2), (150_000, 1)] {
+        let mut it = with_data(FILE, 32);
+        it.stop(1);
+        it.server(1).restart_empty();
+        it.await_switch("mymaster", 2, 3_000);
+        it.run(delay_ms);
+        it.servers.insert(server_at(3), Server::replica(3, server_at(1)));
+        it.server(1).extra_info = "slave0:ip=10.0.0.3,port=6379,state=online,offset=0,lag=0\r\n".to_owned();
+        it.run(60_000);
+        let followed = it.server(3).primary;
+        assert_eq!(followed, Some(server_at(primary)), "{}", it.story());
+    }
+}

@@ -24,8 +24,8 @@
 //!
 //! Invariants
 //! 1. `received` is called for a token only while `wants_input` is true for it, and never within itself for the same token.
-//! 2. What the peer sent before it closed its side is given to the handler, and what that answers is written (once, without
-//!    waiting for room) before the connection is closed. With `drains_input`, the input is delivered after a reset too.
+//! 2. What the peer sent before it closed its side is given to the handler, and what that answers is written in full
+//!    before the connection is closed. With `drains_input`, the input is delivered after a reset too.
 //! 3. After `closed` the token is not named to the handler again until `accepted` or [`Reenter::connect`] gives it out anew.
 //! 4. A turn reads a bounded amount from each connection; who has more waits for the others.
 
@@ -558,7 +558,7 @@ impl Core {
             Verdict::EndOutput if all_out && !conn.stream.end_output() => self.flush.push(token),
             Verdict::EndOutput | Verdict::CloseAfterOutput | Verdict::LingerAfterOutput => {}
             Verdict::Keep => {
-                if unlikely(conn.eof) && wants_input && !conn.paused && (all_out || conn.full) {
+                if unlikely(conn.eof) && wants_input && !conn.paused && all_out {
                     return self.close(handler, token);
                 }
             }

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use config::directives::group::{CUT_OVER_FENCE, SWITCH_FENCE, SWITCHED_LAG};
 use discovery::Fields;
 
 pub const MIN_REPLICAS: &str = "min-replicas-to-write";
@@ -20,16 +21,17 @@ pub enum Fence {
 }
 
 /// The values of [`MIN_REPLICAS`] and [`MAX_LAG`].
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub struct WriteLimit {
     replicas: u64,
     lag: u64,
 }
 
 impl WriteLimit {
-    const SWITCH: u64 = 99;
-    /// A cut-over adds this, so that any run can work out the former value.
-    const CUT_OVER: u64 = 9_000_000;
+    /// The fence of a finished switch, behind which the group refuses reads too.
+    pub const SWITCHED: WriteLimit = WriteLimit { replicas: Self::SWITCH, lag: SWITCHED_LAG as u64 };
+    const SWITCH: u64 = SWITCH_FENCE as u64;
+    const CUT_OVER: u64 = CUT_OVER_FENCE as u64;
     const DEFAULT_LAG: u64 = 10;
 
     pub fn of(directives: &Fields) -> WriteLimit {

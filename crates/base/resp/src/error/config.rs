@@ -35,6 +35,10 @@ pub mod shared {
     pub const RESERVED_USER: Error = Error::fixed("ERR The user _member is defined by member-password only");
     pub const LOCK_OUT: Error =
         Error::fixed("ERR Restricting the default user could lock out other nodes; set member-password on all first");
+    pub const UNLISTED_REPLICA: Error = Error::fixed(
+        "NOPERM Announcing an address needs the right to run ACL SETUSER, because _member would log in there. This replica \
+         can sync, but is listed with port 0",
+    );
     pub const NOT_ADMIN: Error = Error::fixed("NOPERM This needs the right to run ACL SETUSER");
     pub const MEMBER_ONLY: Error = Error::fixed(
         "DENIED Running in protected mode because the default user has no password. From other hosts, only _member \

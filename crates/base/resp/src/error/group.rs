@@ -7,6 +7,10 @@ const REFUSED: &str = "ERR Cannot change the group: ";
 pub const WAITING: Error = Error::fixed("LOADING This server is waiting to join its group; see INFO group");
 pub const MANAGED_SENTINEL: Error =
     Error::fixed("ERR This Sentinel belongs to a member of a group. Send the change to that server's own port");
+pub const FOREIGN_PRIMARY: Error = Error::fixed(
+    "ERR A member of a group replicates only an address of its list. To move data in, copy them to a single server, and make \
+     that a group",
+);
 pub const NO_ROSTER: Error = Error::fixed("ERR The group has not been founded yet");
 
 /// A member's `READONLY` error. It begins with Redis' text, `refusal`, because clients match on that.

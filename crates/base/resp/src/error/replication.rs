@@ -46,6 +46,16 @@ pub const PRIMARY_PORT: Error = Error::fixed("ERR Invalid master port");
 pub const GUARDED: Error = Error::fixed(
     "READONLY This server has just started and rejects writes until REPLICAOF assigns its role or sentinel-guard-ms expires.",
 );
+/// It has that code for the same reason.
+pub const ISOLATED: Error = Error::fixed(
+    "READONLY This primary is cut off from its Sentinels and replicas, and may have been replaced. To accept writes at the \
+     risk of losing them, run REPLICAOF NO ONE",
+);
+
+// --- reads of data that are not the deployment's
+pub const NEVER_SYNCED: Error = Error::fixed("LOADING This replica has not received the data of its primary yet");
+pub const SUPERSEDED: Error =
+    Error::fixed("MASTERDOWN This server's data are outdated, because a switch or a cut-over has replaced its group");
 
 // --- WAIT and WAITAOF
 pub const WAIT_ON_REPLICA: Error = Error::fixed(

@@ -19,9 +19,9 @@ const ELECTION_MS: i64 = 5_000;
 /// So long is waited for REPLICAOF after the last word that another server leads, and for a majority.
 const DOUBT_MS: i64 = 30_000;
 /// Who has not been heard for so long does not watch any more.
-const GONE_MS: i64 = 600_000;
+pub(super) const GONE_MS: i64 = 600_000;
 /// A Sentinel that has been silent for this long, while others are heard, has been removed or replaced.
-const LEFT_MS: i64 = 15_000;
+pub(super) const LEFT_MS: i64 = 15_000;
 /// After a stall, hellos confirm nothing for this long: they were sent before it ended.
 const BACKLOG_MS: i64 = 200;
 /// This many Sentinels are a deployment of their own, whatever Sentinels there were before.
@@ -366,8 +366,8 @@ impl Memory {
         lines.filter_map(line).take(MOST_GROUPS).collect()
     }
 
-    /// The file and what is to be in it, if it is out of date.
-    pub fn unwritten(&mut self, now: i64, file: Name) -> Option<(Name, Vec<u8>)> {
+    /// Forgets the Sentinels that have been removed or replaced.
+    pub fn forget_silent(&mut self, now: i64) {
         let newest = self.last_heard().unwrap_or(now);
         // A stall is no silence. A server that forgot its Sentinels over it could be taken for another group's.
         let since = self.checks.filter(|(_, last)| now - last < LEFT_MS).map_or(now, |(first, _)| first);
@@ -378,6 +378,10 @@ impl Memory {
             group.sentinels.retain(|_, heard| is_there(*heard));
         }
         self.groups.retain(|_, group| !group.sentinels.is_empty());
+    }
+
+    /// The file and what is to be in it, if it is out of date.
+    pub fn unwritten(&self, now: i64, file: Name) -> Option<(Name, Vec<u8>)> {
         let present = (file, self.text());
         let is_due = self.failed.is_none_or(|at| now - at >= RETRY_MS);
         (is_due && self.written.as_ref() != Some(&present)).then_some(present)
@@ -476,7 +480,7 @@ mod tests {
         let mut it = Memory::default();
         it.note_watcher(b"sentinel", Watcher { heard: 0, route: None });
         for now in [0].into_iter().chain((GONE_MS..=2 * GONE_MS).step_by(1000)) {
-            it.unwritten(now, Vec::new());
+            it.forget_silent(now);
             assert_eq!(it.watchers.is_empty(), now == 2 * GONE_MS);
         }
     }

@@ -139,8 +139,11 @@ impl Monitored {
         self.refusers.iter().map(|((ip, port), (_, claims))| (ip.as_str(), *port, *claims && self.claims.is_some()))
     }
 
-    /// Why writes wait, if they wait for a claim, for the Sentinels or for replicas that refuse to sync.
+    /// Why writes stop, if that is for an isolation, a claim, the Sentinels or replicas that refuse to sync.
     pub fn cause(&self) -> Option<String> {
+        if self.was_isolated {
+            return Some(log_text::wait::ISOLATED.to_owned());
+        }
         let claimant = self.refusers().find(|(.., claims)| *claims).map(|(ip, port, _)| (ip, port));
         let blocked = self.unsettled.as_ref().filter(|it| it.is_blocked).map(|_| log_text::wait::REFUSED);
         self.claims.map(|_| log_text::wait::claimed(claimant)).or(self.memory.cause().or(blocked).map(str::to_owned))

@@ -33,7 +33,11 @@ pub fn change_role(executor: &mut Executor<'_>, role: Role) {
     }
     server.host.role_changed(!promoted);
     server.persistence.comparisons.role_changed(promoted);
-    server.watched.with(|monitored| monitored.role_changed(server.sentinel_time()));
+    let has_written = !was_replica && server.data_offset.has_changed();
+    server.watched.with(|monitored| {
+        monitored.role_changed(server.sentinel_time());
+        monitored.has_own_writes |= has_written;
+    });
     server.watched.stop_heartbeat();
     if role == Role::Primary {
         let old = server.journal.history().id;

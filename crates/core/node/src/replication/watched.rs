@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use authority::dataset::DataState;
+use authority::monitored::isolation::PeerKind;
 use authority::monitored::{Admission, Verdict};
 use authority::{Evidence, Reason, Sentinels};
 use journal::{ReplId, ReplOffset};
@@ -11,7 +12,7 @@ use platform::disk;
 use replication::Announced;
 use session::ClientInfo;
 
-use crate::control::{Control, Pause, PauseReason};
+use crate::control::{Control, Pause, PauseReason, Role};
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 use crate::watched::{file_name, is_sentinel, position};
@@ -24,8 +25,7 @@ const HEARTBEAT_MS: i64 = 200;
 /// A replica refuses to sync. If it `claims` to replace this primary, writes may have to wait, and then do so at once.
 pub fn refused_by(executor: &mut Executor<'_>, client: &ClientInfo, announced: &Announced, claims: bool) {
     let (server, control) = (executor.server, executor.control());
-    let peer = || client.addr.map(|addr| addr.ip().to_canonical().to_string());
-    let address = (announced.ip.clone().or_else(peer).unwrap_or_default(), announced.port);
+    let address = address_of(client, announced);
     if control.is_replica()
         || !server.with_settlement(&control, |it| it.refused_by(server.sentinel_time(), address, claims))
     {
@@ -35,6 +35,23 @@ pub fn refused_by(executor: &mut Executor<'_>, client: &ClientInfo, announced: &
         true => server.host.log(LogLevel::Warning, log_text::start::STALE),
         false => executor.observe_soon(Evidence::Sentinels(Sentinels::Stale)),
     }
+}
+
+/// A replica has introduced itself. If it is this server's own primary, neither can sync. It is then listed for the Sentinels, which
+/// would otherwise know only one of the two.
+pub fn note_circle(server: &Server, control: &Control, client: &ClientInfo, announced: &Announced) {
+    if let Role::Replica { host, port, online: false } = &control.role
+        && let address = address_of(client, announced)
+        && address.0.eq_ignore_ascii_case(host)
+        && address.1 == *port
+    {
+        server.with_settlement(control, |it| it.refused_by(server.sentinel_time(), address, false));
+    }
+}
+
+fn address_of(client: &ClientInfo, announced: &Announced) -> (String, u16) {
+    let peer = || client.addr.map(|addr| addr.ip().to_canonical().to_string());
+    (announced.ip.clone().or_else(peer).unwrap_or_default(), announced.port)
 }
 
 /// Whether a replica may sync from this position. One that does not verify its primary itself may make a claim by that.
@@ -158,12 +175,13 @@ pub fn tick(executor: &mut Executor<'_>, wall_time: UnixMillis) {
     if control.loading {
         return;
     }
+    watch_peers(server, &control, now);
     let wait = wait(server, &control);
     if std::mem::replace(&mut *server.watched.logged_wait.lock(), wait.clone()) != wait
         && let Some(line) = wait
     {
-        let is_stale = control.authority.applies(Reason::StaleData);
-        server.host.log(if is_stale { LogLevel::Warning } else { LogLevel::Notice }, &line);
+        let is_grave = control.authority.applies(Reason::StaleData) || control.authority.applies(Reason::Isolated);
+        server.host.log(if is_grave { LogLevel::Warning } else { LogLevel::Notice }, &line);
     }
     let is_saved = server.watched.save_pass.load(Ordering::Relaxed) <= server.files.thread.done();
     let decided = server.with_settlement(&control, |monitored| {
@@ -180,6 +198,7 @@ pub fn tick(executor: &mut Executor<'_>, wall_time: UnixMillis) {
         Verdict::Open => Evidence::Sentinels(Sentinels::NoDoubt),
         Verdict::Waits => Evidence::Sentinels(Sentinels::Unconfirmed),
         Verdict::Stale => Evidence::Sentinels(Sentinels::Stale),
+        Verdict::Isolated => Evidence::Sentinels(Sentinels::Isolated),
     });
     if let Verdict::Released(line) = verdict {
         return server.host.log_step(LogLevel::Notice, line);
@@ -188,6 +207,25 @@ pub fn tick(executor: &mut Executor<'_>, wall_time: UnixMillis) {
         let pass = server.files.submit(move |server| save(server, now, name, text));
         server.watched.save_pass.store(pass, Ordering::Relaxed);
     }
+}
+
+/// Reports the traffic of a monitored primary's Sentinels and replicas, and probes those that are missing.
+fn watch_peers(server: &Server, control: &Control, now: i64) {
+    if control.is_replica() || server.has_roster(control) || !server.watched.with(|it| it.has_sentinels()) {
+        return;
+    }
+    let replicas = server.replication.replicas();
+    let probes = server.watched.with(|monitored| {
+        for replica in replicas.iter().filter(|it| it.announced().port != 0) {
+            let address = (replica.ip(), replica.announced().port);
+            match replica.is_online() && replica.has_acked() && !replica.declines_promotion() {
+                true => monitored.isolation.connected(now, PeerKind::Replica, address, replica.id()),
+                false => monitored.isolation.forget(&address),
+            }
+        }
+        monitored.isolation.tick(now, |id| Some(server.clients.connected.get(id)?.bytes_in.load(Ordering::Relaxed)))
+    });
+    probes.into_iter().for_each(|address| server.watched.probe(&*server.host, control, address));
 }
 
 fn save(server: &Server, now: i64, name: Vec<u8>, text: Vec<u8>) {

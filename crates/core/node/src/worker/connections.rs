@@ -105,7 +105,7 @@ impl Worker<'_> {
         let is_finished = client.is_ready() || client.waits_long() || client.close_after_reply;
         // Other clients' commands run before this one is closed.
         waiting::cancel(&mut self.executor, client);
-        // Without held replies a finished client is closed in this iteration.
+        // Without held replies a finished client is closed once its socket has taken the output.
         if !is_finished || !client.replies.is_empty() {
             let control = self.executor.control();
             reserve::vacate(self.executor.server, &control, client, is_finished);

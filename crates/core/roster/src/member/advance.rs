@@ -122,7 +122,8 @@ impl Member {
             }
             self.enter(at.now, State::Leading(Box::new(leader)));
             (self.unverified, self.wants_announcement) = (None, true);
-            let marks = Marks { floor: self.stored.marks.floor, ..Marks::default() };
+            let Marks { floor, had_three, .. } = self.stored.marks;
+            let marks = Marks { floor, had_three, ..Marks::default() };
             self.is_unsaved |= std::mem::replace(&mut self.stored.marks, marks) != self.stored.marks;
             if let Some(roster) = self.roster().cloned() {
                 self.enter_epoch(&roster, at.end);

@@ -394,6 +394,8 @@ impl Member {
         let is_over = |former: &CopyId| is_anothers || !roster.members.contains(former);
         marks.former.take_if(|former| *former == me || roster.members.contains(&me) && is_over(former));
         marks.rejected.take_if(|copy| marks.former != Some(*copy));
+        marks.had_three |= before.is_some_and(|before| before.members.len() >= 3);
+        marks.had_three &= roster.members.len() == 2 && roster.members.contains(&me) && self.settings.min_copies == 0;
         if roster.members.len() > 1 || roster.primary != me {
             marks.floor = None;
             self.premise.take_if(|premise| *premise == Premise::NewGroup);

@@ -141,12 +141,13 @@ pub struct MinimalReign<'a> {
 }
 
 impl Member {
-    /// This server's reign, if it is such a one. Only the directive counts, because a successor of 0.7.0 needs no more copies.
+    /// This server's reign, if it is such a one. A group's size does not count, because a successor of 0.7.0 needs no more copies.
     pub fn minimal_reign(&self) -> Option<MinimalReign<'_>> {
-        let (State::Leading(leader), 2..) = (&self.state, self.settings.min_copies) else { return None };
+        let least = self.servers.least_copies(&self.stored, self.settings.min_copies);
+        let (State::Leading(leader), 2..) = (&self.state, least) else { return None };
         let terms = self.terms()?;
         let (roster, next) = (terms.roster, terms.proposal.unwrap_or(terms.roster));
-        let is_minimal = roster.members.len().max(next.members.len()) <= self.settings.min_copies && next.is_active;
+        let is_minimal = roster.members.len().max(next.members.len()) <= least && next.is_active;
         let timeout_ms =
             if is_weak(Rule::WitnessLease) { u32::MAX } else { roster.timeout_ms.min(next.timeout_ms) }.into();
         is_minimal.then_some(MinimalReign { roster, since: leader.since, timeout_ms })

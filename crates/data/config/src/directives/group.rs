@@ -43,6 +43,13 @@ pub const GROUP_DEFAULTS: [(&str, &str); 6] = [
     (COMPARE_INTERVAL, "1d"),
 ];
 
+/// `rubellite group switch` fences a group by setting `min-replicas-to-write` to this value.
+pub const SWITCH_FENCE: u32 = 99;
+/// Before it opens the standby, it sets `min-replicas-max-lag` to this value.
+pub const SWITCHED_LAG: u32 = 9_999;
+/// `rubellite cluster --from` adds this to `min-replicas-to-write`, so that any run can work out the former value.
+pub const CUT_OVER_FENCE: u32 = 9_000_000;
+
 /// A member's other ports and its state files depend on these directives.
 const FIXED: [&str; 5] = ["port", "tls-port", "tls-replication", "bind", "dir"];
 
@@ -72,6 +79,17 @@ impl Config {
             }
         }
         self.security.shared_config = true;
+    }
+
+    /// Whether a switch or a cut-over has moved the writes of this server's group elsewhere. A cut-over dissolves the group first.
+    #[inline]
+    pub fn is_superseded(&self) -> bool {
+        let is_final = match self.replication.min_replicas_to_write {
+            SWITCH_FENCE => self.replication.min_replicas_max_lag == SWITCHED_LAG,
+            CUT_OVER_FENCE.. => self.group.list.is_none() && !self.cluster.enabled,
+            _ => false,
+        };
+        is_final && self.security.shared_config
     }
 
     /// Whether this is a member whose files and flags leave [`MIN_COPIES`] to the group.

@@ -132,9 +132,9 @@ section! {
     /// With `replicated`, a reply is sent only when every in-sync replica has the writes that it reveals, and a failover loses none
     /// of them. Set it on every server of the deployment.
     durability: Durability = Durability::Async => "durability", choice();
-    /// With `durability replicated`: how many in-sync copies, including the primary, a commit needs. Unless it is set, a
-    /// group needs half of its members, rounded up.
-    durability_min_copies: u32 = 1 => "durability-min-copies", int(1, 32), [shared];
+    /// With `durability replicated`: how many in-sync copies, including the primary, a commit needs. 0 means two once
+    /// there have been three, and otherwise one. Unless it is set, a group needs half of its members, rounded up.
+    durability_min_copies: u32 = 0 => "durability-min-copies", int(0, 32), [shared];
     /// With `durability replicated`: what a shard does when no copy can prove that it is complete, as after a power failure of all
     /// its servers. With `manual` it waits for `DURABILITY FORCE`. With `automatic` the best copy resumes once all in-sync copies are back, and
     /// acknowledged writes that none of them had on disk are lost. Set it on every server.

@@ -274,7 +274,7 @@ fn run(servers: &mut BTreeMap<Place, Server>, place: Place, args: &[Vec<u8>]) ->
         ["PING"] if servers[&place].loading => error("LOADING the dataset"),
         ["PING"] if servers[&place].extra_info.contains("disk-failing") => error("MISCONF Errors writing to the AOF"),
         ["PING"] => Value::Simple(b"PONG".to_vec()),
-        ["INFO"] => {
+        ["INFO", ..] => {
             replicate(servers);
             Value::Bulk(info(servers, place).into_bytes())
         }

@@ -61,6 +61,12 @@ pub fn server(spec: &Spec, names: &Names, password: &str, limits: Limits) -> Res
         file.set("maxmemory", bytes)?;
     }
     file.set_from_spec(&spec.config, false)?;
+    // Under Sentinel, a server cannot distinguish a replica that was scaled in from one that is down.
+    let wants_two = file.show("durability").as_deref() == Some("replicated")
+        && file.show("durability-min-copies").as_deref() == Some("0");
+    if wants_two && spec.topology == Topology::Sentinel && spec.shard_size() < 3 {
+        file.set("durability-min-copies", 1)?;
+    }
 
     let is = |name, value| file.show(name).as_deref() == Some(value);
     let number = |name| file.show(name).and_then(|value| value.parse::<u64>().ok());

@@ -82,7 +82,8 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
         let number = number::parse_i64(value);
         // Sentinels and a primary that hands over log in at this address. A replica without one still follows.
         if matches!(option.as_slice(), b"listening-port" | b"ip-address") {
-            login::protect_member(server, &call.executor.control(), call.client)?;
+            login::protect_member(server, &call.executor.control(), call.client)
+                .map_err(|_| error::config::shared::UNLISTED_REPLICA)?;
         }
         match option.as_slice() {
             b"listening-port" => {
@@ -199,6 +200,10 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
             b"fack" | b"getack" => return Ok(()),
             _ => return Err(error::replication::unknown_replconf(args.at(i))),
         }
+    }
+    // Capabilities follow the address.
+    if announced.psync2 {
+        watched::note_circle(server, &call.executor.control(), &call.client.info, &announced);
     }
     server.replication.with(|state| *state.announce(client) = announced);
     call.client.out.ok();
@@ -521,6 +526,14 @@ pub(super) fn follow(call: &mut Call<'_, '_>, at: usize) -> Done {
     }
     login::protect_member(server, &control, call.client)?;
     let port = number::parse_i64(port).and_then(|n| u16::try_from(n).ok()).ok_or(error::replication::PRIMARY_PORT)?;
+    // A member would step down, and then refuse that sync. Its Sentinels may spell an address in another way than the list.
+    if let Some((own, list)) = control.config.member_address().zip(control.config.group.list.as_ref())
+        && list.has(own)
+        && !list.has(&config::Endpoint { host: host.to_vec(), port })
+        && !node::watched::is_sentinel(&call.client.info)
+    {
+        return Err(error::group::FOREIGN_PRIMARY);
+    }
     let host = String::from_utf8_lossy(host).into_owned();
     if let Role::Replica { host: present, port: same, .. } = &control.role
         && present.eq_ignore_ascii_case(&host)
@@ -706,6 +719,7 @@ mod tests {
     fn who_can_go_elsewhere_is_sent_to_the_primary() {
         let mut node = awake();
         let (a, b, c) = (node.connect(), node.connect(), node.connect());
+        node.say(a, "SET other 1");
         for who in [a, b] {
             node.say(who, "CLIENT CAPA redirect");
         }
@@ -731,6 +745,7 @@ mod tests {
         let a = node.connect();
         node.say(a, "REPLICAOF h 7");
         node.server.durability.start(&node.server.control.load().config, false, false, None);
+        node.server.replication.with(|state| state.link_reached(replication::LinkStage::Connected));
         assert_eq!(node.say(a, "GET k"), "$-1\r\n");
         node.server.replication.with(|state| state.set_hollow(true));
         assert!(node.say(a, "GET k").starts_with("-LOADING "));

@@ -106,7 +106,7 @@ fn find_leader(
             }
         }
         waited_ms += RETRY_MS;
-        let is_needed = loaded < config.replication.durability_min_copies;
+        let is_needed = loaded < member.min_copies();
         if is_needed || waited_ms > patience_ms || server.is_over() {
             return None;
         }

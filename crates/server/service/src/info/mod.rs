@@ -130,6 +130,7 @@ impl Page<'_> {
 /// The page for the sections that `names` (the arguments behind INFO) ask for.
 pub fn page(executor: &mut Executor<'_>, client: &session::ClientInfo, names: Args<'_>) -> String {
     executor.lease.publish_counts();
+    executor.server.watched.note_info(client, names.iter().next_back().unwrap_or_default());
     let asked = |section: &Section| {
         names.is_empty() && section.shown == Shown::Default
             || names.iter().any(|name| match name.to_ascii_lowercase().as_slice() {

@@ -1,6 +1,7 @@
-//! Keeps a replica's files in `diverged-files` before a full sync from unrelated or edited data.
+//! Keeps a replica's files in `diverged-files` before a full sync from unrelated or edited data, or one that discards writes
+//! which this process has acknowledged as a primary.
 //!
-//! The sync goes ahead even if nothing can be kept. An ordinary failover keeps nothing, or disks would fill.
+//! The sync goes ahead even if nothing can be kept. A failover after a crash keeps nothing, or disks would fill.
 
 use std::path::Path;
 

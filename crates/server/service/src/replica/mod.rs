@@ -572,6 +572,7 @@ mod tests {
         let [client, listener, blocked] = [node.connect(), node.connect(), node.connect()];
         node.say(client, "REPLICAOF 127.0.0.1 7000");
         node.server.journal.restart(History::new(ReplId::NONE), ReplOffset(0), Some(DbIndex(0)));
+        node.server.replication.with(|state| state.link_reached(replication::LinkStage::Connected));
         node.say(listener, "PSUBSCRIBE *");
         node.say(blocked, waiter);
         let (mut applier, mut cutter, mut bytes) = (attached(&node), Cutter::default(), Vec::new());

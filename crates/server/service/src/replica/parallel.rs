@@ -123,6 +123,7 @@ mod tests {
         node.say(client, "REPLICAOF 127.0.0.1 7000");
         let history = History::new(ReplId::parse(&[b'a'; 40]).expect("an id"));
         node.server.journal.restart(history, ReplOffset(0), Some(DbIndex(0)));
+        node.server.replication.with(|state| state.link_reached(replication::LinkStage::Connected));
         node.say(listener, "PSUBSCRIBE *");
         first.split(';').for_each(|line| drop(node.say(other, line)));
         node.say(watcher, "WATCH s1 s2 s3 s4");

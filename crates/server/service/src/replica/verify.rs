@@ -11,6 +11,7 @@ use authority::monitored::{Own, Refusal};
 use journal::{History, ReplId, ReplOffset};
 use node::control::Role;
 use node::server::Server;
+use persistence::aof::cut::Surplus;
 use replication::follower::LinkError;
 use replication::{NEWER_DATA, SYNC_REFUSED};
 use roster::{Greeting, Report, Upstream};
@@ -110,7 +111,9 @@ impl Check {
                 let is_overruled = server.replication.with(|state| state.guard.is_overruled());
                 let data = || sync_guard::dataset(server);
                 // After a refusal, a similar number of keys does not show that the primary has these data.
-                if is_overruled && !primary.is_related_to(&data()) || is_monitored && primary.overwrites(&data()) {
+                if is_overruled && !primary.is_related_to(&data())
+                    || is_monitored && (primary.overwrites(&data()) || discards_own_writes(server, &primary))
+                {
                     keep_files(info)?;
                 }
                 *self = Check::None;
@@ -149,6 +152,13 @@ impl Check {
             }
         }
     }
+}
+
+/// Whether this server has acknowledged writes as a primary that its successor lacks.
+fn discards_own_writes(server: &Server, primary: &Dataset) -> bool {
+    let has_writes = |fork| Surplus::in_memory(&server.journal, fork).is_none_or(|surplus| surplus.has_writes);
+    server.watched.with(|monitored| monitored.has_own_writes)
+        && primary.fork_from(&sync_guard::dataset(server)).is_some_and(has_writes)
 }
 
 /// The primary's answer to the longest form of the handshake that it knows.

@@ -127,6 +127,7 @@ fn bring_about(node: &mut Node<'_>, reason: Reason) {
         }
         Reason::AwaitingSentinels => observe(node, Evidence::Sentinels(Sentinels::Unconfirmed)),
         Reason::StaleData => observe(node, Evidence::Sentinels(Sentinels::Stale)),
+        Reason::Isolated => observe(node, Evidence::Sentinels(Sentinels::Isolated)),
         Reason::DiskStalled => observe(node, Evidence::Disk(Disk::Yielding)),
         Reason::ClusterRecovering => {
             let (replica, me) = ("c".repeat(40), "a".repeat(40));
@@ -162,6 +163,7 @@ fn every_reason_of_the_authority_stops_every_way_to_write_and_is_reported() {
         (Reason::RestartGuard, "", Refused(&["sentinel-guard-ms"])),
         (Reason::AwaitingSentinels, "", Held),
         (Reason::StaleData, "", Held),
+        (Reason::Isolated, "", Refused(&["REPLICAOF NO ONE"])),
         (Reason::DiskStalled, "", Held),
         (Reason::SiteRefilling, "site-name eu", Held),
         (Reason::GroupWaiting, "", Refused(&["LOADING"])),

@@ -35,6 +35,7 @@ mod parallel_scripts;
 mod parking;
 mod pipeline;
 mod primary;
+mod read_check;
 mod release;
 mod reserve;
 mod restarted_aof;

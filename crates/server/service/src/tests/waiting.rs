@@ -142,7 +142,7 @@ fn the_oldest_write_that_waits_for_memory_runs_although_a_later_one_has_taken_th
 #[test]
 fn a_read_behind_a_slow_script_on_a_replica_gets_busy() {
     let (mut node, [script, reader]) = start("busy-reply-threshold 30", [0, 1]);
-    node.say(script, "REPLICAOF h 7");
+    node.say(script, "SET other 1\r\nREPLICAOF h 7");
     node.arrives(reader, b"GET k\r\nSCRIPT KILL\r\n");
     assert!(node.say(script, &format!("EVAL \"{ENDLESS}\" 1 k")).contains("killed"));
     assert!(node.heard(reader).starts_with("-BUSY"));

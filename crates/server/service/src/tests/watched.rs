@@ -207,3 +207,42 @@ fn only_a_user_that_may_change_the_role_publishes_hellos() {
         assert_eq!(hellos.map(|line| node.say(user, line)), [":0\r\n"; 2], "{right}");
     }
 }
+
+#[test]
+fn a_replica_lists_its_own_primary_for_the_sentinels_if_that_follows_it() {
+    let (mut node, sentinel, client) = started();
+    node.say(client, "REPLICAOF 10.0.0.2 7001");
+    for port in [7001, 7002] {
+        let replica = node.connect();
+        node.say(replica, &format!("REPLCONF listening-port {port} ip-address 10.0.0.2\r\nREPLCONF capa psync2"));
+    }
+    let info = node.say(sentinel, "INFO replication");
+    assert!(info.contains("slave0:ip=10.0.0.2,port=7001,state=refuses,") && !info.contains("7002"), "{info}");
+}
+
+#[test]
+fn a_primary_whose_sentinels_and_replica_fall_silent_refuses_writes_until_an_operator_confirms_it() {
+    for are_stopped in [false, true] {
+        let (mut node, sentinel, client) = started();
+        let (replica, id) = (node.connect(), platform::replication_id(&*node.server.host));
+        node.server.journal.wake(id);
+        let (id, end) = (node.server.journal.history().id, node.server.journal.end());
+        node.say(replica, "REPLCONF listening-port 7777 capa psync2");
+        assert!(node.say(replica, &format!("PSYNC {id} {}", end.next_byte())).starts_with("+CONTINUE"));
+        node.say(replica, &format!("REPLCONF ACK {end}"));
+        hellos(&mut node, sentinel, 6379, 0);
+        node.say(sentinel, "INFO default down-after-milliseconds=20000");
+        node.say(client, "INFO default down-after-milliseconds=1");
+        node.pass(100);
+        if are_stopped {
+            [sentinel, replica].into_iter().for_each(|peer| node.close(peer));
+        }
+        (0..38).for_each(|_| node.pass(500));
+        assert_eq!(node.say(client, "SET k 1"), "+OK\r\n");
+        (0..4).for_each(|_| node.pass(500));
+        assert_eq!(node.say(client, "SET k 1").contains("REPLICAOF NO ONE"), !are_stopped);
+        assert_eq!(node.say(client, "GET k\r\nREPLICAOF NO ONE"), "$1\r\n1\r\n+OK\r\n");
+        (0..60).for_each(|_| node.pass(500));
+        assert_eq!(node.say(client, "SET k 2"), "+OK\r\n");
+    }
+}

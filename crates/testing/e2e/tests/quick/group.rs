@@ -431,6 +431,7 @@ fn a_setting_with_which_the_group_could_not_commit_is_refused() {
         let said = client.run(&format!("CONFIG SET {setting}")).to_string();
         assert!(said.contains(reply), "{setting}: {said}");
     }
+    assert!(group.servers[primary].run("REPLICAOF 127.0.0.1 1").to_string().contains("only an address of its list"));
     group.servers[primary].connect().expect("SET key value", "OK");
 }
 

@@ -135,7 +135,7 @@ fn a_set_that_is_sorted_by_equal_weights_is_stored_in_one_order() {
     let members: Vec<String> = (0..300).map(|n| format!("m{n}")).collect();
     primary.run(&format!("SADD s {}", members.join(" ")));
     primary.connect().expect("SORT s BY missing* ALPHA STORE list", "(integer) 300");
-    wait::until("the list", || replica.run("LLEN list").integer() == 300);
+    wait::until("the list", || replica.run("LLEN list").to_string() == "(integer) 300");
     assert_eq!(replica.run("LRANGE list 0 -1"), primary.run("LRANGE list 0 -1"));
 }
 

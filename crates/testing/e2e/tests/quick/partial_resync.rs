@@ -251,8 +251,9 @@ fn local_writes_of_a_writable_replica_do_not_survive_in_a_partial_resync() {
 
 #[test]
 fn a_full_sync_wakes_blocked_clients_and_is_summed_up_in_both_logs() {
-    let (primary, replica) = (Server::start(&[]), Server::start(&["--replicaof", "127.0.0.1", "0"]));
+    let (primary, replica) = (Server::start(&[]), Server::start(&[]));
     primary.run("XADD stream 1-1 field value");
+    replica.connect().run_all(&["SET old 1", "REPLICAOF 127.0.0.1 0"]).unwrap();
     let mut reader = replica.connect();
     reader.send(&["XREAD", "BLOCK", "0", "STREAMS", "stream", "0"]).unwrap();
     replica.wait_for_info("blocked_clients", "1");

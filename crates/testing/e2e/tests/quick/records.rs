@@ -143,7 +143,7 @@ fn through_a_replica() {
     }
     let (stream, offset) = refused_streams().last().unwrap();
     let replica = follow(stream, &["--propagation-error-behavior", "ignore"]);
-    wait::until("the write after the record", || replica.run("EXISTS after").integer() == 1);
+    wait::until("the write after the record", || replica.run("EXISTS after").to_string() == "(integer) 1");
     replica.wait_for_log("journal record");
     assert_reports(&replica.log(), offset);
 }

@@ -491,7 +491,7 @@ fn a_rolled_back_primary_does_not_lead_or_wipe_its_replica() {
     // A restarted primary commits nothing for a timeout.
     client.expect("CLIENT DURABILITY ASYNC", "OK");
     client.expect("SET key value", "OK");
-    wait::until("the write to arrive", || replica.run("EXISTS key").integer() == 1);
+    wait::until("the write to arrive", || replica.run("EXISTS key").to_string() == "(integer) 1");
     primary.kill();
     copy_data(&image, &primary);
     primary.boot();
@@ -646,7 +646,7 @@ fn bad_input() {
         ("REPLCONF durability nonsense", "Malformed"),
         ("CLIENT DURABILITY SOMETIMES", "syntax error"),
         ("CONFIG SET durability sometimes", "async, replicated"),
-        ("CONFIG SET durability-min-copies 0", "between 1 and 32"),
+        ("CONFIG SET durability-min-copies 33", "between 0 and 32"),
         ("CONFIG SET durability-timeout 1", "between 200 and 600000"),
     ] {
         assert!(refusal(&server, line).contains(reason), "{line}: {}", server.run(line));

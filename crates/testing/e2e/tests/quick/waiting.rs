@@ -105,6 +105,19 @@ fn a_new_entry_costs_the_same_lookups_with_few_claiming_consumers_and_with_many(
 }
 
 #[test]
+fn a_half_closed_client_gets_a_job_that_is_larger_than_its_socket() {
+    e2e::rubellite_only!("replies after the end of input");
+    let (server, job) = (Server::start(&[]), "j".repeat(20_000_000));
+    let mut client = server.connect();
+    client.send(&["RPUSH", "jobs", &job]).unwrap();
+    client.receive().unwrap();
+    client.send(&["LPOP", "jobs"]).unwrap();
+    client.reader().get_ref().shutdown(Shutdown::Write).unwrap();
+    wait::until("the pop", || server.run("LLEN jobs").to_string() == "(integer) 0");
+    assert_eq!(client.receive().unwrap().text().len(), job.len());
+}
+
+#[test]
 fn a_half_closed_client_gets_the_reply_to_a_slow_command() {
     let (mut server, target) =
         (Server::start(&["--save", "3600 1", "--rdb-key-save-delay", "1000"]), Server::start(&[]));

@@ -1,7 +1,7 @@
 //! Moves the writes of a group to a server that replicates it, so that at most one side accepts writes.
 //!
 //! ```text
-//!   check users ─► is it receiving? ─► fence ─► catch up ─► promote ─► has the group stayed fenced? ─► open the new side
+//!   check users ─► is it receiving? ─► fence ─► catch up ─► promote ─► close the fenced group ─► open the new side
 //!                                      └─ a failure lifts the fence ─┘
 //! ```
 //!
@@ -121,10 +121,17 @@ impl<'a> HandOver<'a> {
         })
     }
 
-    /// Whether the group has refused writes ever since [`Self::catch_up`] returned this version.
-    pub fn has_stayed_fenced(version: u64, operation: &mut Operation) -> Result<bool> {
-        let (_, leader) = wait_for_leader(operation)?;
-        Ok(is_fenced(&leader) && leader.info.number(VERSION) == version)
+    /// Makes the group refuse reads too, if it has refused writes ever since [`Self::catch_up`] returned this version. Returns
+    /// whether it has.
+    pub fn close(version: u64, operation: &mut Operation) -> Result<bool> {
+        let (at, leader) = wait_for_leader(operation)?;
+        // An earlier run may have made this one change.
+        let is_closed = WriteLimit::of(&leader.config) == WriteLimit::SWITCHED;
+        let has_stayed_fenced = is_fenced(&leader) && leader.info.number(VERSION) == version + u64::from(is_closed);
+        if has_stayed_fenced && !is_closed {
+            set(operation, at, WriteLimit::SWITCHED)?;
+        }
+        Ok(has_stayed_fenced)
     }
 
     fn follow(&mut self, operation: &mut Operation, needs_fence: bool) -> Result<u64> {

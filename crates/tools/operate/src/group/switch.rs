@@ -1,7 +1,7 @@
 //! `switch`: the group stops accepting writes, and the named standby continues from its last one.
 //!
 //! ```text
-//!   fence ─► catch up ─► record "promoting" ─► promote ─► its file ─► lift its fence ─► archive ─► record "done"
+//!   fence ─► catch up ─► record "promoting" ─► promote ─► its file ─► stop the group's reads ─► lift its fence ─► archive ─► record "done"
 //! ```
 //!
 //! The fence is a shared setting. So it outlasts failovers and restarts, and the standby has it too until its role is in its
@@ -105,7 +105,7 @@ pub fn run(request: &Request, is_group_lost: bool) -> Result<()> {
             files::save(request, it, 0, "replicaof", "")?;
             if !members.is_empty() {
                 let advice = "To open it all the same, stop the group and add --group-is-lost";
-                let is_fenced = HandOver::has_stayed_fenced(record.fields.number("version"), it);
+                let is_fenced = HandOver::close(record.fields.number("version"), it);
                 ensure!(
                     is_fenced.map_err(|why| Error::Check(format!("{why}. {address} is promoted. {advice}")))?,
                     "the group's shared settings have changed since {address} caught up, so it may lack writes. Make it \

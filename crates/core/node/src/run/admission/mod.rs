@@ -5,6 +5,7 @@ pub mod group_port;
 pub mod guest;
 pub mod limits;
 pub mod login;
+pub(crate) mod read_check;
 pub(crate) mod reserve;
 pub(crate) mod throttle;
 pub mod write_check;
@@ -247,6 +248,11 @@ pub fn judge(
         && server.replication.with(|state| state.is_hollow())
     {
         return Refuse(error::common::loading(PRODUCT));
+    }
+    if let Some(error) = unlikely_some(read_check::read_error(server, control))
+        && (read_check::reads_keys(row) || is_exec(row) && queue_has(client, Flags::READONLY))
+    {
+        return Refuse(error);
     }
     if unlikely(control.is_damaged)
         && control.cluster.is_some()

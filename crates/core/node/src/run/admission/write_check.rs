@@ -81,6 +81,7 @@ pub(crate) fn error_for(reason: Reason) -> Error {
         Reason::SiteRefilling => error::site::REFILLING,
         Reason::GroupWaiting => error::group::WAITING,
         Reason::RestartGuard | Reason::AwaitingSentinels | Reason::StaleData => error::replication::GUARDED,
+        Reason::Isolated => error::replication::ISOLATED,
         Reason::DiskStalled => error::common::DISK_STALLED,
         Reason::ClusterRecovering | Reason::ClusterDown | Reason::LeaseExpired => error::cluster::DOWN,
         Reason::CannotCommit(_) => error::replication::cannot_commit(reason.text()),

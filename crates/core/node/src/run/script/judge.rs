@@ -10,6 +10,7 @@ use super::Calls;
 use crate::cluster::route;
 use crate::control::{Control, Role};
 use crate::run::admission::asked;
+use crate::run::admission::read_check;
 use crate::run::admission::write_check::check_write;
 use crate::run::effects::denials;
 
@@ -55,7 +56,7 @@ impl Calls<'_, '_> {
         if is_stale && !control.config.replication.replica_serve_stale_data && !row.has(Flags::STALE) {
             return Some(text::CALL_STALE);
         }
-        None
+        read_check::read_error(self.executor.server, control).filter(|_| read_check::reads_keys(row))
     }
 
     /// In a cluster: whether the keys are another node's, or not of the slot that the script keeps to.

@@ -205,6 +205,7 @@ fn a_switch_resumes_and_loses_no_write() {
     let steps = group.kill_at_each_step(("switch", STANDBY, ""), |_, _, _| ());
     assert_eq!(steps.len(), 4, "{steps:?}");
     assert!(group.servers[group.primary()].run("SET too late").to_string().contains("NOREPLICAS"));
+    assert!(group.servers[group.primary()].run("GET too").to_string().contains("data are outdated"));
     assert_fails(group.run("wait", 0, ""), 1, "refuses writes");
     group.servers[..STANDBY].iter_mut().for_each(Server::kill);
     load.records().for_each(|mut record| record.endpoint = Endpoint::fixed(&group.servers[STANDBY]));

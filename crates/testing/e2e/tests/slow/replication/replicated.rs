@@ -209,7 +209,7 @@ fn sentinels_fail_over_after_the_mode_is_switched_off() {
 
 #[test]
 fn a_cluster_continues_without_all_its_replicas() {
-    let mut cluster = Builder::ours().failure_timeout_ms(5000).cluster(3, 2);
+    let mut cluster = Builder::ours().config("durability-min-copies 1").failure_timeout_ms(5000).cluster(3, 2);
     cluster.nodes.iter().rev().for_each(|node| node.connect().expect("CONFIG SET durability replicated", "OK"));
     cluster.nodes.iter().for_each(|node| node.wait_for_info("durability_copies", "3"));
     let (primaries, replicas) = cluster.nodes.split_at_mut(3);

@@ -12,7 +12,7 @@ pub fn replicates_in_both_directions_with(program: &Program) {
     for line in ["ACL SETUSER app on >app", "CONFIG SET maxmemory 1gb", "SET after 1"] {
         primary.connect().expect(line, "OK");
     }
-    wait::until("the write after the records", || replica.run("EXISTS after").integer() == 1);
+    wait::until("the write after the records", || replica.run("EXISTS after").to_string() == "(integer) 1");
     assert_eq!([primary.info("sync_full"), primary.info("sync_partial_ok")], ["1", "0"]);
     assert!(!admits(&replica, "app", "app") && replica.info("maxmemory") == "0");
 

@@ -2,5 +2,6 @@
 
 mod groups;
 mod guests;
+mod isolation;
 mod less_data;
 mod processes;

@@ -67,7 +67,7 @@ fn a_replica_returns_to_the_last_address_but_does_not_copy_a_stranger_there() {
     begin_outage(&replica);
     primary.connect().expect("CLIENT KILL TYPE replica", "(integer) 1");
     primary.connect().expect("SET key value", "OK");
-    wait::until("the write arrives", || replica.run("EXISTS key").integer() == 1);
+    wait::until("the write arrives", || replica.run("EXISTS key").to_string() == "(integer) 1");
 
     primary.kill_and_restart();
     replica.wait_for_log("Refusing a full sync until the DNS resolver confirms the primary's address");

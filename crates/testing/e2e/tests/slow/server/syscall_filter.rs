@@ -67,7 +67,7 @@ fn a_primary_and_its_replica_survive_their_features() {
     primary.wait_for_info("lazyfree_pending_objects", "0");
     assert!(http::get(metrics, "/metrics").contains("redis_up 1"));
     assert_eq!(tls::call(secure, Some("client"), &["SET", "last", "1"]), tls::simple("OK"));
-    wait::until("the replica to have the last write", || replica.run("EXISTS last").integer() == 1);
+    wait::until("the replica to have the last write", || replica.run("EXISTS last").to_string() == "(integer) 1");
     assert!(replica.shut_down("SAVE").success() && primary.shut_down("SAVE").success());
 }
 

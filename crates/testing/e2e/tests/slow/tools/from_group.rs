@@ -53,6 +53,7 @@ impl Scene {
         }
         for member in &self.group.servers {
             assert_eq!(member.read("CONFIG GET min-replicas-to-write").items()[1].text(), "9000001");
+            assert!(member.run("GET key").to_string().contains("data are outdated"));
         }
         assert!(self.nodes[0].run("CLUSTER REPLICATE STANDALONE 127.0.0.1 1").to_string().contains("not allowed"));
     }

@@ -3,10 +3,11 @@
 use client::Address;
 use discovery::Fields;
 
-use super::Remedy;
 use super::durability::group;
+use super::{Case, Remedy};
 use crate::doctor::survival::cluster::VotingNodes;
 use crate::picture::{Picture, Server};
+use crate::text::shown;
 use crate::{durability, hello};
 
 const PENDING: &str = "Primary down, failover pending. Run doctor again in a few seconds.";
@@ -32,6 +33,34 @@ const NO_WITNESSES: &str = "Primary down, and no Sentinel or cluster node can co
                             and run DURABILITY FORCE on the replica that recovery-needed names.";
 const NO_LEADER: &str = "Its primary is not confirmed, so it refuses to sync and keeps its data. If that lasts, \
                          promote a replica of the in-sync set, or see recovery-needed.";
+
+const CIRCLE: &str = "Primary down, because servers follow each other in a circle. Unless Sentinels resolve that within a \
+                      minute, run REPLICAOF NO ONE on the one with the most data.";
+
+/// Replicas of which each follows the next, and the last one the first.
+pub struct Circle<'p>(Vec<&'p Server>);
+
+/// The circle that this server is a part of.
+pub fn circle<'p>(picture: &'p Picture, server: &'p Server) -> Option<Circle<'p>> {
+    let chain = std::iter::successors(Some(server), |it| picture.primary_of(it).filter(|_| it.is_replica()));
+    let mut servers = Vec::from_iter(chain.take(picture.servers.len() + 1));
+    servers.truncate(1 + servers[1..].iter().position(|it| it.address == server.address)?);
+    (!server.is_in_cluster() && !server.is_member()).then_some(Circle(servers))
+}
+
+impl Circle<'_> {
+    /// Names the servers, and the one to promote.
+    pub fn advise(&self, case: Case) -> Case {
+        let names = Vec::from_iter(self.0.iter().map(|it| shown(&it.address.to_string())));
+        let rank = |it: &&&Server| (it.info.keys() > 0, it.info.offset(), it.info.keys(), it.address.to_string());
+        let best = self.0.iter().max_by_key(rank).unwrap_or(&self.0[0]);
+        case.say(format!(
+            "These servers follow each other in a circle: {}. Promote the one with the most data:",
+            names.join(", ")
+        ))
+        .tell(best, "REPLICAOF NO ONE")
+    }
+}
 
 /// Whether a remedy of `link-down` is the outlook for a primary that is down.
 pub fn is_outlook(remedy: &Remedy) -> bool {
@@ -72,6 +101,9 @@ pub fn of_monitored(picture: &Picture, entry: &Fields) -> Option<&'static str> {
     let has_flag = |entry: &Fields, flags: &[&str]| entry.text("flags").split(',').any(|flag| flags.contains(&flag));
     if let Some(outlook) = blocked_by_roster(picture, &primary) {
         return Some(outlook);
+    }
+    if picture.find(&primary).is_some_and(|server| circle(picture, server).is_some()) {
+        return Some(CIRCLE);
     }
     // Only the elected leader reports the failover.
     let all = picture.sentinels().flat_map(|sentinel| &sentinel.watched);

@@ -1,5 +1,7 @@
 //! Whether `rubellite group switch` or `rubellite cluster --from` has stopped the writes of a primary.
 
+use config::directives::group::{CUT_OVER_FENCE, SWITCH_FENCE};
+
 use super::Gravity::Danger;
 use super::{Case, Check, Finding, Look};
 use crate::picture::{Picture, Server};
@@ -7,10 +9,8 @@ use crate::standbys;
 use crate::text::{shell_word, shown};
 
 const NAME: &str = "writes-fenced";
-/// `switch` sets `min-replicas-to-write` to this value.
-const SWITCH: u64 = 99;
-/// `--from` adds this to it.
-const CUT_OVER: u64 = 9_000_000;
+const SWITCH: u64 = SWITCH_FENCE as u64;
+const CUT_OVER: u64 = CUT_OVER_FENCE as u64;
 
 pub const CHECKS: &[Check] = &[Check {
     name: NAME,

@@ -29,6 +29,9 @@ pub const CHECKS: &[Check] = &[
                 if let Some(progress) = sync_progress(picture, server) {
                     return case.say(format!("It is in a full sync, and {progress}. If that repeats, see its log."));
                 }
+                if let Some(circle) = failover::circle(picture, server) {
+                    return circle.advise(case);
+                }
                 let order = format!("REPLICAOF {host} {port}");
                 if server.info.text("master_link_down_reason").contains(&order) {
                     return case

@@ -40,7 +40,10 @@ pub fn run(
         let sample = Sample::take(Link::open(access, primary)?, dry_run, &group, sampling, &mut findings)?;
         last_database = last_database.max(sample.databases.last().copied());
     }
-    findings.extend(rules::between_slots(&mut Link::open(access, primary)?)?);
+    // A dissolved group refuses reads.
+    if group.is_member() {
+        findings.extend(rules::between_slots(&mut Link::open(access, primary)?)?);
+    }
     let standbys = group.info.text("group_standbys");
     if !standbys.is_empty() {
         findings.push(Finding::warning(

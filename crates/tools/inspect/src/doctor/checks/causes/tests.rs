@@ -134,3 +134,13 @@ fn a_bad_directory_is_one_finding_if_it_is_used() {
 fn a_slow_del_that_frees_in_the_background_is_no_sign_of_a_large_value() {
     check(&picture("slow 15000 DEL a; lazyfree-lazy-user-del=yes"), &[], &[]);
 }
+
+#[test]
+fn servers_that_follow_each_other_are_named() {
+    let picture = changed(SENTINEL, |it| {
+        set(&mut it[0], "role:slave master_host:b master_port:7001 master_link_status:down db0:keys=5");
+        set(&mut it[1], "master_link_status:down");
+    });
+    let text: String = examine(&picture).iter().map(|finding| format!("{:?}\n", finding.cases)).collect();
+    assert!(text.contains("in a circle: a:7000, b:7001") && text.contains("-p 7000 REPLICAOF NO ONE"), "{text}");
+}
