@@ -124,8 +124,12 @@ pub enum Action {
     /// These slots went to another node by gossip alone. Their keys, if there are any, are set aside: no longer served
     /// or counted, not yet deleted.
     SetAside { slots: SlotSet, owner: Option<NodeId> },
-    /// A durable shard gives up a complete import. Its keys are set aside through the journal, since they may be the only copies.
-    SetImportAside { slots: SlotSet, source: Option<NodeId> },
+    /// The same by an entry of a durable shard, so the journal records it.
+    JournalSetAside { slots: SlotSet, owner: Option<NodeId> },
+    /// Call [`crate::Cluster::settle`], if the roster lets this node append to its journal.
+    Settle,
+    /// A command that waits for [`crate::Cluster::take_outcome`] may have its outcome.
+    Recheck,
     /// Every key is deleted, and the history with them: a reset of a replica, or `REPLICATE NO ONE`.
     FlushAll,
     /// Subscriptions to shard channels of these slots end.

@@ -30,6 +30,7 @@ use crate::manual::Manual;
 use crate::membership::Blacklist;
 use crate::migration::Migrations;
 use crate::node::{Node, Nodes};
+use crate::ownership::Ownership;
 use crate::ping::Audience;
 use crate::recovery::{Loaded, Recovery};
 use crate::role::Followed;
@@ -54,6 +55,7 @@ pub struct Cluster {
     pub(crate) random: Random,
     pub(crate) nodes: Nodes,
     pub(crate) slots: Slots,
+    pub(crate) ownership: Ownership,
     pub(crate) links: Links,
     /// What a link must have proven before its packets count.
     pub(crate) required: Level,
@@ -133,6 +135,7 @@ impl Cluster {
             random,
             nodes: Nodes::new(me),
             slots: Slots::new(),
+            ownership: Ownership::default(),
             links: Links::default(),
             required: Level::Nothing,
             is_protected: false,
@@ -226,6 +229,7 @@ impl Cluster {
 
     /// Does what was put off, in the order that the protocol needs, and hands everything out.
     fn finish(&mut self, t: &mut Turn<'_>, out: &mut Outbox) {
+        self.reroute(t);
         // Where replicas vote, any change to the nodes or their shards may change the voters.
         if self.todo.state || self.todo.save && self.config.all_vote {
             self.judge(t);
@@ -239,15 +243,13 @@ impl Cluster {
             self.try_failover(t);
         }
         self.advance_migrations(t);
+        self.reroute(t);
         if self.todo.state {
             self.judge(t);
         }
         self.tell_replication(t);
+        self.advance_ownership(t);
         let moved = self.slots.moved.take();
-        // After a crash, this node must not claim a slot that its replicas know it to have released.
-        if std::mem::take(&mut self.slots.has_shrunk) && self.has_roster() {
-            self.todo.due = Due::Promise;
-        }
         let todo = std::mem::take(&mut self.todo);
         if todo.save {
             self.spread.unsettle(t.now);
@@ -349,6 +351,7 @@ impl Cluster {
             }
             cluster.update_required(t);
             cluster.introduce();
+            cluster.ownership.is_due |= cluster.slot_log().is_some();
             cluster.todo.state = true;
             cluster.todo.view = true;
         });
@@ -396,17 +399,17 @@ impl Cluster {
 
     /// `CLUSTER ADDSLOTS` and `ADDSLOTSRANGE`, with the slots in the order in which they were named.
     pub fn add_slots(&mut self, now: Now, slots: &[Slot], out: &mut Outbox) -> Result<(), Error> {
-        self.command(now, out, |cluster, _| cluster.assign(slots, true))
+        self.command(now, out, |cluster, _| cluster.add_my_slots(slots))
     }
 
     /// `CLUSTER DELSLOTS` and `DELSLOTSRANGE`.
-    pub fn del_slots(&mut self, now: Now, slots: &[Slot], out: &mut Outbox) -> Result<(), Error> {
-        self.command(now, out, |cluster, _| cluster.assign(slots, false))
+    pub fn del_slots(&mut self, now: Now, slots: &[Slot], keys: &dyn Keys, out: &mut Outbox) -> Result<(), Error> {
+        self.command(now, out, |cluster, t| cluster.delete_slots(t, slots, keys))
     }
 
     /// `CLUSTER FLUSHSLOTS`.
     pub fn flush_slots(&mut self, now: Now, keys: &dyn Keys, out: &mut Outbox) -> Result<(), Error> {
-        self.command(now, out, |cluster, _| cluster.flush_my_slots(keys))
+        self.command(now, out, |cluster, t| cluster.flush_my_slots(t, keys))
     }
 
     /// The node of this name; `None` when there is no such node.

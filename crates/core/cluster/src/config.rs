@@ -53,6 +53,8 @@ pub struct Config {
     /// The directive `cluster` is set, so every shard has a roster. Without a hostname in `announced`, the node starts with the one in
     /// `nodes.conf`.
     pub is_named: bool,
+    /// `durability replicated` is set. The shard may not have its roster yet.
+    pub is_durable: bool,
     /// What each link proves first. Only a named cluster has it.
     pub login: Option<Login>,
     /// This node lets every node of a shard vote: the cluster has a name, and `durability-min-copies` is at least 2.
@@ -102,6 +104,7 @@ impl Default for Config {
             migration_barrier: 1,
             allow_replica_migration: true,
             is_named: false,
+            is_durable: false,
             login: None,
             all_vote: false,
             spread_primaries: false,

@@ -101,12 +101,17 @@ impl Cluster {
             }
         }
         let login = self.required_login().map(|level| format!(" {} {level}", crate::login::VAR));
+        let known = &self.ownership.known;
+        let entries = (!known.is_empty()).then(|| format!(" {} {known}", crate::ownership::VAR));
         nodes_conf::finish(
             out,
             self.epochs.current,
             self.epochs.last_vote,
             self.synced_at(),
-            &(self.migrations.handovers.vars() + &self.source_var() + &login.unwrap_or_default()),
+            &(self.migrations.handovers.vars()
+                + &self.source_var()
+                + &login.unwrap_or_default()
+                + &entries.unwrap_or_default()),
         )
     }
 
@@ -162,14 +167,20 @@ impl Cluster {
             put(range.as_bytes());
         }
         if key == self.nodes.me {
-            self.describe_open_slots(&mut put);
+            self.describe_open_slots(reader, &mut put);
         }
     }
 
-    fn describe_open_slots(&self, put: &mut impl FnMut(&[u8])) {
+    fn describe_open_slots(&self, reader: Reader, put: &mut impl FnMut(&[u8])) {
         let migrating = self.slots.migrating.iter().map(|(slot, to)| (*slot, "->-", *to));
         let importing = self.slots.importing.iter().filter(|(slot, _)| !self.slots.migrating.contains_key(slot));
         let mut open: Vec<_> = migrating.chain(importing.map(|(slot, from)| (*slot, "-<-", *from))).collect();
+        if reader != Reader::File {
+            open.extend(
+                self.shared_slots().map(|(slot, leaves, peer)| (slot, if leaves { "->-" } else { "-<-" }, peer)),
+            );
+            open.extend(self.import_marks().map(|(slot, from)| (slot, "-<-", from)));
+        }
         open.sort_by_key(|(slot, _, _)| *slot);
         for (slot, arrow, other) in open {
             put(format!(" [{slot}{arrow}{}]", self.nodes[other].id).as_bytes());
@@ -276,6 +287,7 @@ impl Cluster {
         ];
         lines.extend(self.voting_fields().iter().map(|(name, value)| format!("{name}:{value}")));
         lines.extend(self.required_login().map(|level| format!("cluster_bus_login:{level}")));
+        lines.extend(self.recording_fields());
         lines.extend(self.source_info());
         for (counts, way) in [(&self.stats.sent, "sent"), (&self.stats.received, "received")] {
             for (kind, count) in Kind::ALL.iter().zip(counts).filter(|(_, count)| **count > 0) {

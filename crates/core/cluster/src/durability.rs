@@ -11,12 +11,12 @@ use std::collections::VecDeque;
 
 use roster::weaken::{Rule, is_weak};
 
-use crate::turn::{Now, ORIGIN_MS};
+use crate::turn::{Now, ORIGIN_MS, Turn};
 
 use crate::action::Outbox;
 use crate::cluster::Cluster;
 use crate::codec::{Flags, Header, Kind, packet};
-use crate::id::{Epoch, NodeId};
+use crate::id::{Epoch, LinkId, NodeId};
 use crate::node::Key;
 
 /// The sender can be a witness.
@@ -116,6 +116,7 @@ impl Cluster {
                 cluster.todo.broadcast |=
                     cluster.config.is_named || Participation { is_member: part.is_member, ..before } != part;
                 cluster.todo.state = true;
+                cluster.ownership.is_due |= cluster.slot_log().is_some();
             });
         }
     }
@@ -125,16 +126,18 @@ impl Cluster {
         self.durability.read_lease = ORIGIN_MS.saturating_add_unsigned(until);
     }
 
-    /// Whether this node's shard has a roster, or is about to. The guards against replaced primaries apply then.
+    /// Whether this node's shard has a roster, or is about to.
     pub(crate) fn has_roster(&self) -> bool {
-        let own = self.durability.own;
-        self.config.is_named || (own.is_active || own.is_loading) && !is_weak(Rule::Unnamed)
+        self.config.is_named || self.durability.own.is_active || self.durability.own.is_loading
     }
 
-    /// Whether this node's roster may have replaced it. A new config epoch would win back its former slots, also those that have moved
-    /// to other shards since.
+    pub(crate) fn has_read_lease(&self, now: i64) -> bool {
+        now < self.durability.read_lease
+    }
+
+    /// Whether this node's roster may have replaced it. With a new config epoch, it would displace its successor.
     pub(crate) fn lacks_read_lease(&self, now: i64) -> bool {
-        self.has_roster() && now >= self.durability.read_lease && !is_weak(Rule::EpochLease)
+        self.has_roster() && !self.has_read_lease(now) && !is_weak(Rule::EpochLease)
     }
 
     /// This replica's primary, and how that last said it takes part.
@@ -155,15 +158,15 @@ impl Cluster {
 
     /// Sends a message of the protocol, if the node is connected and understands it.
     pub fn send_durability(&mut self, now: Now, to: &NodeId, message: &[u8], out: &mut Outbox) {
-        if let Some(key) =
-            self.nodes.find(to).filter(|key| self.nodes[*key].participation.is_some() && self.is_linked(*key))
-        {
-            self.turn(now, out, |cluster, t| {
-                let link = cluster.nodes[key].link.and_then(|link| cluster.links.get(link));
-                let header = (!link.is_some_and(|link| link.accepts_light)).then(|| cluster.header());
-                cluster.send_to(t, key, Kind::Durability, packet::durability(header.as_ref(), message));
-            });
+        let key = self.nodes.find(to).filter(|key| self.nodes[*key].participation.is_some() && self.is_linked(*key));
+        if let Some(link) = key.and_then(|key| self.nodes[key].link) {
+            self.turn(now, out, |cluster, t| cluster.send_durability_on(t, link, message));
         }
+    }
+
+    pub(crate) fn send_durability_on(&mut self, t: &mut Turn<'_>, link: LinkId, message: &[u8]) {
+        let header = (!self.links.get(link).is_some_and(|link| link.accepts_light)).then(|| self.header());
+        self.send(t, link, Kind::Durability, packet::durability(header.as_ref(), message));
     }
 
     /// The messages that have arrived, with their senders.
@@ -212,8 +215,10 @@ impl Cluster {
             part.is_some_and(|part| part.is_deposed) && self.nodes.myself().replica_of == Some(sender);
     }
 
-    pub(crate) fn hear_durability(&mut self, sender: Key, message: &[u8]) {
-        if self.durability.inbox.len() < MOST_WAITING {
+    pub(crate) fn hear_durability(&mut self, t: &mut Turn<'_>, sender: Key, message: &[u8]) {
+        if let Some(message) = message.strip_prefix(b"slots ") {
+            self.receive_slot_message(t, sender, message);
+        } else if self.durability.inbox.len() < MOST_WAITING {
             self.durability.inbox.push_back((self.nodes[sender].id, message.to_vec()));
         }
     }

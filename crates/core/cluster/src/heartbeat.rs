@@ -90,6 +90,7 @@ mod tests {
             users: 0,
             route: 0,
             features: 0,
+            digest: Default::default(),
         }
     }
 

@@ -36,6 +36,7 @@ mod membership;
 mod migration;
 mod node;
 mod nodes_conf;
+mod ownership;
 mod packets;
 mod ping;
 mod publish;
@@ -72,11 +73,12 @@ pub use heartbeat::AnnouncedClaim;
 pub use id::{Epoch, LinkId, NAME_LEN, NodeId, ShardId};
 pub use login::Login;
 pub use migration::{
-    Barrier, CAPABILITY, Handover, Hold, JobInfo, JobName, JobState, MigrationConfig, OpenImport, OpenImports, Record,
-    Report, RunningJob, SlotRanges, SlotWait, TYPES_CAPABILITY, Task,
+    Barrier, CAPABILITY, Handover, Hold, JobInfo, JobName, JobState, MigrationConfig, OpenImport, Record, Report,
+    RunningJob, SavedSlots, SlotRanges, SlotWait, TYPES_CAPABILITY, Task, WaitKind,
 };
 pub use newtypes::{Slot, SlotSet};
 pub use node::Announced;
+pub use ownership::{SlotLog, SlotOutcome, Ticket};
 pub use recovery::Loaded;
 pub use turn::Now;
 pub use upstream::Precedence;

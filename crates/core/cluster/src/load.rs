@@ -85,6 +85,7 @@ impl Cluster {
         self.required = conf.required;
         self.source.clone_from(&conf.source);
         self.migrations.handovers = conf.handovers.clone();
+        (self.ownership.known, self.ownership.is_stale) = (conf.entries.clone(), !conf.entries.is_empty());
         let failed = self.nodes.iter().filter(|(_, node)| node.has_failed()).map(|(key, _)| key).collect();
         self.recovery = Recovery::Loading { synced_at: conf.synced_at, failed };
         self.epochs.last_vote = conf.last_vote_epoch;

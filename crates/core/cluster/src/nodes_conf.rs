@@ -23,6 +23,7 @@ use crate::id::{Epoch, NodeId, ShardId};
 use crate::login::{self, Level};
 use crate::migration::Handovers;
 use crate::node::{Address, Announced};
+use crate::ownership::{self, Table};
 use crate::source::Source;
 use newtypes::{Slot, SlotSet, UnixMillis};
 use plaintext::Foreign;
@@ -38,6 +39,7 @@ pub(crate) struct NodesConf {
     /// When this replica was last in sync with its primary.
     pub synced_at: Option<UnixMillis>,
     pub handovers: Handovers,
+    pub entries: Table,
     pub source: Option<Source>,
     pub required: Level,
     pub migrating: BTreeMap<Slot, NodeId>,
@@ -103,6 +105,7 @@ pub(crate) fn read(file: &[u8], tls: bool) -> Result<NodesConf, Damage> {
         last_vote_epoch: Epoch(0),
         synced_at: None,
         handovers: Handovers::default(),
+        entries: Table::default(),
         source: None,
         required: Level::Nothing,
         migrating: BTreeMap::new(),
@@ -155,6 +158,8 @@ impl NodesConf {
                 self.source = Some(Source::parse(name, value).ok_or(None)?);
             } else if name == login::VAR.as_bytes() {
                 self.required = Level::parse(value).ok_or(None)?;
+            } else if name == ownership::VAR.as_bytes() {
+                self.entries = Table::parse(value).ok_or(None)?;
             } else if name == CHECKSUM {
                 let told = std::str::from_utf8(value).ok().and_then(|text| u64::from_str_radix(text, 16).ok());
                 let field = [b" ", CHECKSUM, b" ", value].concat();

@@ -9,7 +9,7 @@
 //! than what is known, or an old packet could make a chain of replicas.
 
 use crate::cluster::Cluster;
-use crate::codec::header::{ACCEPTS_LIGHT, HAS_EXTENSIONS, PAUSED};
+use crate::codec::header::{ACCEPTS_LIGHT, HAS_EXTENSIONS, LEADS, PAUSED};
 use crate::codec::packet::Refused;
 use crate::codec::{Body, Extensions, Flags, Header, Kind, Packet, gossip};
 use crate::complaints::Complaint;
@@ -18,8 +18,6 @@ use crate::node::Key;
 use crate::slots::Inherited;
 use crate::turn::Turn;
 use log_text::cluster as text;
-use newtypes::SlotSet;
-use roster::weaken::{Rule, is_weak};
 
 impl Cluster {
     pub(crate) fn packet(&mut self, t: &mut Turn<'_>, link: LinkId, bytes: &[u8]) {
@@ -78,7 +76,7 @@ impl Cluster {
         self.nodes[sender].data_received = t.now;
         match *body {
             Body::Publish { sharded, channel, message } => self.hear_publish(t, sharded, channel, message),
-            Body::Durability(message) => self.hear_durability(sender, message),
+            Body::Durability(message) => self.hear_durability(t, sender, message),
             _ => {}
         }
     }
@@ -93,9 +91,15 @@ impl Cluster {
         if let Some(key) = sender {
             self.hear_header(t, key, link, header);
         }
+        let (stated, header) = (header, &*self.corrected(header, &body));
         match body {
             Body::Ping { kind, gossip, extensions } => {
-                self.hear_ping(t, link, sender, header, kind, &gossip, &extensions)
+                self.compare_entries(t, link, header);
+                self.hear_ping(t, link, sender, header, kind, &gossip, &extensions);
+                let is_answer = |key: &Key| self.nodes.contains(*key) && self.nodes[*key].link == Some(link);
+                if let Some(sender) = sender.filter(|key| kind == Kind::Pong && is_answer(key)) {
+                    self.receive_confirmation(sender, stated);
+                }
             }
             body => match sender.filter(|key| *key != self.nodes.me) {
                 Some(sender) => self.hear_message(t, link, sender, header, body),
@@ -157,7 +161,7 @@ impl Cluster {
             self.todo.view = true;
         }
         node.offset = header.offset;
-        let features = Some(header.features & !ACCEPTS_LIGHT);
+        let features = Some(header.features & !(ACCEPTS_LIGHT | LEADS));
         self.todo.state |= std::mem::replace(&mut node.features, features) != features && self.config.is_named;
         self.hear_participation(sender, header);
         self.hear_placement(t, sender, header);
@@ -224,27 +228,13 @@ impl Cluster {
         }
         if claims {
             self.outbid_giver(t, sender, header.config_epoch, &header.slots, true);
-            if self.nodes.myself().replica_of == Some(sender) {
-                self.slots.reopened = SlotSet::new();
-            }
         }
-        // A replica gets `SETSLOT NODE` before its primary, whose next packet then lacks the slot. While it counts as released,
-        // any outdated claim wins it.
-        let claims_again = || {
-            self.has_roster()
-                && self.slots.unclaimed.iter().any(|slot| header.slots.contains(slot))
-                && !is_weak(Rule::Reclaim)
-        };
-        if claims && (was_replica || self.nodes[sender].slots != header.slots || claims_again()) {
+        if claims && (was_replica || self.nodes[sender].slots != header.slots) {
             self.claim(t, sender, header.config_epoch, &header.slots);
             if let Some((_, owner)) = self.newer_claim(header).filter(|(_, owner)| *owner != sender) {
                 t.verbose(|| text::old_slots(&self.called(sender), &self.called(owner)));
                 self.send_update(t, sender, owner);
             }
-        }
-        if is_answer && claims && self.has_roster() && self.nodes.myself().replica_of == Some(sender) {
-            self.compare_handovers(t, sender, &header.slots);
-            self.close_ended_imports(t, sender, &header.slots);
         }
         if header.config_epoch == self.nodes.myself().config_epoch {
             self.resolve_collision(t, sender);
@@ -383,9 +373,7 @@ impl Cluster {
             return true;
         };
         let primary = self.nodes.find(&name).filter(|primary| *primary != sender);
-        if !self.nodes[sender].is_replica()
-            && !self.hear_demotion(t, sender, primary, header.config_epoch, &header.slots)
-        {
+        if !self.nodes[sender].is_replica() && !self.hear_demotion(t, sender, primary, header.config_epoch) {
             return false;
         }
         if let Some(primary) = primary
@@ -401,15 +389,8 @@ impl Cluster {
         true
     }
 
-    /// A primary says that it is a replica now, of a primary with this epoch and these slots.
-    fn hear_demotion(
-        &mut self,
-        t: &mut Turn<'_>,
-        sender: Key,
-        primary: Option<Key>,
-        epoch: Epoch,
-        listed: &SlotSet,
-    ) -> bool {
+    /// A primary says that it is a replica now, of a primary with this epoch.
+    fn hear_demotion(&mut self, t: &mut Turn<'_>, sender: Key, primary: Option<Key>, epoch: Epoch) -> bool {
         match primary.filter(|primary| self.nodes.same_shard(*primary, sender)) {
             Some(primary) => {
                 // A node that has come back empty from a reset keeps its epoch, and follows a primary with a smaller one.
@@ -423,21 +404,9 @@ impl Cluster {
                     });
                     return false;
                 }
-                let is_strict = self.has_roster() && !is_weak(Rule::Inherit);
-                let mut unlisted = if is_strict { self.nodes[sender].slots.clone() } else { SlotSet::new() };
-                unlisted.subtract(listed);
                 // Also what it had been given after the failover was known, by an order that is older: a replica owns nothing,
                 // and nobody's claim would win over its epoch.
                 let inherited = self.slots.inherit(&mut self.nodes, sender, primary);
-                // These have left the shard. Under the successor's epoch they would make their real owner look outdated. A node of
-                // the shard itself would claim them, at the latest when it is elected.
-                for slot in unlisted.iter() {
-                    if self.nodes.same_shard(primary, self.nodes.me) {
-                        self.slots.release(&mut self.nodes, slot);
-                    } else {
-                        self.slots.unclaimed.insert(slot);
-                    }
-                }
                 if self.nodes[primary].is_replica() {
                     // A failover of which the new primary has not told us yet.
                     self.become_primary(t, primary);
@@ -517,8 +486,7 @@ impl Cluster {
             }
             Body::AuthAck => self.hear_vote(sender, header),
             Body::MfStart => self.hear_mfstart(t, sender, link),
-            Body::Update { epoch, node, slots } => {
-                self.yield_received_slots(node, epoch, &slots);
+            Body::Update { epoch, node, mut slots } => {
                 let Some(node) = self.nodes.find(&node).filter(|node| self.is_news(*node, epoch)) else {
                     return;
                 };
@@ -535,10 +503,11 @@ impl Cluster {
                     self.nodes[node].config_epoch = epoch;
                     self.todo.save_surely();
                 }
+                self.correct_claim(Some(self.nodes[node].shard), &mut slots);
                 self.outbid_giver(t, node, epoch, &slots, false);
                 self.claim(t, node, epoch, &slots);
             }
-            Body::Durability(message) => self.hear_durability(sender, message),
+            Body::Durability(message) => self.hear_durability(t, sender, message),
             Body::Ping { .. } | Body::Module => {}
         }
     }
@@ -598,7 +567,7 @@ mod tests {
                 key
             });
             let mut turn = Turn { now: crate::Now::at(2).timer(), out: &mut out, verbosity: LogLevel::Notice };
-            assert_eq!(cluster.hear_demotion(&mut turn, sender, Some(primary), Epoch(1), &SlotSet::new()), believed);
+            assert_eq!(cluster.hear_demotion(&mut turn, sender, Some(primary), Epoch(1)), believed);
             assert_eq!(cluster.nodes[sender].is_replica(), believed);
         }
     }

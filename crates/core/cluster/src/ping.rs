@@ -54,7 +54,10 @@ impl Cluster {
             message_flags,
             placement: self.placement_bits(),
             durability: self.durability.own.to_byte() | if self.is_stopping { STOPPING } else { 0 },
-            features: if self.has_roster() { GUARDED } else { 0 } | if self.config.all_vote { ALL_VOTE } else { 0 },
+            features: if self.has_roster() { GUARDED } else { 0 }
+                | if self.config.all_vote { ALL_VOTE } else { 0 }
+                | self.entry_features(),
+            digest: self.ownership.routes.digest,
             memory: 0,
             reported_offset: None,
             users: 0,

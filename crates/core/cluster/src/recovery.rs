@@ -120,6 +120,7 @@ impl Cluster {
         } else if let Some(synced_at) = synced_at {
             self.restore_sync(t, synced_at, loaded);
         }
+        self.update_waits(t);
         self.todo.state = true;
         self.todo.view = true;
     }

@@ -119,6 +119,9 @@ impl Cluster {
         if me.is_primary() && (me.slot_count != 0 || !keys.is_empty()) {
             return Err(error::REPLICATE_NOT_EMPTY);
         }
+        if me.is_primary() && self.has_unsettled_slots() {
+            return Err(error::SLOTS_ARE_MOVING);
+        }
         if me.replica_of != Some(key) {
             self.become_replica(t, key, true, true);
             self.todo.save_and_judge();
@@ -157,6 +160,9 @@ impl Cluster {
         let me = self.nodes.me;
         if self.nodes[me].is_primary() && !keys.is_empty() {
             return Err(error::RESET_NOT_EMPTY);
+        }
+        if self.nodes[me].is_primary() && self.has_unsettled_slots() {
+            return Err(error::SLOTS_ARE_MOVING);
         }
         self.slots.close_all();
         self.reset_manual(t);

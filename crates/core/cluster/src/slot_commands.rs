@@ -8,49 +8,81 @@ use crate::turn::Turn;
 use newtypes::{Slot, SlotSet};
 use resp::error::{Error, cluster as error};
 
+/// The slots of a command, if each passes `check` and is named once.
+fn each_once(slots: &[Slot], check: impl Fn(Slot) -> Result<(), Error>) -> Result<SlotSet, Error> {
+    let mut named = SlotSet::new();
+    for slot in slots {
+        check(*slot)?;
+        named.insert(*slot).ok_or_else(|| error::slot_twice(slot.number()))?;
+    }
+    Ok(named)
+}
+
 impl Cluster {
-    /// `ADDSLOTS` (`add`) and `DELSLOTS`, and their siblings with ranges.
+    /// `ADDSLOTS` and `ADDSLOTSRANGE`.
     ///
-    /// A replica has no slots of its own: nobody would hear of them, and who heard of its epoch would not believe its primary.
-    pub(crate) fn assign(&mut self, slots: &[Slot], add: bool) -> Result<(), Error> {
-        if add && self.nodes.myself().is_replica() {
+    /// A replica has no slots of its own: no node would learn of them, and a node that learned its epoch would not believe its primary.
+    pub(crate) fn add_my_slots(&mut self, slots: &[Slot]) -> Result<(), Error> {
+        if self.nodes.myself().is_replica() {
             return Err(error::ADDSLOTS_ON_REPLICA);
         }
-        let mut seen = SlotSet::new();
-        for slot in slots {
-            match (self.slots.owner(*slot), add) {
-                (None, false) => return Err(error::slot_unassigned(slot.number())),
-                (Some(_), true) => return Err(error::slot_busy(slot.number())),
-                _ if !seen.insert(*slot) => return Err(error::slot_twice(slot.number())),
-                _ => {}
-            }
-        }
+        let named = each_once(slots, |slot| {
+            let is_free = self.adds_recorded(slot)? || self.slots.owner(slot).is_none() || self.is_freed(slot);
+            is_free.ok_or_else(|| error::slot_busy(slot.number()))
+        })?;
+        self.reown(&named);
         let me = self.nodes.me;
-        for slot in slots {
-            self.slots.importing.remove(slot);
-            self.slots.taken.remove(slot);
-            if add {
-                self.slots.give(&mut self.nodes, *slot, me);
-            } else {
-                self.slots.release(&mut self.nodes, *slot);
-            }
+        for slot in self.close_unrecorded(named).iter() {
+            self.slots.give(&mut self.nodes, slot, me);
         }
         // If a power failure undid a claim that peers have received, they would keep redirecting to a node without the slot.
-        if add {
-            self.todo.save_surely();
+        self.todo.save_surely();
+        self.todo.save_and_judge();
+        Ok(())
+    }
+
+    /// `DELSLOTS` and `DELSLOTSRANGE`.
+    pub(crate) fn delete_slots(&mut self, t: &mut Turn<'_>, slots: &[Slot], keys: &dyn Keys) -> Result<(), Error> {
+        let is_assigned =
+            |slot: Slot| self.slots.owner(slot).is_some().ok_or_else(|| error::slot_unassigned(slot.number()));
+        let named = each_once(slots, is_assigned)?;
+        self.free_slots(t, &named, keys)?;
+        for slot in self.close_unrecorded(named).iter() {
+            self.slots.release(&mut self.nodes, slot);
         }
         self.todo.save_and_judge();
         Ok(())
     }
 
-    pub(crate) fn flush_my_slots(&mut self, keys: &dyn Keys) -> Result<(), Error> {
+    /// Ends the import marks of these slots, and returns those that gossip assigns.
+    fn close_unrecorded(&mut self, mut slots: SlotSet) -> SlotSet {
+        for slot in slots.iter() {
+            self.slots.importing.remove(&slot);
+            self.slots.taken.remove(&slot);
+            self.unmark(slot);
+        }
+        slots.subtract(&self.ownership.routes.recorded);
+        slots
+    }
+
+    pub(crate) fn flush_my_slots(&mut self, t: &mut Turn<'_>, keys: &dyn Keys) -> Result<(), Error> {
         if !keys.is_empty() {
             return Err(error::FLUSHSLOTS);
         }
         let me = self.nodes.me;
+        self.free_slots(t, &self.nodes[me].slots.clone(), keys)?;
         self.slots.release_all(&mut self.nodes, me);
         self.todo.save_and_judge();
         Ok(())
+    }
+
+    /// The node that `SETSLOT MIGRATING` or `IMPORTING` names.
+    pub(crate) fn other_primary(&self, id: NodeId) -> Result<Key, Error> {
+        let key = self.nodes.find(&id).ok_or_else(|| error::setslot_unknown(id.as_bytes()))?;
+        if key == self.nodes.me {
+            return Err(error::SETSLOT_MYSELF);
+        }
+        if self.nodes[key].is_replica() { Err(error::SETSLOT_NOT_PRIMARY) } else { Ok(key) }
     }
 
     /// Whether `SETSLOT` may be done; the other node, if it names one.
@@ -70,19 +102,12 @@ impl Cluster {
         }
         let settles_export = !from_primary && self.check_no_migration(slot, what)?;
         let mine = self.slots.owner(slot) == Some(me);
-        let other = |id: NodeId| {
-            let key = self.nodes.find(&id).ok_or_else(|| error::setslot_unknown(id.as_bytes()))?;
-            if key == me {
-                return Err(error::SETSLOT_MYSELF);
-            }
-            if self.nodes[key].is_replica() { Err(error::SETSLOT_NOT_PRIMARY) } else { Ok(key) }
-        };
         match what {
             SetSlot::Migrating(_) if self.nodes[me].is_primary() && !mine => {
                 Err(error::setslot_not_owner(slot.number()))
             }
             SetSlot::Importing(_) if mine => Err(error::setslot_owner(slot.number())),
-            SetSlot::Migrating(id) | SetSlot::Importing(id) => other(id).map(Some),
+            SetSlot::Migrating(id) | SetSlot::Importing(id) => self.other_primary(id).map(Some),
             SetSlot::Stable => Ok(None),
             SetSlot::Node(id) => {
                 let key = self.nodes.find(&id).ok_or_else(|| error::unknown_node(id.as_bytes()))?;
@@ -106,20 +131,15 @@ impl Cluster {
         from_primary: bool,
     ) -> Result<(), Error> {
         let node = self.may_set_slot(slot, what, keys, from_primary)?;
-        if node.is_none() && self.awaits_claim(slot) {
+        if self.entry_of(slot).is_some() {
+            // A lagging replica replays a move from before the slot was recorded.
             return Ok(());
         }
-        self.slots.reopened.remove(slot);
+        self.unmark(slot);
         if node != Some(self.nodes.primary_of(self.nodes.me)) {
             // It may go back to where it came from.
             self.slots.taken.remove(&slot);
-            let slots = [slot].into_iter().collect();
-            match what {
-                SetSlot::Migrating(_) => self.redeem_receipts(&slots),
-                // It does not show who owns the slot. After a failover, the receipt makes this node ask the source.
-                SetSlot::Stable if self.has_only_receipt(slot) => {}
-                _ => self.forget_receipts(&slots),
-            }
+            self.forget_receipts(&[slot].into_iter().collect());
         }
         if let (Ok(true), Some(owner)) = (self.check_no_migration(slot, what), node) {
             self.settle_export(t, slot, owner);
@@ -137,7 +157,6 @@ impl Cluster {
             (SetSlot::Importing(_), Some(from)) => {
                 t.notice(|| format!("Importing slot {slot} from node {}", self.called(from)));
                 self.note_owner(t, slot, from);
-                self.confirm_release(&[slot].into_iter().collect());
                 self.slots.importing.insert(slot, from);
                 self.slots.lost.remove(slot);
             }
@@ -162,10 +181,7 @@ impl Cluster {
         t.notice(|| format!("Assigning slot {slot} to node {}", self.called(to)));
         let me = self.nodes.me;
         if keys.count(slot) == 0 {
-            self.end_migration(slot);
-        }
-        if self.nodes.same_shard(to, me) {
-            self.slots.released.remove(slot);
+            self.slots.migrating.remove(&slot);
         }
         let primary = self.nodes.primary_of(me);
         let was_ours = self.slots.owner(slot) == Some(primary);
@@ -289,58 +305,11 @@ mod tests {
         }
     }
 
-    /// A named cluster in which this node, or its primary, has just ended the migration of a slot. Returns the slot and that primary.
-    fn after_release(is_replica: bool, out: &mut Outbox) -> (Cluster, Slot, Key) {
-        let (mut cluster, target) = with_another_primary();
-        cluster.config.is_named = true;
-        let me = cluster.nodes.me;
-        let mut primary = me;
-        if is_replica {
-            let id = NodeId::random(&mut Random::new(4));
-            primary = cluster.nodes.add(Node::new(id, cluster.nodes[me].shard, Flags::PRIMARY, 0)).unwrap();
-            cluster.nodes[me].flags = Flags::MYSELF | Flags::REPLICA;
-            cluster.nodes.set_primary(me, Some(primary));
-        }
-        let [slot, other] = [7, 8].map(|number| Slot::new(number).unwrap());
-        [slot, other].into_iter().for_each(|slot| cluster.slots.give(&mut cluster.nodes, slot, primary));
-        for step in [SetSlot::Migrating(target), SetSlot::Node(target)] {
-            out.drain().for_each(drop);
-            cluster.set_slot(Now::at(2), slot, step, &NoKeys, is_replica, out).unwrap();
-        }
-        (cluster, slot, primary)
-    }
-
-    #[test]
-    fn a_named_cluster_syncs_the_release_of_a_slot_before_it_is_announced() {
-        let mut out = Outbox::new();
-        after_release(false, &mut out);
-        assert!(out.actions().iter().any(|action| matches!(action, Action::ConfigChanged { by: Due::Promise })));
-    }
-
-    #[test]
-    fn a_replica_resumes_a_migration_that_its_primary_has_not_ended() {
-        for has_confirmed in [false, true] {
-            let out = &mut Outbox::new();
-            let (mut cluster, slot, primary) = after_release(true, out);
-            let mut claimed = cluster.nodes[primary].slots.clone();
-            let mut claim = |claimed: &SlotSet| {
-                cluster.turn(Now::at(3), out, |cluster, t| cluster.claim(t, primary, crate::id::Epoch(9), claimed));
-            };
-            if has_confirmed {
-                claim(&claimed);
-            }
-            claimed.insert(slot);
-            claim(&claimed);
-            assert_eq!(cluster.slots.owner(slot), Some(primary));
-            assert_eq!(cluster.slots.migrating.contains_key(&slot), !has_confirmed);
-        }
-    }
-
     #[test]
     fn added_slots_are_on_the_disk_before_peers_learn_of_them() {
         let (mut cluster, _) = with_another_primary();
         assert!(!cluster.todo.fsync);
-        cluster.assign(&[Slot::new(7).unwrap()], true).unwrap();
+        cluster.add_my_slots(&[Slot::new(7).unwrap()]).unwrap();
         assert!(cluster.todo.fsync);
     }
 

@@ -11,6 +11,8 @@
 //! its owner no longer claims, or that is owned under a smaller epoch; so after a failover or a migration the newest claim
 //! spreads, and everybody ends with the same table.
 //!
+//! A durable shard moves its slots by [entries](crate::ownership) instead.
+//!
 //! **Where the peers delete, we set aside.** A primary that hears that its slot went to another node may still hold keys
 //! of it: the move was cut short, or an old claim came back. Redis deletes them on this hearsay alone. Here the slots are
 //! handed out by [`Action::SetAside`], and the keys are kept, unserved, until somebody decides.
@@ -18,7 +20,7 @@
 use crate::action::Action;
 use crate::cluster::Cluster;
 use crate::id::{Epoch, NodeId};
-use crate::node::{Key, Node, Nodes};
+use crate::node::{Key, Nodes};
 use crate::taken::Taken;
 use crate::turn::Turn;
 use newtypes::{LogLevel, Slot, SlotSet};
@@ -33,12 +35,6 @@ pub(crate) struct Slots {
     pub importing: BTreeMap<Slot, Key>,
     /// Slots of this node, or of its primary, whose giver may still claim them.
     pub taken: BTreeMap<Slot, Taken>,
-    /// Imports that this node reopened as a replica, without a claim by its primary since.
-    pub reopened: SlotSet,
-    /// Slots whose key-by-key migration this replica has seen end, and that its primary may not have released yet.
-    pub released: SlotSet,
-    /// This node has given up a slot of its own in this call.
-    pub has_shrunk: bool,
     /// Slots that have moved to another shard, and until when packets from before their new owner had them may arrive.
     pub moved_until: BTreeMap<Slot, i64>,
     /// Slots of [`Action::SetAside`] that this node has neither owned nor imported since.
@@ -55,9 +51,6 @@ impl Slots {
             migrating: BTreeMap::new(),
             importing: BTreeMap::new(),
             taken: BTreeMap::new(),
-            reopened: SlotSet::new(),
-            released: SlotSet::new(),
-            has_shrunk: false,
             moved_until: BTreeMap::new(),
             lost: SlotSet::new(),
             moved: None,
@@ -103,7 +96,6 @@ impl Slots {
     pub fn release(&mut self, nodes: &mut Nodes, slot: Slot) -> bool {
         self.unclaimed.remove(slot);
         let Some(owner) = self.owner[slot.index()].take() else { return false };
-        self.has_shrunk |= owner == nodes.me;
         let node = &mut nodes[owner];
         if node.slots.remove(slot) {
             node.slot_count -= 1;
@@ -122,7 +114,6 @@ impl Slots {
     pub fn close_all(&mut self) {
         self.migrating.clear();
         self.importing.clear();
-        self.released = SlotSet::new();
     }
 
     /// A failover within a shard: what was one node's is the other's, also where others are giving or taking.
@@ -186,8 +177,6 @@ struct Claim {
     from_my_shard: usize,
     /// Slots that came from other shards, for the log.
     moved: Vec<(Slot, Key)>,
-    /// A replaced primary claims a slot of this node under a greater epoch.
-    is_contested: bool,
 }
 
 impl Cluster {
@@ -206,13 +195,6 @@ impl Cluster {
             } else {
                 self.unclaim_slot(t, claimant, epoch, slot);
             }
-        }
-        if mine == Some(claimant) {
-            self.slots.released.intersect(claimed);
-        }
-        if claim.is_contested && self.is_current_primary(t) {
-            // Only a greater epoch makes the claimant give up the slot, and then follow its successor.
-            self.bump(t);
         }
         self.log_moves(t, claimant, &claim.moved);
         self.follow_the_slots(t, claimant, epoch, claimed, mine, claim);
@@ -255,32 +237,11 @@ impl Cluster {
         let is_ours = owner.is_some_and(|owner| self.nodes.same_shard(owner, self.nodes.me));
         let is_granted = is_ours && self.is_granted_to(slot, claimant, epoch);
         let is_outdated = owner.is_some_and(|owner| self.nodes[owner].config_epoch >= epoch);
-        let is_void = || is_ours && (self.was_received_from(slot, claimant) || self.defers_bid(t.now, slot, claimant));
-        if !free && !is_granted && (is_outdated || is_void()) || self.claims_exported(slot, claimant, epoch) {
+        let is_void = || is_ours && self.was_received_from(slot, claimant);
+        if !free && !is_granted && (is_outdated || is_void()) {
             return;
         }
         let me = self.nodes.me;
-        // A replaced primary of this shard may claim a slot that has left since, and that its present owner is passing on. This
-        // shard has none of its keys.
-        let is_former = Some(claimant) != mine && self.nodes.same_shard(claimant, me);
-        if self.has_roster() && is_former && is_outdated && !is_weak(Rule::StaleClaim) {
-            return;
-        }
-        if is_former && epoch <= self.nodes[me].config_epoch && self.was_elected_importing(slot) {
-            // The former primary confirms that the import had ended. It cannot serve the slot, and would never give it up.
-            if self.is_current_primary(t) {
-                t.notice(|| format!("Slot {slot} had reached node {}: its import is complete.", self.called(claimant)));
-                self.take_imported_slot(t, slot);
-                if epoch == self.nodes[me].config_epoch {
-                    self.take_next_epoch();
-                }
-            }
-            return;
-        }
-        if self.is_stale_claim(slot, claimant) {
-            claim.is_contested |= owner == Some(me);
-            return;
-        }
         let is_reopened = !is_granted && self.reopen_import(t, slot, claimant);
         if let Some(owner) = owner.filter(|_| !is_reopened) {
             if !free && !self.nodes.same_shard(owner, claimant) {
@@ -300,16 +261,7 @@ impl Cluster {
             && !self.nodes.same_shard(claimant, me)
         {
             t.notice(|| format!("Slot {slot} is no longer being migrated to node {}.", self.called(to)));
-            self.end_migration(slot);
-        }
-        if let Some(to) =
-            owner.filter(|owner| self.nodes.same_shard(claimant, me) && !self.nodes.same_shard(*owner, me))
-            && self.slots.released.remove(slot)
-        {
-            t.notice(|| {
-                format!("Slot {slot} is still claimed by node {}: its migration continues.", self.called(claimant))
-            });
-            self.slots.migrating.insert(slot, to);
+            self.slots.migrating.remove(&slot);
         }
         if let Some(from) = self.slots.importing.get(&slot).copied()
             && from != claimant
@@ -330,52 +282,6 @@ impl Cluster {
         self.todo.save_and_judge();
     }
 
-    /// Ends a key-by-key migration. A replica does so before its primary, which may crash and then claim the slot again. Without
-    /// the migration, that replica would serve the slot as empty if it were elected.
-    pub(crate) fn end_migration(&mut self, slot: Slot) {
-        if self.slots.migrating.remove(&slot).is_some() && self.has_roster() && self.nodes.myself().is_replica() {
-            self.slots.released.insert(slot);
-        }
-    }
-
-    /// The primary has begun to import these slots, so it no longer migrates them.
-    pub(crate) fn confirm_release(&mut self, slots: &SlotSet) {
-        self.slots.released.subtract(slots);
-        if self.has_roster() && self.slots.migrating.extract_if(.., |slot, _| slots.contains(*slot)).count() > 0 {
-            self.todo.save_and_judge();
-        }
-    }
-
-    /// Closes this replica's imports of slots that its primary has. One that catches up replays an import after the claim that would
-    /// close it, and its last step may name a former primary.
-    pub(crate) fn close_ended_imports(&mut self, t: &mut Turn<'_>, primary: Key, claimed: &SlotSet) {
-        for slot in Vec::from_iter(self.slots.importing.keys().copied()) {
-            if claimed.contains(slot) && self.slots.owner(slot) == Some(primary) && !self.has_just_moved(t, slot) {
-                t.notice(|| format!("Slot {slot} has reached node {}: its import is over.", self.called(primary)));
-                self.slots.importing.remove(&slot);
-                self.todo.save_and_judge();
-            }
-        }
-    }
-
-    /// Whether a replaced primary claims a slot that another shard owns and is not giving to it. Its epoch proves nothing: if it took
-    /// that while its bus was down, the slot's new owner has not outbid it.
-    fn is_stale_claim(&self, slot: Slot, claimant: Key) -> bool {
-        let former = &self.nodes[claimant];
-        let is_successor = |(key, node): (Key, &Node)| {
-            let is_later = node.config_epoch > former.config_epoch
-                || node.config_epoch == former.config_epoch && former.slot_count == 0;
-            is_later && node.owns_slots() && self.nodes.same_shard(key, claimant)
-        };
-        self.has_roster()
-            && !self.slots.is_free(slot)
-            && self.slots.owner(slot).is_some_and(|owner| !self.nodes.same_shard(owner, claimant))
-            && !self.slots.migrating.get(&slot).is_some_and(|to| self.nodes.same_shard(*to, claimant))
-            && !self.was_granted_to(slot, claimant)
-            && self.nodes.iter().any(is_successor)
-            && !is_weak(Rule::StaleClaim)
-    }
-
     /// The claimant does not say that it has the slot.
     fn unclaim_slot(&mut self, t: &mut Turn<'_>, claimant: Key, epoch: Epoch, slot: Slot) {
         if self.slots.owner(slot) == Some(claimant) {
@@ -392,38 +298,21 @@ impl Cluster {
             self.slots.migrating.insert(slot, claimant);
             self.todo.save_and_judge();
         }
+        // A new epoch is for all slots of this node, so it waits for a majority: one that has just come back may have been replaced.
         // Until then the slot stays the claimant's, so this comes again with its next packet.
-        let is_released = self.is_current_primary(t) && !self.has_just_moved(t, slot);
-        if self.slots.importing.get(&slot) == Some(&claimant) && is_released && !self.asks_about_releases() {
-            self.complete_released_import(t, slot, claimant);
-        }
-    }
-
-    /// Whether packets from before the slot's last move may still arrive. One of its new owner without the slot is no release.
-    pub(crate) fn has_just_moved(&self, t: &Turn<'_>, slot: Slot) -> bool {
-        self.slots.moved_until.get(&slot).is_some_and(|until| t.now <= *until)
-    }
-
-    /// The source has released the slot, and this node missed the last step, or took over from a primary that did.
-    pub(crate) fn complete_released_import(&mut self, t: &mut Turn<'_>, slot: Slot, source: Key) {
-        t.notice(|| format!("Slot {slot} was released by node {}: its import is complete.", self.called(source)));
-        self.take_imported_slot(t, slot);
-    }
-
-    /// Not before a majority has been heard: a new epoch is for all slots of this node, and one that has just come back may have
-    /// been replaced.
-    pub(crate) fn is_current_primary(&self, t: &Turn<'_>) -> bool {
-        self.nodes.myself().is_primary() && self.health.ok && !self.lacks_read_lease(t.now)
-    }
-
-    fn take_imported_slot(&mut self, t: &mut Turn<'_>, slot: Slot) {
-        self.slots.importing.remove(&slot);
-        let me = self.nodes.me;
-        if self.slots.owner(slot) != Some(me) {
-            self.slots.give(&mut self.nodes, slot, me);
-            self.bump(t);
-            self.todo.save_and_judge();
-            self.todo.fsync = true;
+        let (me, has_just_moved) =
+            (self.nodes.me, self.slots.moved_until.get(&slot).is_some_and(|until| t.now <= *until));
+        let is_current = self.nodes[me].is_primary() && self.health.ok && !self.lacks_read_lease(t.now);
+        if self.slots.importing.get(&slot) == Some(&claimant) && is_current && !has_just_moved {
+            // This node missed the last step, or took over from a primary that did.
+            t.notice(|| format!("Slot {slot} was released by node {}: its import is complete.", self.called(claimant)));
+            self.slots.importing.remove(&slot);
+            if self.slots.owner(slot) != Some(me) {
+                self.slots.give(&mut self.nodes, slot, me);
+                self.bump(t);
+                self.todo.save_and_judge();
+                self.todo.fsync = true;
+            }
         }
     }
 
@@ -572,6 +461,7 @@ impl Cluster {
         let mut stray = held.clone();
         stray.subtract(&self.nodes.myself().slots);
         stray.subtract(&self.migrations.importing_slots());
+        stray.subtract(&self.log().slots(|entry| entry.involves(self.nodes.myself().shard)));
         stray.iter().filter(|slot| !self.slots.importing.contains_key(slot)).collect()
     }
 
@@ -587,14 +477,10 @@ impl Cluster {
             self.todo.save_and_judge();
         }
         self.slots.migrating.clear();
-        self.slots.released = SlotSet::new();
-        // The full sync hides whether a slot has returned in between.
-        self.forget_exports(&if self.has_roster() { SlotSet::full() } else { held.clone() });
         // Imported keys still need protection from a late claim by their source.
         self.slots.importing.retain(|slot, _| held.contains(*slot));
         self.slots.taken.retain(|slot, _| held.contains(*slot));
         for (slot, migrating, id) in open {
-            self.slots.reopened.remove(*slot);
             let Some(key) = self.node_by_name(t, *id) else { continue };
             let table = if *migrating { &mut self.slots.migrating } else { &mut self.slots.importing };
             table.insert(*slot, key);

@@ -134,6 +134,7 @@ impl Cluster {
             || self.replication.is_shutting_down
             || self.manual.is_running()
             || has_open_slots
+            || self.has_unsettled_slots()
             || self.migrations.is_active()
     }
 
@@ -146,12 +147,6 @@ impl Cluster {
     pub(crate) fn placement_bits(&self) -> u8 {
         let is_settled = matches!(self.spread.stage, Stage::Idle) && self.is_settled(self.last_turn);
         KNOWS_PLACEMENT | self.nodes.myself().placement | if is_settled { 0 } else { UNSETTLED }
-    }
-
-    /// Whether this node replicates `primary`, whose last header showed no failover or slot migration.
-    pub(crate) fn has_settled_primary(&self, primary: Key) -> bool {
-        self.nodes.myself().replica_of == Some(primary)
-            && self.nodes[primary].placement & (KNOWS_PLACEMENT | UNSETTLED) == KNOWS_PLACEMENT
     }
 
     /// [`Header::users`], where 0 stands for none.

@@ -28,7 +28,6 @@ use crate::id::Epoch;
 use crate::node::Key;
 use crate::turn::Turn;
 use newtypes::{Slot, SlotSet};
-use roster::weaken::{Rule, is_weak};
 
 /// No packet is on its way for longer than so many node timeouts: its connection would have been given up.
 const TIMEOUTS: i64 = 2;
@@ -81,18 +80,12 @@ impl Cluster {
         let mut taken = std::mem::take(&mut self.slots.taken);
         taken.retain(|slot, taken| {
             let is_giver = self.is_giver(taken, claimant);
-            let is_left_behind = self.is_left_behind(*slot);
-            if may_bid && is_giver && claimed.contains(*slot) && !is_left_behind {
+            if may_bid && is_giver && claimed.contains(*slot) {
                 (bids, taken.bids) = (true, taken.bids + 1);
             }
-            // A release is undone if both primaries are replaced by replicas that have not heard the taker's claim.
-            let is_in_doubt = || is_left_behind || !self.health.ok || self.has_failing_node([primary, taken.from]);
-            let is_final = || t.now > taken.until && !(self.has_roster() && is_in_doubt());
             let has_let_go =
                 is_giver && itself && !claimed.contains(*slot) || self.nodes.same_shard(taken.from, primary);
-            (self.slots.owner(*slot) == Some(primary) || is_left_behind)
-                && taken.bids < BIDS
-                && !(has_let_go && is_final())
+            self.slots.owner(*slot) == Some(primary) && taken.bids < BIDS && !(has_let_go && t.now > taken.until)
         });
         self.slots.taken = taken;
         if bids {
@@ -100,54 +93,16 @@ impl Cluster {
         }
     }
 
-    fn has_failing_node(&self, shards: [Key; 2]) -> bool {
-        self.nodes
-            .iter()
-            .any(|(key, node)| !node.is_normal() && shards.iter().any(|it| self.nodes.same_shard(key, *it)))
-    }
-
-    /// Whether the slot belongs to a replaced primary of this shard, whose successor was elected without it.
-    fn is_left_behind(&self, slot: Slot) -> bool {
-        let (me, primary) = (self.nodes.me, self.nodes.primary_of(self.nodes.me));
-        self.has_roster() && self.slots.owner(slot).is_some_and(|it| it != primary && self.nodes.same_shard(it, me))
-    }
-
-    /// Whether this primary ignores a giver's claim because its bid only waits for the read lease, which a late replica can delay.
-    pub(crate) fn defers_bid(&self, now: i64, slot: Slot, claimant: Key) -> bool {
-        self.lacks_read_lease(now)
-            && self.slots.taken.get(&slot).is_some_and(|taken| self.is_giver(taken, claimant))
-            && self.current_primary(self.my_id()) == Some(self.nodes.me)
-            && !self.durability.own.is_deposed
-            && !self.may_be_replaced(now)
-    }
-
     /// A claim has won a slot. True if it goes back to its giver, and this node could not outbid that: then it is imported again.
     pub(crate) fn reopen_import(&mut self, t: &mut Turn<'_>, slot: Slot, claimant: Key) -> bool {
         let is_giver = self.slots.taken.get(&slot).is_some_and(|taken| self.is_giver(taken, claimant));
-        if !is_giver || self.nodes.myself().is_primary() && !self.is_left_behind(slot) {
+        if !is_giver || self.nodes.myself().is_primary() {
             return false;
         }
         t.notice(|| format!("Slot {slot} is still claimed by node {}: its import continues.", self.called(claimant)));
         self.slots.taken.remove(&slot);
         self.slots.importing.insert(slot, claimant);
-        self.slots.reopened.insert(slot);
         true
-    }
-
-    /// Whether this replica has reopened the import, and not heard its primary's slots since. A repair takes that import for a
-    /// leftover. If it were closed, this node would be elected without the slot, which would stay with a primary that cannot lead.
-    pub(crate) fn awaits_claim(&self, slot: Slot) -> bool {
-        self.nodes.myself().is_replica() && self.is_reopened(slot)
-    }
-
-    /// Whether this primary still has an import that it reopened as a replica.
-    pub(crate) fn was_elected_importing(&self, slot: Slot) -> bool {
-        self.nodes.myself().is_primary() && self.is_reopened(slot)
-    }
-
-    fn is_reopened(&self, slot: Slot) -> bool {
-        let is_open = self.slots.importing.contains_key(&slot) && self.slots.reopened.contains(slot);
-        self.has_roster() && is_open && !is_weak(Rule::ReopenedImport)
     }
 
     /// The primary exports these slots, so it does not import them. A lagging replica may have seen the target's claim first.
@@ -214,24 +169,6 @@ mod tests {
         for news in [Event::Grant, Event::FullSync] {
             assert!(!imports_after(&[news, Event::SourceClaims]), "{news:?} before the claim");
             assert!(!imports_after(&[Event::SourceClaims, news]), "{news:?} after the claim");
-        }
-    }
-
-    #[test]
-    fn a_named_cluster_remembers_the_source_while_one_of_its_replicas_is_failing() {
-        for flags in [Flags::REPLICA, Flags::REPLICA | Flags::PFAIL] {
-            let (mut cluster, id) = with_another_primary();
-            let (me, source) = (cluster.nodes.me, cluster.nodes.find(&id).unwrap());
-            let replica = Node::new(NodeId::random(&mut Random::new(4)), cluster.nodes[source].shard, flags, 0);
-            cluster.nodes.add(replica).unwrap();
-            let slot = Slot::new(7).unwrap();
-            cluster.slots.give(&mut cluster.nodes, slot, me);
-            (cluster.config.is_named, cluster.health.ok) = (true, true);
-            let mut t = Turn { now: 100, out: &mut Outbox::new(), verbosity: LogLevel::Warning };
-            cluster.remember_giver(&t, slot, source);
-            t.now = 1_000_000;
-            cluster.outbid_giver(&mut t, source, Epoch(0), &SlotSet::new(), true);
-            assert_eq!(cluster.slots.taken.contains_key(&slot), flags != Flags::REPLICA);
         }
     }
 

@@ -36,6 +36,7 @@ impl Cluster {
             }
         }
         self.seek(t);
+        self.tick_ownership(t);
         self.check_manual_timeout(t);
         self.update_offers(t);
         self.spread_if_needed(t);

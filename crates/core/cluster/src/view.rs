@@ -12,7 +12,9 @@
 use crate::codec::Flags;
 use crate::config::Endpoint;
 use crate::id::{Epoch, NodeId, ShardId};
-use crate::migration::{Hold, OpenImports, RunningJob};
+use crate::migration::{Hold, RunningJob, SavedSlots};
+use crate::node::Key;
+use crate::ownership::State;
 use newtypes::{Slot, SlotSet};
 use std::collections::BTreeMap;
 
@@ -30,7 +32,13 @@ pub struct View {
     pub(crate) owners: Box<[u16]>,
     pub(crate) migrating: BTreeMap<Slot, u16>,
     pub(crate) importing: BTreeMap<Slot, u16>,
+    /// The open slots whose keys are being moved back to the source.
+    pub(crate) returning: SlotSet,
+    /// The slots that have an import mark and no entry.
+    pub(crate) marked: SlotSet,
     pub(crate) jobs: Vec<RunningJob>,
+    /// The slots that wait for an entry.
+    pub(crate) waits: Vec<(SlotSet, Hold)>,
     pub(crate) ok: bool,
     /// This is a restarted primary whose data set may be older than a replica's. Nothing may rely on its keys.
     pub(crate) has_unverified_data: bool,
@@ -75,7 +83,10 @@ impl View {
             owners: vec![NOBODY; Slot::COUNT].into(),
             migrating: BTreeMap::new(),
             importing: BTreeMap::new(),
+            returning: SlotSet::new(),
+            marked: SlotSet::new(),
             jobs: Vec::new(),
+            waits: Vec::new(),
             ok: false,
             has_unverified_data: false,
             has_source: false,
@@ -179,10 +190,36 @@ impl View {
         &self.jobs
     }
 
-    /// What an atomic migration makes the clients of a slot wait for.
+    /// Whether the source of this open slot has the last word on a missing key. The target then sends such a request back.
+    pub fn is_returning(&self, slot: Slot) -> bool {
+        self.returning.contains(slot)
+    }
+
+    /// Whether `MIGRATE` may send keys of this slot away, although it is neither this node's nor open.
+    pub fn is_marked(&self, slot: Slot) -> bool {
+        self.marked.contains(slot)
+    }
+
+    /// Whether a job is running or a slot waits for an entry. Otherwise no slot has a [`View::hold`].
+    #[inline]
+    pub fn has_handovers(&self) -> bool {
+        !self.jobs.is_empty() || !self.waits.is_empty()
+    }
+
+    /// Whether the same clients wait, and the same keys are hidden.
+    pub fn has_same_handovers(&self, other: &View) -> bool {
+        self.jobs == other.jobs && self.waits == other.waits
+    }
+
+    /// What the clients of a slot wait for because its next entry is missing. They are not redirected meanwhile.
+    pub fn entry_hold(&self, slot: Slot) -> Option<Hold> {
+        self.waits.iter().find(|(slots, _)| slots.contains(slot)).map(|(_, hold)| *hold)
+    }
+
+    /// What a move makes the clients of a slot wait for.
     #[inline]
     pub fn hold(&self, slot: Slot) -> Option<Hold> {
-        self.jobs.iter().find(|job| job.slots.contains(slot))?.hold
+        self.entry_hold(slot).or_else(|| self.jobs.iter().find(|job| job.slots.contains(slot))?.hold)
     }
 
     /// Whether writes to some slot wait for an atomic migration.
@@ -192,7 +229,7 @@ impl View {
     }
 
     /// The atomic imports that a snapshot must record.
-    pub fn open_imports(&self) -> OpenImports {
+    pub fn open_imports(&self) -> SavedSlots {
         self.jobs.iter().filter_map(|job| job.import.clone()).collect()
     }
 
@@ -292,8 +329,10 @@ impl crate::cluster::Cluster {
                 replicas: node.replicas.iter().filter_map(|replica| at(*replica)).collect(),
             }
         });
-        let open = |table: &BTreeMap<Slot, _>| {
-            table.iter().filter_map(|(slot, key)| at(*key).map(|index| (*slot, index))).collect()
+        let open = |table: &BTreeMap<Slot, Key>, is_leaving: bool| {
+            let shared = self.shared_slots().filter(|(_, leaves, _)| *leaves == is_leaving);
+            let open = table.iter().map(|(slot, key)| (*slot, *key)).chain(shared.map(|(slot, _, key)| (slot, key)));
+            open.filter_map(|(slot, key)| Some((slot, at(key)?))).collect()
         };
         let mut owners = vec![NOBODY; Slot::COUNT];
         for ((_, node), index) in self.nodes.iter().zip(0..NOBODY).filter(|((_, node), _)| node.slot_count > 0) {
@@ -305,8 +344,11 @@ impl crate::cluster::Cluster {
             myself: at(self.nodes.me).unwrap_or(0),
             nodes: nodes.collect(),
             owners: owners.into(),
-            migrating: open(&self.slots.migrating),
-            importing: open(&self.slots.importing),
+            migrating: open(&self.slots.migrating, true),
+            importing: open(&self.slots.importing, false),
+            returning: self.ownership.routes.table.slots(|entry| entry.state == State::Returning),
+            marked: self.import_marks().map(|(slot, _)| slot).collect(),
+            waits: self.held_slots(),
             jobs: self.migrations.running_jobs(),
             ok: self.health.ok,
             has_unverified_data: self.has_unverified_data(),

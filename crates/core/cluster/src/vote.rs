@@ -10,7 +10,6 @@ use crate::node::Key;
 use crate::successor::Nomination;
 use crate::turn::Turn;
 use log_text::cluster as text;
-use roster::weaken::{Rule, is_weak};
 
 impl Cluster {
     /// A replica asks for this node's vote.
@@ -25,7 +24,6 @@ impl Cluster {
         // Two zones can spare few votes, so a voter that has missed the FAIL message goes by its own suspicion.
         let down = if self.voters.counts_all { Flags::FAIL | Flags::PFAIL } else { Flags::FAIL };
         let primary_up = node.replica_of.is_some_and(|key| !self.nodes[key].is(down) && !has_stepped_down(key));
-        let checks_slots = self.nodes.myself().is_primary() || !is_weak(Rule::VoterSlots);
         let why = if !self.is_ready_to_vote(t.now) {
             ": it is not safe to vote in this moment".to_owned()
         } else if self.has_source() {
@@ -44,7 +42,7 @@ impl Cluster {
             format!(" for epoch {}: my own replica may have replaced me", header.current_epoch)
         } else if self.is_outside_roster(candidate) {
             format!(" for epoch {}: it is not in sync with its shard", header.current_epoch)
-        } else if let Some((slot, owner)) = self.newer_claim(header).filter(|_| checks_slots) {
+        } else if let Some((slot, owner)) = self.newer_claim(header) {
             let (epoch, told) = (self.nodes[owner].config_epoch, header.config_epoch);
             t.verbose(|| text::old_slots(&self.called(candidate), &self.called(owner)));
             // With the newer claim it can try again; without, it would never win.

@@ -98,7 +98,7 @@ fn an_import_ends_only_when_it_is_known_who_leads() {
 fn a_replica_claims_nothing() {
     let mut net = Net::form(6, 3, 2);
     let slot = Slot::new(1).unwrap();
-    net.ask(3, |cluster, now, out| cluster.del_slots(now, &[slot], out)).unwrap();
+    net.ask(3, |cluster, now, out| cluster.del_slots(now, &[slot], &Data::default(), out)).unwrap();
     let added = net.ask(3, |cluster, now, out| cluster.add_slots(now, &[slot], out));
     assert!(added.is_err());
     assert!(!net.ask(3, |cluster, now, out| cluster.bump_epoch(now, out)).1);
@@ -500,7 +500,7 @@ fn a_slot_lost_by_hearsay_is_set_aside() {
 fn keys_found_after_loading_decide_about_slots() {
     let mut net = Net::form(3, 3, 12);
     let slots: Vec<Slot> = [5, 6000].into_iter().filter_map(Slot::new).collect();
-    net.ask(0, |cluster, now, out| cluster.del_slots(now, &slots[..1], out)).unwrap();
+    net.ask(0, |cluster, now, out| cluster.del_slots(now, &slots[..1], &Data::default(), out)).unwrap();
     net.ask(0, |cluster, now, out| cluster.adopt(now, &slots.iter().copied().collect(), out));
     assert_eq!(net.owner(0, 5), Some(0));
     assert_eq!(net.nodes[0].set_aside, [slots[1]].into_iter().collect());

@@ -6,8 +6,8 @@
 //! counted in memory, and put back when the slot becomes this node's own again (`aside.rs`).
 //!
 //! Under `durability replicated` only the log changes the data, because the node that receives a claim may have been replaced.
-//! Gossip moves no key (`lose_slots`) and nothing is put back. The keys of a lost slot stay in the keyspace until the slot
-//! returns or an import of it begins ([`clear_for_import`]), unless a logged grant has moved them (`remove_exported_keys`).
+//! Gossip moves no key (`lose_slots`) and nothing is put back. The shard's slot entries decide instead. The keys of a slot that
+//! was lost before it had an entry stay in the keyspace until the slot returns or is imported.
 
 use std::cell::RefCell;
 
@@ -183,21 +183,6 @@ pub(crate) fn lose_slots(executor: &mut Executor<'_>, slots: &SlotSet, owner: Op
         );
         server.host.log(LogLevel::Warning, &text);
     }
-}
-
-/// A durable primary begins to lead. It removes the keys that its predecessor has handed over in an atomic migration, but has
-/// not deleted. The lease has the global lock.
-pub(crate) fn remove_exported_keys(executor: &mut Executor<'_>) {
-    let server = executor.server;
-    let Some(node) = &server.cluster else { return };
-    let held = held_slots(executor);
-    let exported =
-        node.ask(|machine| machine.foreign_slots(&held.iter().filter(|slot| machine.has_exported(*slot)).collect()));
-    if !exported.is_empty() {
-        // The log must not show the removal before `nodes.conf` has its cause.
-        server.files.thread.add_fence(node.promise_pass(), server.journal.end().0);
-    }
-    exported.into_iter().for_each(|(slot, owner)| set_aside_and_warn(executor, slot, Some(owner)));
 }
 
 /// A primary begins to import a slot key by key. The keys that it has kept since it lost the slot would mix with the newer

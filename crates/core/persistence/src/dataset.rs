@@ -70,14 +70,16 @@ impl StoredCatalog {
     }
 }
 
-/// The open imports of atomic slot migrations, in each encoding that a snapshot may need.
+/// A durable shard's slot entries and the open imports of atomic slot migrations, in each encoding that a snapshot may need.
 #[derive(Clone, Debug, Default)]
 pub struct SlotImports {
     /// The value of the auxiliary field `SlotImports::AUX_FIELD`, which every RDB version can hold.
     pub aux_value: Vec<u8>,
     /// The name and the slot ranges of each, for the opcode of Valkey's version.
     pub jobs: Vec<SlotImport>,
-    /// Commands that open them.
+    /// The value of the auxiliary field `SlotImports::ENTRIES_FIELD`.
+    pub entries: Vec<u8>,
+    /// Commands that restore all of it.
     pub commands: Vec<u8>,
 }
 
@@ -86,17 +88,17 @@ pub type SlotImport = (Vec<u8>, Vec<(u16, u16)>);
 
 impl SlotImports {
     pub(crate) const AUX_FIELD: &[u8] = b"cluster-slot-imports";
+    pub(crate) const ENTRIES_FIELD: &[u8] = b"cluster-slot-entries";
 
     pub(crate) fn write(&self, form: Records, out: &mut Vec<u8>) {
-        match form {
-            Records::Commands => out.extend_from_slice(&self.commands),
-            Records::Rdb(_) if self.jobs.is_empty() => {}
-            Records::Rdb(form) => {
-                form.aux(out, Self::AUX_FIELD, &self.aux_value);
-                for (name, ranges) in self.jobs.iter().filter(|_| form.version == Version::FIELD_EXPIRY) {
-                    Form::slot_import(out, name, ranges.iter().copied());
-                }
+        let Records::Rdb(form) = form else { return out.extend_from_slice(&self.commands) };
+        for (name, value) in [(Self::ENTRIES_FIELD, &self.entries), (Self::AUX_FIELD, &self.aux_value)] {
+            if !value.is_empty() {
+                form.aux(out, name, value);
             }
+        }
+        for (name, ranges) in self.jobs.iter().filter(|_| form.version == Version::FIELD_EXPIRY) {
+            Form::slot_import(out, name, ranges.iter().copied());
         }
     }
 }

@@ -123,34 +123,36 @@ pub enum Rule {
     AllVote,
     /// The seats of a named cluster leave a silent zone.
     ZoneSeats,
-    /// A replica votes for a candidate with an outdated slot map.
-    VoterSlots,
     /// A primary takes a config epoch without the read lease.
     EpochLease,
-    /// A replaced primary's answer ends the inquiry about a slot migration.
-    Inquiry,
-    /// A replaced primary's claim wins a slot that another shard is passing on.
-    StaleClaim,
-    /// A slot still counts as released after its owner has claimed it again.
-    Reclaim,
     /// A replica stays with a replaced primary that has a slot left.
     Successor,
-    /// A repair, or the claim of a replaced primary, closes a reopened import without giving the slot to the shard's leader.
-    ReopenedImport,
-    /// The replicas of the source learn only by gossip that a slot has left, and a target deletes an inherited import.
-    Export,
-    /// A successor inherits every slot that a node remembers of the demoted primary.
-    Inherit,
-    /// Any release by the source completes a key-by-key import.
-    Release,
-    /// A durable cluster without a name has none of the guards for slots.
-    Unnamed,
+    /// Slots, rule 1: an entry is announced before it is committed.
+    Announce,
+    /// Slots, rule 2: only its leader announces an entry, and only once.
+    Relay,
+    /// Slots, rule 3: a shard gives a slot away although it has keys.
+    GiveEmpty,
+    /// Slots, rule 3: a target keeps the keys of a cancelled import.
+    StaleImport,
+    /// Slots, rule 4: a new leader leaves its predecessor's atomic move open.
+    Cancel,
+    /// Slots, rule 4: a target declines a move although it has keys.
+    Decline,
+    /// Slots, rule 5: a claim with a greater epoch wins a recorded slot.
+    Claims,
+    /// Slots, rule 7: a shard records its slots without asking the others.
+    Confirmations,
+    /// Slots, rule 8: a holder ignores another shard's later entry.
+    Overrule,
+    /// Slots, rule 9: a shard ignores its own entries that a forced recovery has lost.
+    Forced,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number. Further ways to weaken one add a multiple of 100.
-    pub const NUMBERED: [(u8, Rule); 70] = [
+    pub const NUMBERED: [(u8, Rule); 71] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -195,17 +197,16 @@ impl Rule {
         (58, Rule::PromoteEmpty),
         (60, Rule::AllVote),
         (61, Rule::ZoneSeats),
-        (62, Rule::VoterSlots),
         (63, Rule::EpochLease),
-        (64, Rule::Inquiry),
-        (65, Rule::StaleClaim),
-        (66, Rule::Reclaim),
         (67, Rule::Successor),
-        (68, Rule::ReopenedImport),
-        (69, Rule::Export),
-        (70, Rule::Inherit),
-        (71, Rule::Release),
-        (72, Rule::Unnamed),
+        (71, Rule::Announce),
+        (72, Rule::Relay),
+        (73, Rule::GiveEmpty),
+        (74, Rule::Cancel),
+        (75, Rule::Claims),
+        (77, Rule::Confirmations),
+        (78, Rule::Overrule),
+        (79, Rule::Forced),
         (101, Rule::Seats),
         (102, Rule::Half),
         (103, Rule::Keep),
@@ -216,6 +217,8 @@ impl Rule {
         (122, Rule::CountEmpty),
         (127, Rule::Relapse),
         (128, Rule::CutForNewest),
+        (173, Rule::StaleImport),
+        (174, Rule::Decline),
         (201, Rule::AddSeat),
         (203, Rule::SlowLink),
         (222, Rule::CountSurplus),

@@ -71,6 +71,8 @@ kinds! {
     Compare = "rubellite:optional:compare:1 ",
     /// The primary's digest for an earlier `Compare`.
     Compared = "rubellite:optional:compared:1 ",
+    /// A durable shard changes its entries for some slots (`cluster::SlotLog`).
+    SlotEntries = "rubellite:required:slot-entries:1 ",
 }
 
 /// A text that begins like this and is of no known kind must not be skipped, unless it says so.
@@ -146,7 +148,7 @@ impl<'a> Record<'a> {
             Kind::RenamedCommand if payload.is_empty() => return Err(BadRecord::new(text, false)),
             Kind::SiteState | Kind::SiteFlush | Kind::Roster | Kind::RenamedCommand => Scope::Server,
             Kind::SharedConfig | Kind::Committed | Kind::Compare | Kind::Compared => Scope::Server,
-            Kind::SetAside | Kind::PutBack => Scope::Slots,
+            Kind::SetAside | Kind::PutBack | Kind::SlotEntries => Scope::Slots,
             Kind::ImportComplete | Kind::ImportAborted | Kind::ExportGranted | Kind::ExportRevoked => Scope::Slots,
         };
         Ok(Some(Record { kind, scope, payload, text }))

@@ -24,7 +24,7 @@ use bytes::Bytes;
 use cluster::{Action, Event, LinkId, Report, Task};
 use engine::lease::Taken;
 use keyspace::UnixMillis;
-use node::cluster_actions::{BusHandle, BusLocks};
+use node::cluster_actions::{BusHandle, BusLocks, Safety};
 use platform::links::{LinkEvent, Network};
 use session::{ClientInfo, Message};
 
@@ -124,7 +124,11 @@ impl<'s> Bus<'s> {
             Task::Drain { link } => {
                 self.migrations.exports.get_mut(&link).into_iter().for_each(export::Outgoing::drain)
             }
-            Task::AwaitReplicas { barrier, fsync } => self.migrations.waits.push(locks.await_replicas(barrier, fsync)),
+            Task::AwaitReplicas { barrier, fsync } => {
+                let safety = if fsync { Safety::ReplicasAndFsync } else { Safety::Replicas };
+                self.migrations.waits.push(locks.await_journal(barrier, safety));
+            }
+            Task::AwaitCommit { barrier } => self.migrations.waits.push(locks.await_journal(barrier, Safety::Commit)),
             Task::Reply { client, bytes } => {
                 if let Some(info) = server.clients.connected.get(client) {
                     server.clients.mailboxes[info.thread].post(Message::Output { client, bytes: bytes.into() });

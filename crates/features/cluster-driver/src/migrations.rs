@@ -61,9 +61,10 @@ impl Migrations {
         locks.ask_for_acks();
 
         self.waits.retain(|wait| {
-            let is_over = wait.is_over(server);
-            if is_over {
+            if wait.is_over(server) {
                 server.report_migration(Report::Replicated { barrier: wait.barrier });
+            } else if wait.is_superseded(server) {
+                server.report_migration(Report::Superseded { barrier: wait.barrier });
             }
             server.node.ask(|machine| machine.awaits(wait.barrier))
         });

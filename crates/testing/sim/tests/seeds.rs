@@ -194,17 +194,12 @@ fn with_faults(file: &str, name: &str, faults: &str) -> Scenario {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn a_weakened_guard_of_a_moving_slot_is_caught() {
+fn a_weakened_rule_of_slot_entries_is_caught() {
     let (unnamed, named) = ("replicated-cluster-owners.txt", "cluster-named-owners.txt");
-    for (rule, file, round, text) in [
-        (Rule::Export, unnamed, "late-claim", "one slot"),
-        (Rule::Inherit, named, "zone-swap", "no node serves a slot"),
-        (Rule::Release, unnamed, "leftover-mark", "one slot"),
-        (Rule::Unnamed, unnamed, "lost-epoch", "one slot"),
-    ] {
-        // Where only primaries vote, it takes five to elect a replica that does not hear one of them.
-        let shards = if rule == Rule::Export { 5 } else { 3 };
-        let scenario = with_faults(file, round, &format!("shards {shards}\nfault {round} 1"));
+    for (rule, file, round, text) in
+        [(Rule::Claims, unnamed, "lost-epoch", "one slot"), (Rule::Announce, named, "failed-move", "one slot")]
+    {
+        let scenario = with_faults(file, round, &format!("shards 3\nfault {round} 1"));
         let seed = assert_caught(&Scenario { weakened: Some(rule), ..scenario.clone() }, 100, text);
         let outcome = run(&scenario, &Template::new(&scenario.server), &Orders { seed, ..Orders::default() });
         assert_eq!(outcome.violation, None, "seed {seed} of {round} also fails with {rule:?}");

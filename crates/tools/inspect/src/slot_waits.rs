@@ -8,6 +8,10 @@ use cluster_admin::{NodeId, Slot, SlotSet};
 use crate::picture::Server;
 use crate::text::{shell_word, shown};
 
+const KEEP_SLOTS: &str = "Restore that node's shard, or the connection to it. Only if the shard is gone for good:";
+const FORGET_SHARD: &str =
+    "Restore that node's shard, or the connection to it. Only if the shard is gone for good, for each of its nodes:";
+
 /// Some slots of one server.
 pub struct SlotWait {
     /// Names the slots and the other node.
@@ -23,23 +27,39 @@ impl fmt::Display for SlotWait {
     }
 }
 
-/// The atomic migrations whose outcome only the other shard knows. Their slots are not served here.
+/// The slots that are not served here until another shard answers.
 pub fn in_doubt(server: &Server) -> Vec<SlotWait> {
     let waits = server.info.numbered("cluster_slot_wait").filter_map(|(_, wait)| {
-        let (slots, node) = (wait.get("slots")?, NodeId::new(wait.get("node")?));
-        let (side, words) = if wait.is("operation", "import") {
-            ("source", format!("FORGET {}", shell_word(node.as_str())))
-        } else {
-            let first: u16 = slots.split('-').next()?.parse().ok()?;
-            ("target", format!("SETSLOT {first} NODE {}", shell_word(server.myself()?.id.as_str())))
+        let (slots, node) = (wait.get("slots")?, wait.get("node").map(NodeId::new));
+        let first: u16 = slots.split('-').next()?.parse().ok()?;
+        let role = match wait.get("operation")? {
+            "import" => "the source of their migration",
+            "export" => "the target of their migration",
+            "record" => "which must confirm that their former shard is gone",
+            _ => "the other end of their move",
         };
-        Some(SlotWait {
-            fact: format!("slots {} wait for {}, the {side} of their migration", shown(slots), name(server, &node)),
-            condition: "Restore that node's shard, or the connection to it. Only if the shard is gone for good:",
-            command: format!("{} CLUSTER {words}", server.command_line()),
-        })
+        let peer = node.as_ref().map_or_else(|| "a shard that was forgotten".to_owned(), |node| name(server, node));
+        let (condition, words) = match node.filter(|_| !wait.is("operation", "export")) {
+            Some(node) => (FORGET_SHARD, format!("FORGET {}", shell_word(node.as_str()))),
+            None => (KEEP_SLOTS, format!("SETSLOT {first} NODE {}", shell_word(server.myself()?.id.as_str()))),
+        };
+        let fact = format!("slots {} wait for {peer}, {role}", shown(slots));
+        Some(SlotWait { fact, condition, command: format!("{} CLUSTER {words}", server.command_line()) })
     });
     waits.collect()
+}
+
+/// The slots of a durable shard that are served, but cannot move.
+pub fn unrecorded(server: &Server) -> Vec<SlotWait> {
+    let wait = server.info.family("cluster_slots_unrecorded").next().and_then(|(_, wait)| {
+        let node = NodeId::new(wait.get("node")?);
+        Some(SlotWait {
+            fact: format!("{} slots wait for {}", shown(wait.get("count")?), name(server, &node)),
+            condition: "Start that node, upgrade it, or give its shard durability replicated. Only if it is gone for good:",
+            command: format!("{} CLUSTER FORGET {}", server.command_line(), shell_word(node.as_str())),
+        })
+    });
+    Vec::from_iter(wait)
 }
 
 /// The key-by-key moves that are open here, one for each other node and direction.
@@ -84,6 +104,10 @@ mod tests {
         for (operation, side, words) in [("export", "target", "SETSLOT 5 NODE a"), ("import", "source", "FORGET b")] {
             let waits = in_doubt(&server("", &format!("operation={operation},slots=5-7 9-9,node=b")));
             assert_eq!(waits[0].fact, format!("slots 5-7 9-9 wait for h:2, the {side} of their migration"));
+            assert_eq!(waits[0].command, format!("cli -h h -p 1 CLUSTER {words}"));
+        }
+        for (node, words) in [(",node=b", "FORGET b"), ("", "SETSLOT 5 NODE a")] {
+            let waits = in_doubt(&server("", &format!("operation=move,slots=5-5{node}")));
             assert_eq!(waits[0].command, format!("cli -h h -p 1 CLUSTER {words}"));
         }
         let waits = open(&server(" [5->-b] [6->-b] [9-<-c]", ""));

@@ -130,6 +130,37 @@ pub const SETSLOT_ACTION: Error =
     Error::fixed("ERR Invalid CLUSTER SETSLOT action or number of arguments. Try CLUSTER HELP");
 pub const SETSLOT_TIMEOUT: Error = Error::fixed("ERR Missing timeout value");
 
+pub const SETSLOT_NO_LEADER: Error = Error::fixed("ERR The shard of the target node has no working primary");
+pub const SLOTS_ARE_MOVING: Error =
+    Error::fixed("ERR A slot is moving to or from this shard. Let the move end, or finish it with --cluster fix");
+/// A status, because `valkey-cli --cluster fix` sends such commands before it moves the keys, and stops at an error.
+pub const SETSLOT_STILL_OPEN: &str = "OPEN Both shards have keys of this slot, so it stays open until they are moved";
+/// A status too: a tool sends the same command to the source next, whose reply decides.
+pub const SETSLOT_PENDING: &str = "PENDING The source has not answered, so the slot stays open until it gives it up";
+
+pub fn setslot_moving(slot: u16) -> Error {
+    formatted(format_args!("ERR Hash slot {slot} is in another move. Let it end, or finish it with --cluster fix"))
+}
+
+pub fn setslot_kept(slot: u16) -> Error {
+    formatted(format_args!("ERR The owner of hash slot {slot} still has keys of it, or is moving it elsewhere"))
+}
+
+pub fn slot_recorded(slot: u16) -> Error {
+    formatted(format_args!(
+        "ERR Slot {slot} is already busy: it belongs to a durable shard that is down. If that shard is lost for good, \
+         first run CLUSTER FORGET for each of its nodes"
+    ))
+}
+
+/// A node keeps the slots of a durable cluster from being recorded, or from moving.
+pub fn slots_wait_for(node: &str, is_outdated: bool) -> Error {
+    match is_outdated {
+        true => formatted(format_args!("ERR No slot can move until node {node} is upgraded or forgotten")),
+        false => formatted(format_args!("NOREPLICAS This slot cannot move until node {node} answers or is forgotten")),
+    }
+}
+
 pub fn setslot_not_owner(slot: u16) -> Error {
     formatted(format_args!("ERR I'm not the owner of hash slot {slot}"))
 }

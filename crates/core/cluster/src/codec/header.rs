@@ -15,8 +15,8 @@ pub(crate) const SIGNATURE: &[u8; 4] = b"RCmb";
 pub(crate) const VERSION: u16 = 1;
 /// How many bytes an address field has.
 pub(crate) const IP_LENGTH: usize = 46;
-/// The reserved bytes before [`Header::features`].
-const RESERVED: usize = 11;
+/// The reserved bytes before [`Header::digest`].
+const RESERVED: usize = 1;
 
 /// The sender is a primary that has paused its writes for a failover.
 pub(crate) const PAUSED: u8 = 1;
@@ -39,13 +39,24 @@ pub(crate) const UNSETTLED: u8 = 1 << 3;
 /// The receiver may not start one, because it has failed repeatedly.
 pub(crate) const DISTRUSTS: u8 = 1 << 4;
 
-/// A bit of [`Header::features`]: the sender takes no config epoch without its roster's read lease, and answers `SYNCSLOTS LEADER`.
-/// 0.9.0 sets it only in a named cluster. Earlier releases set none of these bits.
+/// A bit of [`Header::features`]: the sender takes no config epoch without its roster's read lease.
 pub(crate) const GUARDED: u8 = 1;
 /// The sender lets every node of a shard [vote](crate::voters).
 pub(crate) const ALL_VOTE: u8 = 1 << 1;
 /// The sender knows the node at the other end of this link, so durability packets on it may have the light header.
 pub(crate) const ACCEPTS_LIGHT: u8 = 1 << 2;
+/// The sender knows [entries](crate::ownership), and sets [`Header::digest`]. 0.9.0 does not.
+pub(crate) const ENTRIES: u8 = 1 << 3;
+/// The sender is a primary that cannot have been replaced. It is set only together with [`ENTRIES`].
+pub(crate) const LEADS: u8 = 1 << 4;
+
+/// What a header says about its sender's entries. Both parts are 0 without any.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Digest {
+    pub entries: u64,
+    /// Of the shards that hold slots, and of which the sender knows no node.
+    pub unknown_shards: u16,
+}
 
 /// Everything in the header that is not about the packet itself.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -75,6 +86,7 @@ pub(crate) struct Header {
     pub durability: u8,
     /// [`GUARDED`] and the bits after it. Always 0 from Redis and Valkey.
     pub features: u8,
+    pub digest: Digest,
     /// In a primary's ping or pong to its replica, a digest of its memory limit and policy ([`crate::spread`]); otherwise 0.
     pub memory: u32,
     /// In a primary's ping or pong to its replica, its offset report ([`crate::crash`]). It is sent plus one, and 0 is none.
@@ -105,6 +117,7 @@ impl Header {
         let ip = text(cursor.take(IP_LENGTH)?);
         let extensions = cursor.u16()?;
         cursor.take(RESERVED)?;
+        let digest = Digest { entries: cursor.u64()?, unknown_shards: cursor.u16()? };
         let features = cursor.u8()?;
         let memory = cursor.u32()?;
         let reported_offset = cursor.u64()?.checked_sub(1);
@@ -132,6 +145,7 @@ impl Header {
             placement,
             durability,
             features: if durability == 0 { 0 } else { features },
+            digest,
             memory,
             reported_offset,
             users,
@@ -158,6 +172,8 @@ impl Header {
         put_text(&mut out, &self.ip, IP_LENGTH);
         out.extend_from_slice(&small(extensions).to_be_bytes());
         out.extend_from_slice(&[0; RESERVED]);
+        out.extend_from_slice(&self.digest.entries.to_be_bytes());
+        out.extend_from_slice(&self.digest.unknown_shards.to_be_bytes());
         out.push(self.features);
         out.extend_from_slice(&self.memory.to_be_bytes());
         out.extend_from_slice(&self.reported_offset.map_or(0, |offset| offset.saturating_add(1)).to_be_bytes());

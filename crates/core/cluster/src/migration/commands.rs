@@ -7,11 +7,12 @@ use super::export::Export;
 use super::import::{Import, RESTARTED};
 use super::job::{FLUSHED, Side};
 use super::ranges::{common, overlap};
-use super::{JobState, OpenImport, OpenImports, Record, SlotRanges, Task};
+use super::{JobState, OpenImport, Record, SavedSlots, SlotRanges, Task};
 use crate::action::{Action, Outbox, SetSlot};
 use crate::cluster::Cluster;
 use crate::id::{NAME_LEN, NodeId};
 use crate::node::Key;
+use crate::ownership::Entry;
 use crate::turn::{Now, Turn};
 
 impl Cluster {
@@ -42,6 +43,12 @@ impl Cluster {
             let target = self.target_named(name)?;
             if self.would_downgrade(&self.nodes[target].id) {
                 return Err(error::SETSLOT_NOT_DURABLE);
+            }
+            if overlap(ranges.slots(), &self.ownership.routes.table.slots(Entry::is_shared)) {
+                return Err(error::MIGRATE_MANUAL_EXPORT);
+            }
+            if let Some(old) = self.node_without_entries().filter(|_| self.needs_entries(ranges.slots())) {
+                return Err(self.obstacle_error(old));
             }
             planned.push((ranges, target));
             words = rest;
@@ -90,6 +97,9 @@ impl Cluster {
         if owner != source {
             return Err(error::MIGRATE_OWNERSHIP);
         }
+        if self.needs_entries(open.ranges.slots()) && !self.is_logged_import(open.ranges.slots()) {
+            return Err(self.node_without_entries().map_or(error::MIGRATE_OWNERSHIP, |old| self.obstacle_error(old)));
+        }
         self.turn(now, out, |cluster, t| {
             // Commands rebuild a key by appending to it.
             t.out.push(Action::DropSlotKeys { slots: open.ranges.slots().clone() });
@@ -107,7 +117,6 @@ impl Cluster {
             Record::Establish(open) => {
                 cluster.abandon_imports(t, open.ranges.slots(), "Replaced by a newer import");
                 cluster.forget_receipts(open.ranges.slots());
-                cluster.confirm_release(open.ranges.slots());
                 cluster.track_import(t, &open);
             }
             Record::Complete(name) | Record::Aborted(name) => cluster.for_each_job(t, |_, _, job, side| match side {
@@ -130,20 +139,15 @@ impl Cluster {
                 cluster.close_reopened_imports(grant.ranges.slots());
                 cluster.remember_grant(grant);
             }
-            Record::Revoked(name) => {
-                // The target's claim may have turned the grant into an export, which does not have its name.
-                if cluster.has_roster() {
-                    let grant = cluster.migrations.handovers.grant(name);
-                    cluster.forget_exports(&grant.map_or_else(SlotSet::full, |grant| grant.ranges.slots().clone()));
-                }
-                cluster.forget_grants(|grant| grant.name == name);
-            }
+            Record::Revoked(name) => cluster.forget_grants(|grant| grant.name == name),
+            Record::Entries(record) => cluster.extend_log(record),
         });
     }
 
-    /// The data set was replaced by one with these open imports: at startup, by a full sync, or by `DEBUG RELOAD`.
-    pub fn data_replaced(&mut self, now: Now, imports: &OpenImports, out: &mut Outbox) {
+    /// The data set was replaced by one with these entries and open imports: at startup, by a full sync, or by `DEBUG RELOAD`.
+    pub fn data_replaced(&mut self, now: Now, imports: &SavedSlots, out: &mut Outbox) {
         self.turn(now, out, |cluster, t| {
+            cluster.replace_log(imports.log.clone());
             if cluster.nodes.myself().is_replica() {
                 cluster.abandon_imports(t, &SlotSet::full(), "Full resynchronization occurred");
             }
@@ -174,6 +178,15 @@ impl Cluster {
             }
             _ => {}
         });
+    }
+
+    /// Refuses `CLUSTER SETSLOT` for a recorded slot that a job is moving.
+    pub(crate) fn check_no_job(&self, slot: Slot) -> Result<(), Error> {
+        match self.migrations.running.iter().find(|job| job.ranges.slots().contains(slot)) {
+            Some(job) if job.is_import() => Err(error::SETSLOT_IMPORTING),
+            Some(_) => Err(error::SETSLOT_EXPORTING),
+            None => Ok(()),
+        }
     }
 
     /// Refuses `CLUSTER SETSLOT` while a job runs. True if it settles an export whose outcome is unknown, which it may.

@@ -14,6 +14,7 @@ use resp::value::Value;
 use super::inquiry::{Answer, Inquiry};
 use super::job::{self, Common, FLUSHED, REPLICAS_LAG, TIMED_OUT, UNEXPECTED, UNKNOWN_WORD};
 use super::link::Link;
+use super::logged::Logged;
 use super::ranges::{common, is_subset, overlap};
 use super::throttle::Throttle;
 use super::{Handover, Hold, JobName, JobState, OpenImport, Record, Report, Task};
@@ -32,7 +33,7 @@ pub const TYPES_CAPABILITY: &str = "data-types";
 const CONNECTION_LOST: &str =
     "Connection lost to target. Check CLUSTER GETSLOTMIGRATIONS on the target node for more information.";
 const NOT_MINE: &str = "Slots are no longer owned by myself";
-const NOT_CLAIMED: &str = "Unpaused before migration completed (the target did not take the slots)";
+pub(super) const NOT_CLAIMED: &str = "Unpaused before migration completed (the target did not take the slots)";
 
 pub(super) struct Export {
     pub target: NodeId,
@@ -47,6 +48,8 @@ pub(super) struct Export {
     is_overdue: bool,
     /// Set when the connection is gone after the grant.
     doubt: Option<Doubt>,
+    /// Set if the slots move by entries.
+    pub logged: Option<Logged>,
 }
 
 /// The steps of `failover-paused`.
@@ -77,13 +80,13 @@ impl Export {
             deadline: 0,
             is_overdue: false,
             doubt: None,
+            logged: None,
         }
     }
 
     /// An export that an earlier primary of this shard, or this node before a restart, has granted.
     pub fn inherited(name: JobName, target: NodeId, now: i64, pause_ms: i64) -> Export {
-        let doubt =
-            Doubt { inquiry: Inquiry::new(now, Some(name)), outcome: (JobState::Failed, NOT_CLAIMED.to_owned()) };
+        let doubt = Doubt { inquiry: Inquiry::new(now, name), outcome: (JobState::Failed, NOT_CLAIMED.to_owned()) };
         Export { deadline: now + pause_ms, doubt: Some(doubt), ..Export::new(target, None) }
     }
 
@@ -101,6 +104,11 @@ impl Export {
         self.link.as_ref().map_or(0, |_| self.throttle.backlog())
     }
 
+    /// Whether the target has every key, and has asked for the slots.
+    pub fn is_requested(&self, state: JobState) -> bool {
+        state == JobState::FailoverPaused && self.pause == Pause::Requested
+    }
+
     pub fn is_in_doubt(&self) -> bool {
         self.doubt.is_some()
     }
@@ -116,7 +124,7 @@ impl Export {
         }
     }
 
-    fn close(&mut self, t: &mut Turn<'_>) {
+    pub fn close(&mut self, t: &mut Turn<'_>) {
         if let Some(link) = self.link.take() {
             link.close(t);
         }
@@ -194,7 +202,10 @@ impl Cluster {
         }
     }
 
-    fn establish(&self, t: &mut Turn<'_>, job: &mut Common, export: &Export) {
+    pub(super) fn establish(&mut self, t: &mut Turn<'_>, job: &mut Common, export: &mut Export) {
+        if self.awaits_entries(job, export) {
+            return;
+        }
         let Some(link) = &export.link else { return };
         let import =
             OpenImport { name: job.name, source: Some(self.my_id()), ranges: job.ranges.clone(), is_complete: false };
@@ -262,6 +273,9 @@ impl Cluster {
     }
 
     pub(super) fn advance_export(&mut self, t: &mut Turn<'_>, job: &mut Common, export: &mut Export) {
+        if self.advance_logged_export(t, job, export) {
+            return;
+        }
         if job.state == JobState::FailoverGranted {
             return self.await_claim(t, job, export);
         }
@@ -269,7 +283,9 @@ impl Cluster {
         let failure = match job.state {
             _ if !me.is_primary() || !is_subset(job.ranges.slots(), &me.slots) => Some(NOT_MINE),
             JobState::FailoverPaused if t.now > export.deadline => Some("Timed out before streaming completed"),
-            _ if t.now - job.last_ack > timeout_ms => Some(TIMED_OUT),
+            _ if t.now - job.last_ack > timeout_ms => {
+                Some(export.logged.and_then(Logged::timeout).unwrap_or(TIMED_OUT))
+            }
             _ => job.waited_ms(t.now).is_some_and(|ms| ms > timeout_ms).then_some(REPLICAS_LAG),
         };
         if let Some(reason) = failure {
@@ -283,9 +299,8 @@ impl Cluster {
             _ if wants_pause && export.backlog() <= self.config.migration.max_backlog_at_pause => {
                 self.pause_slots(t, job, export);
             }
-            JobState::FailoverPaused if export.pause == Pause::Requested && self.may_take_epoch(t.now) => {
-                self.prepare_grant(t, job, export);
-            }
+            _ if export.is_requested(job.state) && export.logged.is_some() => self.ownership.is_due = true,
+            _ if export.is_requested(job.state) && self.may_take_epoch(t.now) => self.prepare_grant(t, job, export),
             _ => {}
         }
         if job.ack_is_due(t.now) {
@@ -403,9 +418,13 @@ impl Cluster {
         reason: &str,
     ) {
         export.close(t);
+        if matches!(export.logged, Some(Logged::Given(_))) {
+            return;
+        }
+        // Its open entry is cancelled next.
+        self.ownership.is_due |= export.logged.is_some();
         if job.state == JobState::FailoverGranted {
-            export.doubt =
-                Some(Doubt { inquiry: Inquiry::new(t.now, Some(job.name)), outcome: (state, reason.to_owned()) });
+            export.doubt = Some(Doubt { inquiry: Inquiry::new(t.now, job.name), outcome: (state, reason.to_owned()) });
         } else {
             self.revoke(t, job);
             job.finish(t, state, reason);

@@ -2,15 +2,10 @@
 //!
 //! The source's shard remembers a *grant* until the slots have left it or the grant is revoked. The target's shard remembers a
 //! *receipt* until the source has stopped claiming the slots and its older packets can no longer arrive.
-//!
-//! A durable source's shard then remembers that the slots were *exported*, until they return. If its primary fails before it has
-//! deleted their keys, that is the next leader's proof that the target has them. A claim alone is none. Nor does a claim by the
-//! shard's own primary show that the slots have returned: it may be older than the target's, and still have the greater epoch.
 
 use std::fmt;
 
 use newtypes::{Slot, SlotSet};
-use roster::weaken::{Rule, is_weak};
 
 use super::export::Export;
 use super::import::Import;
@@ -25,7 +20,6 @@ use crate::turn::Turn;
 /// Names of variables in the `vars` line of `nodes.conf`.
 const GRANTED: &str = "slotsGranted";
 const RECEIVED: &str = "slotsReceived";
-const EXPORTED: &str = "slotsExported";
 
 /// Slots that change hands.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -69,9 +63,6 @@ struct Receipt {
 pub(crate) struct Handovers {
     grants: Vec<Handover>,
     receipts: Vec<Receipt>,
-    exported: Option<SlotRanges>,
-    /// When the newest grant or receipt was added; 0 if that was before the start.
-    added_at: i64,
 }
 
 impl Handovers {
@@ -83,8 +74,7 @@ impl Handovers {
     pub fn vars(&self) -> String {
         let grants = self.grants.iter().map(|grant| format!(" {GRANTED} {grant}"));
         let receipts = self.receipts.iter().map(|receipt| format!(" {RECEIVED} {}", receipt.handover));
-        let exported = self.exported.iter().map(|ranges| format!(" {EXPORTED} {}", ranges.compact()));
-        grants.chain(receipts).chain(exported).collect()
+        grants.chain(receipts).collect()
     }
 
     /// Reads a variable if it is one of these; `None` if its value is malformed.
@@ -94,8 +84,6 @@ impl Handovers {
             self.grants.push(handover()?);
         } else if name == RECEIVED.as_bytes() {
             self.receipts.push(Receipt { handover: handover()?, was_owner: false, expires: None });
-        } else if name == EXPORTED.as_bytes() {
-            self.exported = Some(SlotRanges::parse(std::str::from_utf8(value).ok()?)?);
         }
         Some(())
     }
@@ -108,6 +96,10 @@ impl Handovers {
         self.receipts.iter().any(|receipt| receipt.handover.name == name)
     }
 
+    pub(super) fn granted_slots(&self) -> SlotSet {
+        self.grants.iter().flat_map(|grant| grant.ranges.slots().iter()).collect()
+    }
+
     pub(super) fn received_slots(&self) -> SlotSet {
         let mut slots = SlotSet::new();
         self.receipts.iter().filter(|receipt| !receipt.was_owner).for_each(|r| slots.unite(r.handover.ranges.slots()));
@@ -118,10 +110,9 @@ impl Handovers {
 impl Cluster {
     pub(super) fn remember_grant(&mut self, grant: Handover) {
         if self.migrations.handovers.grant(grant.name).is_none() {
-            self.redeem_receipts(grant.ranges.slots());
+            self.forget_receipts(grant.ranges.slots());
             self.forget_grants(|older| overlap(older.ranges.slots(), grant.ranges.slots()));
             self.migrations.handovers.grants.push(grant);
-            self.migrations.handovers.added_at = self.last_turn;
             self.todo.save_surely();
         }
     }
@@ -134,131 +125,17 @@ impl Cluster {
         }
     }
 
-    /// Remembers the slots of a grant that its target has claimed.
-    fn remember_export(&mut self, name: JobName) {
-        let Some(grant) = self.migrations.handovers.grant(name) else { return };
-        let has_arrived = |slot: &Slot| self.slots.owner(*slot).is_some_and(|owner| self.is_peer(grant, owner));
-        let mut slots: SlotSet = grant.ranges.slots().iter().filter(has_arrived).collect();
-        let exported = &mut self.migrations.handovers.exported;
-        if let Some(earlier) = exported {
-            slots.unite(earlier.slots());
-        }
-        *exported = SlotRanges::of(&slots);
-    }
-
-    /// Whether an atomic migration has taken the slot from this shard, which has not owned or imported it since.
-    pub fn has_exported(&self, slot: Slot) -> bool {
-        self.migrations.handovers.exported.as_ref().is_some_and(|ranges| ranges.slots().contains(slot))
-    }
-
-    /// Whether a node of this shard claims a slot that the shard has exported, and whose keys it may have deleted. A primary believes
-    /// its successor.
-    pub(crate) fn claims_exported(&self, slot: Slot, claimant: Key, epoch: Epoch) -> bool {
-        let me = self.nodes.me;
-        self.has_roster()
-            && self.has_exported(slot)
-            && self.nodes.same_shard(claimant, me)
-            && self.slots.owner(slot).is_some_and(|owner| !self.nodes.same_shard(owner, me))
-            && (self.nodes[me].is_replica() || epoch <= self.nodes[me].config_epoch)
-            && !is_weak(Rule::Export)
-    }
-
-    /// This shard may have newer keys in these slots.
-    pub(crate) fn forget_exports(&mut self, slots: &SlotSet) {
-        let exported = &mut self.migrations.handovers.exported;
-        if let Some(ranges) = exported.take_if(|ranges| overlap(ranges.slots(), slots)) {
-            let mut rest = ranges.slots().clone();
-            rest.subtract(slots);
-            *exported = SlotRanges::of(&rest);
-            self.todo.save();
-        }
-    }
-
-    /// Forgets the exports of the slots that this shard owns or imports.
-    pub(super) fn expire_exports(&mut self) {
-        if self.migrations.handovers.exported.is_some() {
-            let mut returned = self.migrations.importing_slots();
-            returned.unite(&self.nodes[self.nodes.primary_of(self.nodes.me)].slots);
-            returned.unite(&self.slots.importing.keys().copied().collect());
-            self.forget_exports(&returned);
-        }
-    }
-
     pub(super) fn remember_receipt(&mut self, name: JobName, source: NodeId, ranges: SlotRanges) {
-        self.forget_receipts(ranges.slots());
-        self.forget_grants(|older| overlap(older.ranges.slots(), ranges.slots()));
+        self.forget_handovers(ranges.slots());
         let handover = Handover { name, peer: source, peer_epoch: self.epoch_of_peer(source), ranges };
         self.migrations.handovers.receipts.push(Receipt { handover, was_owner: false, expires: None });
-        self.migrations.handovers.added_at = self.last_turn;
         self.todo.save();
     }
 
-    /// Whether this replica knows of an imported slot only by its receipt, because it has not heard its primary's claim on the bus.
-    pub(crate) fn has_only_receipt(&self, slot: Slot) -> bool {
-        self.has_roster()
-            && self.nodes.myself().is_replica()
-            && self.slots.owner(slot).is_some_and(|owner| self.was_received_from(slot, owner))
-            && !is_weak(Rule::ReopenedImport)
-    }
-
-    /// Forgets the receipts of slots that the primary begins to move, and therefore owns. A replica with no other record of them
-    /// first assigns them to its primary. Otherwise it would be elected without them.
-    pub(crate) fn redeem_receipts(&mut self, slots: &SlotSet) {
-        let primary = self.nodes.primary_of(self.nodes.me);
-        for slot in slots.iter() {
-            if self.has_only_receipt(slot) && primary != self.nodes.me {
-                self.slots.give(&mut self.nodes, slot, primary);
-                self.todo.save_and_judge();
-            }
-        }
+    /// Entries decide about these slots.
+    pub(crate) fn forget_handovers(&mut self, slots: &SlotSet) {
+        self.forget_grants(|grant| overlap(grant.ranges.slots(), slots));
         self.forget_receipts(slots);
-    }
-
-    /// A voter assigns received slots to their source, under an epoch that this replica's failed primary can no longer outbid. It
-    /// would never vote for a candidate that claims them. So the replica stands without them, and its receipt makes it ask the source.
-    pub(crate) fn yield_received_slots(&mut self, source: NodeId, epoch: Epoch, claimed: &SlotSet) {
-        let is_outbid = |primary: &Key| self.nodes[*primary].has_failed() && self.nodes[*primary].config_epoch < epoch;
-        let primary = self.my_primary().filter(|primary| self.has_roster() && is_outbid(primary));
-        let (Some(primary), Some(source)) = (primary, self.nodes.find(&source)) else { return };
-        let received = common(&self.migrations.handovers.received_slots(), &self.nodes[primary].slots);
-        for slot in common(&received, claimed).iter() {
-            // A primary without slots has no elections.
-            if self.was_received_from(slot, source) && self.nodes[primary].slot_count > 1 {
-                self.slots.give(&mut self.nodes, slot, source);
-                self.todo.save_and_judge();
-            }
-        }
-    }
-
-    /// This replica's primary has answered a ping with these slots. Unlike its other packets, the answer is known to be newer than
-    /// the grants and receipts from before that ping.
-    pub(crate) fn compare_handovers(&mut self, t: &Turn<'_>, primary: Key, claimed: &SlotSet) {
-        if self.migrations.handovers.added_at >= self.nodes[primary].reached {
-            return;
-        }
-        for grant in self.migrations.handovers.grants.clone() {
-            // Without the target's claim, this node would be elected with slots whose keys are deleted.
-            let mut released = common(grant.ranges.slots(), &self.nodes[primary].slots);
-            released.subtract(claimed);
-            let target = self.current_primary(grant.peer).filter(|target| !self.nodes.same_shard(*target, primary));
-            if let Some(target) = target.filter(|_| !released.is_empty() && !is_weak(Rule::Export)) {
-                for slot in released.iter() {
-                    self.note_owner(t, slot, target);
-                    self.slots.give(&mut self.nodes, slot, target);
-                }
-                self.remember_export(grant.name);
-                self.todo.save_and_judge();
-            }
-        }
-        // The primary has no migration, grant or receipt. So older ones are over, even if this node has missed what ended them.
-        if self.has_settled_primary(primary) {
-            self.forget_exports(claimed);
-            let handovers = &mut self.migrations.handovers;
-            if !handovers.is_empty() {
-                (handovers.grants, handovers.receipts) = Default::default();
-                self.todo.save();
-            }
-        }
     }
 
     /// A command or a newer migration has decided about these slots.
@@ -361,10 +238,6 @@ impl Cluster {
         };
         let moved: Vec<JobName> =
             self.migrations.handovers.grants.iter().filter(has_moved).map(|grant| grant.name).collect();
-        // A node that is loading does not know yet whether it is durable.
-        if self.durability.own.is_active || self.recovery.is_loading() {
-            moved.iter().for_each(|name| self.remember_export(*name));
-        }
         self.forget_grants(|grant| moved.contains(&grant.name));
         let mut over = SlotSet::new();
         for receipt in &self.migrations.handovers.receipts {

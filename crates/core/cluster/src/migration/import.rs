@@ -10,7 +10,6 @@
 //! have been granted, and the source may have deleted its keys, so it stays `failover-requested` until the source has been asked.
 
 use newtypes::SlotSet;
-use roster::weaken::{Rule, is_weak};
 
 use super::inquiry::{Answer, Inquiry};
 use super::job::{self, Common, FLUSHED, REPLICAS_LAG, Side, TIMED_OUT, UNEXPECTED, UNKNOWN_WORD};
@@ -60,8 +59,8 @@ impl Import {
         }
     }
 
-    pub fn is_in_doubt(&self) -> bool {
-        self.inquiry.is_some()
+    pub fn is_in_doubt(&self, state: JobState) -> bool {
+        self.client.is_none() && state == JobState::FailoverRequested
     }
 
     fn send(&self, t: &mut Turn<'_>, word: &str) {
@@ -119,6 +118,8 @@ impl Cluster {
             },
             // An AOF that is being replayed flushes what earlier migrations have left.
             Report::Flushed { .. } if self.recovery.is_loading() => {}
+            // The source may have deleted its keys, so those of other databases and slots must stay.
+            Report::Flushed { .. } if import.is_complete && self.is_logged_import(job.ranges.slots()) => {}
             Report::Flushed { slots } if slots.is_none_or(|slots| overlap(slots, job.ranges.slots())) => {
                 if self.nodes.myself().is_primary() && job.state != JobState::CleaningUp {
                     import.fail(t, job, FLUSHED);
@@ -164,39 +165,44 @@ impl Cluster {
             import.interrupted_by = FAILED_OVER;
             return;
         }
-        match job.state {
-            JobState::CleaningUp => {}
-            _ if import.client.is_some() => self.advance_connected(t, job, import),
-            _ if self.may_propagate() => self.advance_inherited(t, job, import),
-            _ => {}
+        let awaits_entry = import.is_complete && self.is_logged_import(job.ranges.slots());
+        if job.state != JobState::CleaningUp && import.client.is_some() {
+            self.advance_connected(t, job, import);
+        } else if job.state != JobState::CleaningUp && !awaits_entry && self.may_propagate() {
+            self.advance_inherited(t, job, import);
         }
-        if job.state == JobState::CleaningUp && self.may_propagate() {
+        if awaits_entry && import.client.is_none() && job.state != JobState::FailoverRequested {
+            job.message.clear();
+            job.enter(t, JobState::FailoverRequested);
+        } else if job.state == JobState::CleaningUp && self.may_propagate() {
             if import.is_complete {
                 t.task(Task::Propagate(Record::Aborted(job.name)));
             }
             let mut slots = job.ranges.slots().clone();
             slots.subtract(&self.nodes.myself().slots);
-            // An earlier primary, or this one before a restart, may have claimed the slots.
-            let is_inherited = [import.interrupted_by, NOT_SOURCES].contains(&job.message.as_str());
-            t.out.push(match self.has_roster() && import.is_complete && is_inherited && !is_weak(Rule::Export) {
-                true => Action::SetImportAside { slots, source: import.source },
-                false => Action::DropSlotKeys { slots },
-            });
-            self.forget_receipts(job.ranges.slots());
+            t.out.push(Action::DropSlotKeys { slots });
             let message = std::mem::take(&mut job.message);
-            job.finish(t, JobState::Failed, &message);
-            t.task(Task::Propagate(Record::Finish { name: job.name, success: false, message }));
+            self.finish_failed_import(t, job, message);
         }
+    }
+
+    pub(super) fn finish_failed_import(&mut self, t: &mut Turn<'_>, job: &mut Common, message: String) {
+        self.forget_receipts(job.ranges.slots());
+        job.finish(t, JobState::Failed, &message);
+        t.task(Task::Propagate(Record::Finish { name: job.name, success: false, message }));
     }
 
     fn advance_connected(&mut self, t: &mut Turn<'_>, job: &mut Common, import: &mut Import) {
         let (slots, timeout_ms) = (job.ranges.slots(), self.config.migration.timeout_ms);
         let source = import.source.and_then(|id| self.nodes.find(&id));
+        let by_gossip = !self.is_logged_import(slots);
         let failure = match () {
-            () if overlap(slots, &self.nodes.myself().slots) => {
+            () if by_gossip && overlap(slots, &self.nodes.myself().slots) => {
                 Some("Slots were unexpectedly assigned to myself during import")
             }
-            () if source.is_none_or(|source| !is_subset(slots, &self.nodes[source].slots)) => Some(NOT_SOURCES),
+            () if by_gossip && source.is_none_or(|source| !is_subset(slots, &self.nodes[source].slots)) => {
+                Some(NOT_SOURCES)
+            }
             () if t.now - import.last_heard > timeout_ms => Some(TIMED_OUT),
             () => job.waited_ms(t.now).is_some_and(|ms| ms > timeout_ms).then_some(REPLICAS_LAG),
         };
@@ -246,7 +252,7 @@ impl Cluster {
         }
         match source {
             Some(source) => {
-                self.inquire(t, import.inquiry.get_or_insert_with(|| Inquiry::new(t.now, Some(job.name))), source)
+                self.inquire(t, import.inquiry.get_or_insert_with(|| Inquiry::new(t.now, job.name)), source)
             }
             None if is_released && self.may_claim(t.now) => self.claim_import(t, job, import),
             None => {}
@@ -301,7 +307,7 @@ impl Cluster {
         self.complete_import(t, job, import);
     }
 
-    fn complete_import(&mut self, t: &mut Turn<'_>, job: &mut Common, import: &mut Import) {
+    pub(super) fn complete_import(&mut self, t: &mut Turn<'_>, job: &mut Common, import: &mut Import) {
         if let Some(source) = import.source {
             self.remember_receipt(job.name, source, job.ranges.clone());
         }

@@ -1,23 +1,15 @@
 //! Asks the other shard of a migration how a job ended, when its connection is gone and the bus has not said.
 //!
 //! The questions are `CLUSTER GETSLOTMIGRATIONS` and then `CLUSTER NODES`, so Valkey can answer too. In that order, a job that
-//! is listed as finished or not at all cannot change the slot table that follows. A [key-by-key move](super::release)
-//! has no job, so the first question, which Redis lacks, is left out.
-//!
-//! A primary that has been replaced answers those too, and its successor may decide otherwise. So a durable shard goes on with
-//! `CLUSTER SYNCSLOTS LEADER`, which returns 1 only from a primary with its roster's read lease. It is a form of `SYNCSLOTS` because
-//! every user that can migrate slots has the right to that command.
+//! is listed as finished or not at all cannot change the slot table that follows.
 
 use newtypes::{Slot, SlotSet};
 use resp::value::Value;
-use roster::weaken::{Rule, is_weak};
 
 use super::job::encode;
 use super::link::Link;
 use super::{JobName, JobState, Report};
-use crate::Now;
 use crate::cluster::Cluster;
-use crate::codec::header::GUARDED;
 use crate::id::{Epoch, NodeId};
 use crate::node::Key;
 use crate::turn::Turn;
@@ -25,9 +17,10 @@ use crate::turn::Turn;
 /// The delay before the first attempt, in which the bus usually brings the answer. It doubles up to [`MAX_DELAY_MS`].
 const FIRST_DELAY_MS: i64 = 50;
 const MAX_DELAY_MS: i64 = 1000;
+const QUESTIONS: [[&str; 2]; 2] = [["CLUSTER", "GETSLOTMIGRATIONS"], ["CLUSTER", "NODES"]];
 
 pub(super) struct Inquiry {
-    job: Option<JobName>,
+    job: JobName,
     attempt: Option<Attempt>,
     next_attempt: i64,
     delay_ms: i64,
@@ -38,7 +31,6 @@ struct Attempt {
     link: Link,
     asked: NodeId,
     deadline: i64,
-    questions: &'static [&'static [&'static str]],
     replies: Vec<Value>,
 }
 
@@ -72,7 +64,7 @@ impl Answer {
 }
 
 impl Inquiry {
-    pub fn new(now: i64, job: Option<JobName>) -> Inquiry {
+    pub fn new(now: i64, job: JobName) -> Inquiry {
         Inquiry { job, attempt: None, next_attempt: now + FIRST_DELAY_MS, delay_ms: FIRST_DELAY_MS, has_warned: false }
     }
 
@@ -88,29 +80,11 @@ impl Inquiry {
 
 impl Attempt {
     fn send_questions(&self, t: &mut Turn<'_>) {
-        self.questions.iter().for_each(|words| self.link.send(t, encode(words)));
+        QUESTIONS.iter().for_each(|words| self.link.send(t, encode(words)));
     }
-}
-
-/// Whether this is the reply of 0.8.0 or Valkey to a form of `SYNCSLOTS` that they lack.
-fn is_unknown_form(reply: &Value) -> bool {
-    reply.as_error().is_some_and(|text| text == resp::error::common::SYNTAX.text())
 }
 
 impl Cluster {
-    /// `CLUSTER SYNCSLOTS LEADER`: whether this is a primary that cannot have been replaced.
-    pub fn is_leader(&self, now: Now) -> bool {
-        self.nodes.myself().is_primary() && !self.lacks_read_lease(now.timer())
-    }
-
-    /// A node that is known to lack the last question is not asked it: Valkey would not reply while it pauses writes.
-    fn questions_for(&self, node: Key) -> &'static [&'static [&'static str]] {
-        const ALL: &[&[&str]] =
-            &[&["CLUSTER", "GETSLOTMIGRATIONS"], &["CLUSTER", "NODES"], &["CLUSTER", "SYNCSLOTS", "LEADER"]];
-        let may_know = self.nodes[node].features.is_none_or(|bits| bits & GUARDED != 0);
-        if self.has_roster() && may_know && !is_weak(Rule::Inquiry) { ALL } else { &ALL[..2] }
-    }
-
     /// The primary that now leads the shard of `peer`; `None` if the node was forgotten.
     pub(crate) fn current_primary(&self, peer: NodeId) -> Option<Key> {
         let followed = self.nodes.primary_of(self.nodes.find(&peer)?);
@@ -131,9 +105,8 @@ impl Cluster {
             Some(attempt) if attempt.asked != asked || t.now > attempt.deadline => inquiry.hang_up(t),
             None if t.now >= inquiry.next_attempt => {
                 let deadline = t.now + self.config.handshake_timeout_ms();
-                let (link, questions) = (self.open_link(t, primary), self.questions_for(primary));
-                let questions = &questions[usize::from(inquiry.job.is_none())..];
-                inquiry.attempt = Some(Attempt { link, asked, deadline, questions, replies: Vec::new() });
+                inquiry.attempt =
+                    Some(Attempt { link: self.open_link(t, primary), asked, deadline, replies: Vec::new() });
             }
             _ => {}
         }
@@ -167,7 +140,7 @@ impl Cluster {
                         return None;
                     }
                     attempt.replies.extend(replies.into_iter().filter(|reply| !reply.is_ok()));
-                    if attempt.replies.len() < attempt.questions.len() {
+                    if attempt.replies.len() < QUESTIONS.len() {
                         return None;
                     }
                 }
@@ -175,26 +148,18 @@ impl Cluster {
             Report::Closed { link, .. } if link == attempt.link.id => {}
             _ => return None,
         }
-        let (asked, count, replies) = (attempt.asked, attempt.questions.len(), std::mem::take(&mut attempt.replies));
+        let (asked, replies) = (attempt.asked, std::mem::take(&mut attempt.replies));
         let is_late = t.now > attempt.deadline;
         inquiry.hang_up(t);
-        if let Some(error) = replies.iter().filter(|reply| !is_unknown_form(reply)).find_map(Value::as_error)
+        if let Some(error) = replies.iter().find_map(Value::as_error)
             && !std::mem::replace(&mut inquiry.has_warned, true)
         {
             t.warning(|| {
                 format!("Cannot ask node {asked} how slot migration {description} ended: {}", error.escape_ascii())
             });
         }
-        let (running, rest) = match (inquiry.job, &replies[..]) {
-            _ if replies.len() != count => return None,
-            (Some(name), [jobs, rest @ ..]) => (running_state(jobs.as_array()?, name), rest),
-            (_, rest) => (None, rest),
-        };
-        let nodes = match rest {
-            [nodes] => nodes,
-            [nodes, leads] if leads.as_int() == Some(1) || is_unknown_form(leads) => nodes,
-            _ => return None,
-        };
+        let [jobs, nodes] = &replies[..] else { return None };
+        let running = running_state(jobs.as_array()?, inquiry.job);
         let primaries: Vec<Primary> = nodes.as_str()?.lines().filter_map(parse_primary).collect();
         let from =
             self.nodes.find(&asked).filter(|_| !is_late && self.current_primary(asked) == self.nodes.find(&asked))?;

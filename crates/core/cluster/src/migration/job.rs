@@ -267,7 +267,7 @@ impl Cluster {
     }
 
     pub(super) fn await_replicas(&mut self, t: &mut Turn<'_>, job: &mut Common, fsync: bool) {
-        let barrier = Barrier(self.migrations.next_number());
+        let barrier = self.next_barrier();
         job.barrier = Some((barrier, t.now));
         t.task(Task::AwaitReplicas { barrier, fsync });
     }

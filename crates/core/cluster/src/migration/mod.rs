@@ -13,13 +13,13 @@
 //!
 //! The messages are Valkey 9's. This module decides; the server moves the data and reports back ([`Task`], [`Report`]).
 //!
-//! Invariants
+//! Between durable shards, [entries](logged) replace the grant. Otherwise these invariants apply:
 //! 1. After a grant, no node of the source's shard accepts writes to the slots until the target's current primary has said that
 //!    the import failed. The grant is in `nodes.conf` and on the replicas before it is sent.
 //! 2. The source deletes its keys only after the target's shard has claimed the slots, and the target asks for the grant only
 //!    after its replicas and its AOF have every key.
 //! 3. A primary that inherits a complete import, by a failover or a restart, deletes it only after the source's current primary
-//!    has said that it keeps the slots. A durable shard sets it aside instead.
+//!    has said that it keeps the slots.
 //! 4. The target's shard ignores the source's claims to the slots until the source has stopped making them.
 //!
 //! Valkey has only the first half of 2: its source resumes writes on a timer, and its promoted replica deletes the import.
@@ -31,13 +31,13 @@ mod import;
 mod inquiry;
 mod job;
 mod link;
+mod logged;
 mod ranges;
 mod record;
-mod release;
 mod throttle;
 mod waits;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use newtypes::{SlotSet, UnixMillis};
@@ -45,15 +45,15 @@ use newtypes::{SlotSet, UnixMillis};
 pub use self::export::{CAPABILITY, TYPES_CAPABILITY};
 pub use self::handover::Handover;
 pub(crate) use self::handover::Handovers;
-use self::inquiry::Inquiry;
 use self::job::{Job, Side};
 pub use self::job::{JobInfo, JobName, JobState};
 pub use self::ranges::SlotRanges;
-pub use self::record::{OpenImport, OpenImports, Record};
-pub use self::waits::SlotWait;
+pub(crate) use self::ranges::{common, overlap};
+pub use self::record::{OpenImport, Record, SavedSlots};
+pub use self::waits::{SlotWait, WaitKind};
 use crate::action::{Action, Outbox};
 use crate::cluster::Cluster;
-use crate::id::{LinkId, NodeId};
+use crate::id::LinkId;
 use crate::turn::{Now, Turn};
 
 /// The directives that migrations read.
@@ -102,6 +102,8 @@ pub enum Task {
     /// Report [`Report::Replicated`] once every replica that could be promoted has the journal up to its present end. With
     /// `fsync`, the AOF must have it too.
     AwaitReplicas { barrier: Barrier, fsync: bool },
+    /// The same once the present end is committed, or [`Report::Superseded`] if it never will be.
+    AwaitCommit { barrier: Barrier },
     /// Write to the connection of an import.
     Reply { client: u64, bytes: Bytes },
     /// Close the connection of an import.
@@ -142,6 +144,10 @@ pub enum Report<'a> {
         reason: &'a str,
     },
     Replicated {
+        barrier: Barrier,
+    },
+    /// The journal has begun a new epoch before it reached the barrier.
+    Superseded {
         barrier: Barrier,
     },
     /// `CLUSTER SYNCSLOTS <word>` has arrived on the connection of an import.
@@ -202,8 +208,6 @@ pub(crate) struct Migrations {
     /// Oldest first.
     finished: VecDeque<Job>,
     pub handovers: Handovers,
-    /// The sources that are being asked about key-by-key imports.
-    releases: BTreeMap<NodeId, Inquiry>,
     /// Numbers jobs, links and barriers.
     last_number: u64,
 }
@@ -231,7 +235,7 @@ impl Migrations {
 }
 
 impl Turn<'_> {
-    fn task(&mut self, task: Task) {
+    pub(crate) fn task(&mut self, task: Task) {
         self.out.push(Action::Migration(task));
     }
 }
@@ -240,7 +244,7 @@ impl Cluster {
     /// Takes in what the server reports.
     pub fn report_migration(&mut self, now: Now, report: Report<'_>, out: &mut Outbox) {
         self.turn(now, out, |cluster, t| {
-            cluster.release_report(t, report);
+            cluster.commit_report(t, report);
             cluster.for_each_job(t, |cluster, t, job, side| match side {
                 Side::Export(export) => cluster.export_report(t, job, export, report),
                 Side::Import(import) => cluster.import_report(t, job, import, report),
@@ -248,15 +252,17 @@ impl Cluster {
         });
     }
 
-    /// Whether a job still waits at this barrier.
+    pub(crate) fn next_barrier(&mut self) -> Barrier {
+        Barrier(self.migrations.next_number())
+    }
+
+    /// Whether a job or an entry still waits at this barrier.
     pub fn awaits(&self, barrier: Barrier) -> bool {
-        self.migrations.running.iter().any(|job| job.common.waits_at(barrier))
+        self.awaits_commit(barrier) || self.migrations.running.iter().any(|job| job.common.waits_at(barrier))
     }
 
     /// Does whatever the time, the role and the slot table now allow. Runs at the end of every call.
     pub(crate) fn advance_migrations(&mut self, t: &mut Turn<'_>) {
-        self.expire_exports();
-        self.ask_about_releases(t);
         if self.migrations.is_active() {
             self.resume_handovers(t);
             self.for_each_job(t, |cluster, t, job, side| match side {
@@ -293,7 +299,7 @@ impl Cluster {
 
     /// Whether the journal may grow: a manual failover needs it to stand still, and a promoted replica's journal opens only with
     /// `Action::Lead`, at the end of the turn.
-    fn may_propagate(&self) -> bool {
+    pub(crate) fn may_propagate(&self) -> bool {
         self.nodes.myself().is_primary()
             && self.followed.target.is_none()
             && !self.manual.is_running()

@@ -42,7 +42,7 @@ impl SlotRanges {
         SlotRanges::new(text.split(',').map(range).collect::<Option<Vec<_>>>()?)
     }
 
-    pub(super) fn of(slots: &SlotSet) -> Option<SlotRanges> {
+    pub(crate) fn of(slots: &SlotSet) -> Option<SlotRanges> {
         (!slots.is_empty()).then(|| SlotRanges { ranges: slots.ranges(), slots: slots.clone() })
     }
 
@@ -82,13 +82,13 @@ impl fmt::Display for SlotRanges {
 }
 
 /// The slots that are in both sets.
-pub(super) fn common(one: &SlotSet, other: &SlotSet) -> SlotSet {
+pub(crate) fn common(one: &SlotSet, other: &SlotSet) -> SlotSet {
     let mut both = one.clone();
     both.intersect(other);
     both
 }
 
-pub(super) fn overlap(one: &SlotSet, other: &SlotSet) -> bool {
+pub(crate) fn overlap(one: &SlotSet, other: &SlotSet) -> bool {
     !common(one, other).is_empty()
 }
 

@@ -7,6 +7,7 @@
 //!            CLUSTER SYNCSLOTS FINISH STATE success|failed NAME job [MESSAGE text]
 //!   source   PING "cluster-export-granted job:target:epoch:a-b,…"
 //!            PING "cluster-export-revoked job"
+//!   either   PING "rubellite:required:slot-entries:1 shard a-b:entry,…"
 //! ```
 //!
 //! The `SYNCSLOTS` records are Valkey's. The others are [`journal::Record`]s, which Valkey and Redis ignore.
@@ -16,6 +17,7 @@ use resp::error::{Error, common::SYNTAX};
 
 use super::{Handover, JobName, SlotRanges};
 use crate::id::NodeId;
+use crate::ownership::SlotLog;
 
 /// One record of the journal.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -32,6 +34,8 @@ pub enum Record {
     Granted(Handover),
     /// The source keeps them after all.
     Revoked(JobName),
+    /// A durable shard changes its entries.
+    Entries(SlotLog),
 }
 
 impl Record {
@@ -86,6 +90,7 @@ impl Record {
             Kind::ImportAborted => name.map(Record::Aborted),
             Kind::ExportGranted => Handover::parse(str::from_utf8(record.payload).ok()?).map(Record::Granted),
             Kind::ExportRevoked => name.map(Record::Revoked),
+            Kind::SlotEntries => SlotLog::parse(record.payload).map(Record::Entries),
             _ => None,
         }
     }
@@ -99,6 +104,7 @@ impl Record {
             Record::Aborted(name) => return Kind::ImportAborted.words(name),
             Record::Granted(grant) => return Kind::ExportGranted.words(grant),
             Record::Revoked(name) => return Kind::ExportRevoked.words(name),
+            Record::Entries(log) => return Kind::SlotEntries.words(log),
             Record::Establish(import) => {
                 words.push("ESTABLISH");
                 words.extend(import.source.iter().flat_map(|source| ["SOURCE", source.as_str()]));
@@ -128,24 +134,23 @@ pub struct OpenImport {
     pub is_complete: bool,
 }
 
-/// The open imports of a data set that is being saved or loaded.
+/// What a data set that is being saved or loaded records about its slots.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct OpenImports(Vec<OpenImport>);
+pub struct SavedSlots {
+    imports: Vec<OpenImport>,
+    pub log: Option<SlotLog>,
+}
 
-impl OpenImports {
+impl SavedSlots {
     pub fn iter(&self) -> impl Iterator<Item = &OpenImport> {
-        self.0.iter()
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.imports.iter()
     }
 
     /// Adds an import, unless it is known. It replaces those that have one of its slots.
     pub fn add(&mut self, import: OpenImport) {
-        if self.0.iter().all(|known| known.name != import.name) {
-            self.0.retain(|known| !super::ranges::overlap(known.ranges.slots(), import.ranges.slots()));
-            self.0.push(import);
+        if self.imports.iter().all(|known| known.name != import.name) {
+            self.imports.retain(|known| !super::ranges::overlap(known.ranges.slots(), import.ranges.slots()));
+            self.imports.push(import);
         }
     }
 
@@ -153,19 +158,25 @@ impl OpenImports {
     pub fn apply(&mut self, record: Record) {
         match record {
             Record::Establish(import) => self.add(import),
-            Record::Complete(name) => self.0.iter_mut().for_each(|import| import.is_complete |= import.name == name),
-            Record::Aborted(name) => self.0.iter_mut().for_each(|import| import.is_complete &= import.name != name),
-            Record::Finish { name, .. } => self.0.retain(|import| import.name != name),
+            Record::Complete(name) => {
+                self.imports.iter_mut().for_each(|import| import.is_complete |= import.name == name)
+            }
+            Record::Aborted(name) => {
+                self.imports.iter_mut().for_each(|import| import.is_complete &= import.name != name)
+            }
+            Record::Finish { name, .. } => self.imports.retain(|import| import.name != name),
+            Record::Entries(record) => record.append_to(&mut self.log),
             Record::Granted(_) | Record::Revoked(_) => {}
         }
     }
 
-    /// The records that open these imports.
+    /// The records that restore all of this.
     pub fn records(&self) -> impl Iterator<Item = Record> {
-        self.0.iter().flat_map(|import| {
+        let imports = self.imports.iter().flat_map(|import| {
             let complete = import.is_complete.then_some(Record::Complete(import.name));
             [Record::Establish(import.clone())].into_iter().chain(complete)
-        })
+        });
+        self.log.clone().map(Record::Entries).into_iter().chain(imports)
     }
 
     /// The value of an auxiliary field: `job:source:open|complete:a-b,…` for each import, separated by spaces.
@@ -175,7 +186,7 @@ impl OpenImports {
             let state = if import.is_complete { "complete" } else { "open" };
             format!("{}:{source}:{state}:{}", import.name, import.ranges.compact())
         };
-        self.0.iter().map(entry).collect::<Vec<_>>().join(" ")
+        self.imports.iter().map(entry).collect::<Vec<_>>().join(" ")
     }
 
     /// Adds the imports of an auxiliary field. Malformed entries are skipped.
@@ -193,9 +204,9 @@ impl OpenImports {
     }
 }
 
-impl FromIterator<OpenImport> for OpenImports {
+impl FromIterator<OpenImport> for SavedSlots {
     fn from_iter<I: IntoIterator<Item = OpenImport>>(imports: I) -> Self {
-        OpenImports(imports.into_iter().collect())
+        SavedSlots { imports: imports.into_iter().collect(), log: None }
     }
 }
 
@@ -228,6 +239,7 @@ mod tests {
             Record::Finish { name: id(b'a'), success: false, message: "Data was flushed".to_owned() },
             Record::Granted(Handover { name: id(b'a'), peer: id(b't'), peer_epoch: Epoch(4), ranges }),
             Record::Revoked(id(b'a')),
+            Record::Entries(SlotLog::parse(format!("{0} 0-9:7:given:{0}:{1}", id(b'a'), id(b't')).as_bytes()).unwrap()),
         ] {
             let command = record.command();
             let read = match &command.iter().map(String::as_bytes).collect::<Vec<_>>()[..] {
@@ -242,11 +254,11 @@ mod tests {
 
     #[test]
     fn the_auxiliary_field_is_read_back_and_malformed_entries_are_skipped() {
-        let imports: OpenImports =
+        let imports: SavedSlots =
             [import(b'a', "1-2,5-5"), OpenImport { source: None, is_complete: true, ..import(b'b', "9-9") }]
                 .into_iter()
                 .collect();
-        let mut read = OpenImports::default();
+        let mut read = SavedSlots::default();
         let bad = format!("x:y {0}:-:open:5-4 {0}:-:open:0-16384 {0}:-:open:3-4,4-4 ", id(b'c'));
         read.add_aux_value(format!("{bad}{}", imports.aux_value()).as_bytes());
         assert_eq!(read, imports);

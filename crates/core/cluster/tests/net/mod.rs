@@ -27,6 +27,8 @@ pub const TIMEOUT: i64 = 1000;
 const STEP: i64 = 10;
 /// The offset of a header field, and one of its bits.
 const PLACEMENT_BYTE: usize = 2254;
+const FEATURES_BYTE: usize = 2227;
+const ENTRIES: u8 = 1 << 3;
 const MAY_TAKE_OVER: u8 = 1 << 2;
 
 /// What a node holds, as commands ask for it.
@@ -68,6 +70,8 @@ pub struct Sim {
     pub fitness: Fitness,
     /// Its headers lack what only this release sends.
     pub is_foreign: bool,
+    /// Its headers lack the bit for slot entries, as those of 0.9.0 do.
+    pub lacks_entries: bool,
     /// As a replica, it stays so many bytes behind.
     pub lag: u64,
     /// Its replication link is reported like this, whatever happens.
@@ -192,6 +196,7 @@ impl Net {
             users: 0,
             fitness: Fitness::default(),
             is_foreign: false,
+            lacks_entries: false,
             lag: 0,
             stuck_link: None,
             reports: true,
@@ -317,6 +322,9 @@ impl Net {
                         *placement &= if self.nodes[at].is_foreign { 0 } else { !0 };
                         *placement &= if self.blind.contains(&(to, at)) { !MAY_TAKE_OVER } else { !0 };
                     }
+                    if self.nodes[at].lacks_entries && bytes.len() > PLACEMENT_BYTE {
+                        bytes[FEATURES_BYTE] &= !ENTRIES;
+                    }
                     let mail = Mail::Bytes(other, bytes);
                     match self.delayed.get_mut(&(at, to)) {
                         Some(delayed) => delayed.push(mail),
@@ -352,7 +360,7 @@ impl Net {
                 node.follows = None;
                 node.cluster.adopt(now, &node.server.keys.keys().copied().filter_map(Slot::new).collect(), out);
             }
-            Action::SetAside { slots, .. } | Action::SetImportAside { slots, .. } => {
+            Action::SetAside { slots, .. } | Action::JournalSetAside { slots, .. } => {
                 self.nodes[at].set_aside.unite(&slots);
                 self.drop_slots(at, &slots);
             }
@@ -363,7 +371,11 @@ impl Net {
             Action::Log { text, .. } => self.nodes[at].log.push(text),
             Action::Migration(task) => self.migration_task(at, task, out),
             Action::DropSlotKeys { slots } => self.drop_slots(at, &slots),
-            Action::ViewChanged(_) | Action::DropShardChannels { .. } => {}
+            Action::Settle => {
+                let node = &mut self.nodes[at];
+                node.cluster.settle(now, &node.server.keys(), out);
+            }
+            Action::Recheck | Action::ViewChanged(_) | Action::DropShardChannels { .. } => {}
         }
     }
 
@@ -571,7 +583,7 @@ impl Net {
         Net::with_names(count, seed, config, true).formed(primaries)
     }
 
-    fn formed(self, primaries: usize) -> Net {
+    pub fn formed(self, primaries: usize) -> Net {
         let mut net = self;
         let count = net.nodes.len();
         for at in 1..count {
@@ -658,6 +670,21 @@ impl Net {
 }
 
 impl Sim {
+    /// Its file, as if it had taken this config epoch and no other node had heard of that.
+    pub fn file_with_epoch(&self, epoch: u64) -> Vec<u8> {
+        let edit = |line: &str| {
+            let mut words = Vec::from_iter(line.split(' ').map(str::to_owned));
+            if line.contains("myself") {
+                words[6] = epoch.to_string();
+            }
+            if let Some(at) = words.iter().position(|word| word == "checksum") {
+                words.drain(at..at + 2);
+            }
+            words.join(" ") + "\n"
+        };
+        String::from_iter(String::from_utf8_lossy(&self.file).lines().map(edit)).into_bytes()
+    }
+
     pub fn text(&self) -> String {
         String::from_utf8(self.cluster.nodes_text(Asker::default())).unwrap()
     }

@@ -6,11 +6,11 @@ use cluster::Now;
 use newtypes::UnixMillis;
 use std::collections::{BTreeMap, VecDeque};
 
-use cluster::{Barrier, CAPABILITY, LinkId, OpenImports, Outbox, Record, Report, Slot, SlotSet, Task};
+use cluster::{Barrier, CAPABILITY, LinkId, Outbox, Record, Report, SavedSlots, Slot, SlotSet, Task};
 use resp::reply::Reply;
 use resp::value::{Decoder, Limits};
 
-use super::Net;
+use super::{Data, Net};
 
 #[derive(Clone, PartialEq, Debug)]
 enum Entry {
@@ -53,6 +53,10 @@ fn command(words: &[&str]) -> Vec<u8> {
 }
 
 impl Server {
+    pub fn keys(&self) -> Data {
+        Data(self.keys.clone())
+    }
+
     fn apply(&mut self, entry: Entry) {
         match &entry {
             Entry::Write(slot, value) => drop(self.keys.insert(*slot, *value)),
@@ -62,8 +66,8 @@ impl Server {
         self.journal.push(entry);
     }
 
-    fn open_imports(&self) -> OpenImports {
-        let mut imports = OpenImports::default();
+    fn open_imports(&self) -> SavedSlots {
+        let mut imports = SavedSlots::default();
         for entry in &self.journal {
             if let Entry::Record(record) = entry {
                 imports.apply(record.clone());
@@ -93,6 +97,13 @@ impl Net {
             connection.queues[1].push_back(Some(command(&["SET", &slot.to_string(), &value.to_string()])));
         }
         Some(value)
+    }
+
+    /// Stores or deletes the key of the tests' usual slot, as `MIGRATE` would.
+    pub fn put_key(&mut self, at: usize, value: Option<u64>) {
+        let slot = crate::named::SLOT;
+        let deletion = || Entry::Drop(Slot::new(slot).into_iter().collect());
+        self.nodes[at].server.apply(value.map_or_else(deletion, |value| Entry::Write(slot, value)));
     }
 
     /// Breaks all client connections, with what is on its way.
@@ -139,7 +150,7 @@ impl Net {
                 self.connections[id].exported = SlotSet::new();
                 self.nodes[at].cluster.report_migration(now, Report::Drained { link }, out);
             }
-            Task::AwaitReplicas { barrier, .. } => {
+            Task::AwaitReplicas { barrier, .. } | Task::AwaitCommit { barrier } => {
                 let server = &mut self.nodes[at].server;
                 server.barriers.push((barrier, server.journal.len()));
             }
@@ -237,7 +248,6 @@ impl Net {
             (_, [b"SET", slot, value]) => self.nodes[at].server.apply(Entry::Write(number(slot) as u16, number(value))),
             // The user has only the documented rights.
             (_, [name, ..]) if *name != b"CLUSTER" => reply.raw(b"-NOPERM\r\n"),
-            (_, [_, _, b"LEADER"]) => reply.integer(i64::from(self.nodes[at].cluster.is_leader(self.clocks()))),
             (_, [_, b"NODES"]) => reply.bulk(self.nodes[at].text().as_bytes()),
             (_, [_, b"GETSLOTMIGRATIONS"]) => {
                 let jobs = self.nodes[at].cluster.slot_migrations(self.nodes[at].cluster.view());
@@ -267,7 +277,7 @@ impl Net {
                 replica.source == Some(at) && replica.server.journal.starts_with(&self.nodes[at].server.journal[..end])
             };
             let is_passed = view.replicas(view.my_index()).filter(|replica| replica.is_electable).all(has_it);
-            match is_passed {
+            match is_passed && !self.nodes[at].is_replaced {
                 true => self.report(at, Report::Replicated { barrier }),
                 false => self.nodes[at].server.barriers.push((barrier, end)),
             }

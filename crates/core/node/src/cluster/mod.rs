@@ -37,7 +37,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use ::cluster::{Action, Asker, Cluster, Event, Now, OpenImports, Outbox, Record, Saved, Task, View};
+use ::cluster::{Action, Asker, Cluster, Event, Now, Outbox, Record, Saved, SavedSlots, Task, View};
 use authority::Lease;
 use config::Config;
 use engine::Clock;
@@ -45,7 +45,6 @@ use keyspace::UnixMillis;
 use parking_lot::Mutex;
 use persistence::SlotImports;
 
-pub use imports::encode_imports;
 pub use nodes_file::NodesFile;
 pub use open::{open_slots_aux, parse_open_slots};
 pub use settings::settings;
@@ -69,7 +68,7 @@ pub struct ClusterNode {
     /// The offset of loaded data that the state machine does not know of yet.
     arrival: Mutex<Option<u64>>,
     /// The open slot imports of the files that are being loaded.
-    loaded_imports: Mutex<OpenImports>,
+    loaded_imports: Mutex<SavedSlots>,
     /// The encoded replies of `CLUSTER SLOTS`.
     pub slots_replies: slots_replies::SlotsReplies,
     /// What slots have cost.
@@ -294,6 +293,11 @@ impl ClusterNode {
         *self.arrival.lock() = Some(offset);
     }
 
+    /// What a snapshot records about slots, while commands are routed by `view`. The caller holds the global lock.
+    pub fn save_imports(&self, view: &View) -> SlotImports {
+        imports::encode(view, self.ask(|machine| machine.slot_log().cloned()))
+    }
+
     /// A snapshot with these open slot imports has been read.
     pub fn load_imports(&self, saved: &SlotImports) {
         imports::decode(saved, &mut self.loaded_imports.lock());
@@ -344,6 +348,7 @@ fn needs(action: &Action) -> Needs {
         Action::SaveConfig { .. }
         | Action::ConfigChanged { .. }
         | Action::RefreshConfig
+        | Action::Recheck
         | Action::DeliverPublish { .. }
         | Action::Log { .. } => Needs::Nothing,
         Action::Connect { .. } | Action::Close { .. } | Action::Send { .. } => Needs::Wire,
@@ -356,7 +361,8 @@ fn needs(action: &Action) -> Needs {
         | Action::Unpause
         | Action::DropSlotKeys { .. }
         | Action::SetAside { .. }
-        | Action::SetImportAside { .. }
+        | Action::JournalSetAside { .. }
+        | Action::Settle
         | Action::FlushAll
         | Action::DropShardChannels { .. } => Needs::GlobalLock,
     }

@@ -61,15 +61,19 @@ enum Open {
     Comes,
 }
 
+/// While keys are moved back, the two shards swap roles for a client that follows an `ASK`.
 #[inline]
-fn open(view: &View, client: &Client, slot: Slot) -> Open {
+fn open(view: &View, client: &Client, slot: Slot, is_asking: bool) -> Open {
     if !view.has_open_slots() || !view.me().is_primary && !client.info.is(Flag::ReadOnly) {
         return Open::No;
     }
-    match view.migrating_to(slot) {
-        Some(target) if view.is_my_shards(slot) => Open::Leaves(target),
-        _ if view.importing_from(slot).is_some() => Open::Comes,
-        _ => Open::No,
+    let is_swapped = is_asking && view.is_returning(slot);
+    match (view.migrating_to(slot).filter(|_| view.is_my_shards(slot)), view.importing_from(slot)) {
+        (Some(_), _) if is_swapped => Open::Comes,
+        (Some(target), _) => Open::Leaves(target),
+        (_, Some(source)) if is_swapped => Open::Leaves(source),
+        (_, Some(_)) => Open::Comes,
+        (None, None) => Open::No,
     }
 }
 
@@ -110,7 +114,8 @@ pub(crate) fn route_slot(
 ) -> Result<(), Error> {
     let slot = asked.slot;
     let Some(owner) = view.owner(slot) else { return Err(error::cluster::NOT_SERVED) };
-    let open = open(view, client, slot);
+    let is_asking = client.asking || row.has(Flags::ASKING);
+    let open = open(view, client, slot, is_asking);
     let shard_message = asked.flags.contains(Flags::PUBSUB);
     let writes = asked.flags.contains(Flags::WRITE);
     if open != Open::No && moves_between_databases(client, row, &args) {
@@ -137,17 +142,21 @@ pub(crate) fn route_slot(
     if open != Open::No && row.name() == "migrate" && view.me().is_primary {
         return Ok(());
     }
-    if open == Open::Comes && (client.asking || row.has(Flags::ASKING)) {
+    if open != Open::No && is_asking && view.importing_from(slot).is_some() {
         return Ok(());
     }
     let reads_here = (client.info.is(Flag::ReadOnly) || shard_message) && !writes && !view.me().is_primary;
     if reads_here && view.is_my_shards(slot) || owner == view.my_index() {
         return Ok(());
     }
+    // [`is_held`] decides about a slot that waits for an entry.
+    if view.entry_hold(slot).is_some() && !shard_message || view.is_marked(slot) && row.name() == "migrate" {
+        return Ok(());
+    }
     Err(redirect(error::cluster::moved, view, asker(&client.info), slot, owner))
 }
 
-/// Whether a command that belongs here has to wait, because an atomic migration is handing its slot over.
+/// Whether a command that belongs here has to wait, because its slot is being handed over.
 #[cold]
 pub fn is_held(
     control: &Control,
@@ -224,9 +233,10 @@ pub fn open_slot(
     let unsaved = control.unsaved_slots.as_ref().and_then(|slots| slots.get());
     let slots = commands.iter().filter_map(|(row, args)| slot_of(row, args).ok().flatten());
     let Some(slot) = slots.into_iter().next().and_then(Slot::new) else { return Ok(()) };
-    let open = open(view, client, slot);
-    *rests |= open != Open::No || unsaved.is_some_and(|slots| slots.contains(slot));
     let any = |flag: Flags| commands.iter().any(|(row, _)| row.has(flag));
+    let is_asking = client.asking || any(Flags::ASKING);
+    let open = open(view, client, slot, is_asking);
+    *rests |= open != Open::No || unsaved.is_some_and(|slots| slots.contains(slot));
     if open == Open::No || any(Flags::PUBSUB) || commands.iter().any(|(row, _)| row.name() == "migrate") {
         return Ok(());
     }
@@ -266,7 +276,7 @@ pub fn open_slot(
     match open {
         Open::Leaves(_) if missing && present => Err(error::cluster::TRYAGAIN),
         Open::Leaves(target) if missing => Err(redirect(error::cluster::ask, view, asker(&client.info), slot, target)),
-        Open::Comes if missing && several && (client.asking || any(Flags::ASKING)) => Err(error::cluster::TRYAGAIN),
+        Open::Comes if missing && several && is_asking => Err(error::cluster::TRYAGAIN),
         _ => Ok(()),
     }
 }

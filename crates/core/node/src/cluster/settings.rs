@@ -4,6 +4,7 @@ use ::cluster::{Announced, Endpoint, Login, MigrationConfig};
 use config::Config;
 use config::Seed;
 use config::directives::cluster::EndpointType;
+use config::directives::replication::Durability;
 
 /// Where the bus of a seed listens.
 fn bus_port_of(seed: &Seed) -> u16 {
@@ -48,6 +49,7 @@ pub fn settings(config: &Config) -> ::cluster::Config {
         migration_barrier: u64::from(c.migration_barrier),
         allow_replica_migration: c.allow_replica_migration,
         is_named: c.name.is_some(),
+        is_durable: config.replication.durability == Durability::Replicated,
         login: c.name.clone().map(|name| Login {
             name,
             passwords: config.security.member_password.clone(),

@@ -1,4 +1,4 @@
-//! The one place where an atomic slot migration waits for its data to be safe.
+//! The one place where a slot migration waits for its data, or a shard for its slot entries, to be safe.
 //!
 //! The target waits here before it asks for the slots, because the source then deletes its copy. The source waits here before it
 //! grants them, because a promoted replica must know of the grant.
@@ -10,24 +10,33 @@ use ::cluster::{Barrier, View};
 use crate::run::Executor;
 use crate::server::Server;
 
+/// What a wait needs besides the commit.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Safety {
+    Commit,
+    Replicas,
+    ReplicasAndFsync,
+}
+
 /// A wait for the journal up to one offset.
 pub struct Wait {
     pub barrier: Barrier,
     offset: u64,
     /// The offset to be committed, and the journal epoch in which it has that meaning.
     commit: (u64, u64),
-    fsync: bool,
+    safety: Safety,
     began: i64,
 }
 
 impl Wait {
     /// Waits for the journal's present end.
-    pub(super) fn begin(executor: &mut Executor<'_>, barrier: Barrier, fsync: bool) -> Wait {
+    pub(super) fn begin(executor: &mut Executor<'_>, barrier: Barrier, safety: Safety) -> Wait {
         let server = executor.server;
         let offset = server.journal.end().0;
         let commit = (server.durability.needed_for(offset), server.journal.epoch());
-        let wait = Wait { barrier, offset, commit, fsync, began: server.engine.now().0 };
-        executor.pending.wants_acks = true;
+        let wait = Wait { barrier, offset, commit, safety, began: server.engine.now().0 };
+        // Members acknowledge unasked.
+        executor.pending.wants_acks |= safety != Safety::Commit;
         if !wait.is_on_disk(server) {
             server.aof_sync.force();
         }
@@ -37,7 +46,13 @@ impl Wait {
     /// Whether the offset is safe.
     pub fn is_over(&self, bus: &super::BusHandle<'_>) -> bool {
         let (server, view) = (bus.server, &bus.node.view());
-        self.is_on_disk(server) && self.is_on_replicas(server, view) && self.is_committed(server)
+        let is_replicated = || self.safety == Safety::Commit || self.is_on_replicas(server, view);
+        self.is_on_disk(server) && is_replicated() && self.is_committed(server)
+    }
+
+    /// Whether the offset has lost its meaning.
+    pub fn is_superseded(&self, bus: &super::BusHandle<'_>) -> bool {
+        bus.server.journal.epoch() != self.commit.1
     }
 
     /// How long until the next look, in ms: short at first, because writes may be paused.
@@ -53,7 +68,8 @@ impl Wait {
     }
 
     fn is_on_disk(&self, server: &Server) -> bool {
-        !self.fsync || server.persistence.aof.durable_offset().is_none_or(|durable| durable >= self.offset)
+        self.safety != Safety::ReplicasAndFsync
+            || server.persistence.aof.durable_offset().is_none_or(|durable| durable >= self.offset)
     }
 
     /// Replicas that are disconnected or still loading count too, unless they are marked as failed: they could be promoted.

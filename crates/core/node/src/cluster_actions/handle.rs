@@ -9,7 +9,7 @@ use keyspace::Shard;
 use persistence::export::{Export, ExportError, Request};
 use replication::durability::{Durability, State};
 
-use super::{Wait, carry_out, data_loaded};
+use super::{Safety, Wait, carry_out, data_loaded};
 use crate::clock::CheckedClock;
 use crate::cluster::ClusterNode;
 use crate::handle::Handle;
@@ -128,8 +128,8 @@ impl<'e, 's> BusLocks<'e, 's> {
     }
 
     /// Starts to wait until the journal's present end is safe.
-    pub fn await_replicas(&mut self, barrier: Barrier, fsync: bool) -> Wait {
-        Wait::begin(self.executor, barrier, fsync)
+    pub fn await_journal(&mut self, barrier: Barrier, safety: Safety) -> Wait {
+        Wait::begin(self.executor, barrier, safety)
     }
 
     /// Asks the replicas for the acknowledgements that new waits need.

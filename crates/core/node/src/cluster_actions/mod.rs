@@ -12,7 +12,7 @@ use journal::History;
 use keyspace::UnixMillis;
 use session::{Flag, Message};
 
-pub use self::barrier::Wait;
+pub use self::barrier::{Safety, Wait};
 pub use self::handle::{BusHandle, BusLocks};
 use crate::cluster::notes::Note;
 use crate::cluster::{ClusterNode, route};
@@ -89,9 +89,15 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {
             slot_keys::propagate_note(executor, &Note::Migration(Box::new(record)))
         }
         Action::SetAside { slots, owner } => slot_keys::lose_slots(executor, &slots, owner),
-        Action::SetImportAside { slots, source } => {
-            slots.iter().for_each(|slot| slot_keys::set_aside_and_warn(executor, slot, source));
+        Action::JournalSetAside { slots, owner } => {
+            slots.iter().for_each(|slot| slot_keys::set_aside_and_warn(executor, slot, owner));
         }
+        Action::Settle if may_append(&executor.control()) => {
+            let keys = slot_keys::HeldKeys::of(executor);
+            node.with(|machine, out| machine.settle(node.now(), &keys, out));
+        }
+        Action::Settle => {}
+        Action::Recheck => server.recheck(),
         Action::FlushAll => flush_all(executor),
         Action::DropShardChannels { slots } => {
             let lost = server.pubsub.take_shard_channels(|name| slots.contains(::cluster::Slot::of(name)));
@@ -104,12 +110,17 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {
     }
 }
 
+/// The state machine's copy of the read lease may be a turn old.
+fn may_append(control: &Control) -> bool {
+    !control.is_replica() && (!control.authority.awaits_commits() || control.authority.leads())
+}
+
 /// Whether the AOF and replicas must not see the action's effects before `nodes.conf` has its cause.
 fn changes_data(action: &Action) -> bool {
-    use Action::{DropSlotKeys, FlushAll, Follow, Lead, Migration, SetAside, SetImportAside};
+    use Action::{DropSlotKeys, FlushAll, Follow, JournalSetAside, Lead, Migration, SetAside};
     matches!(
         action,
-        Follow { .. } | Lead | DropSlotKeys { .. } | SetAside { .. } | SetImportAside { .. } | FlushAll | Migration(_)
+        Follow { .. } | Lead | DropSlotKeys { .. } | SetAside { .. } | JournalSetAside { .. } | FlushAll | Migration(_)
     )
 }
 
@@ -150,7 +161,7 @@ fn take_view(executor: &mut Executor<'_>, node: &ClusterNode, view: Arc<View>) {
     let before = executor.control().cluster.clone();
     let unsaved = unsaved_slots(server, node, &executor.control(), &view);
     executor.publish_control(|control| (control.cluster, control.unsaved_slots) = (Some(view.clone()), unsaved));
-    if before.is_none_or(|before| before.jobs() != view.jobs()) {
+    if before.is_none_or(|before| !before.has_same_handovers(&view)) {
         follow_migrations(executor, &view);
     }
     node.view_installed();

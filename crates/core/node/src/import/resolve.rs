@@ -67,6 +67,7 @@ pub(super) fn decode(id: RowId, record: &Record<'_>, is_valid: RecordCheck) -> R
         }
         Kind::SetAside
         | Kind::PutBack
+        | Kind::SlotEntries
         | Kind::ImportComplete
         | Kind::ImportAborted
         | Kind::ExportGranted

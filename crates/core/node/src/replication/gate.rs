@@ -36,7 +36,6 @@ pub fn update(executor: &mut Executor<'_>) {
         return;
     }
     if after.leads() {
-        crate::slot_keys::remove_exported_keys(executor);
         // Every read now reveals an offset, even of a key that was loaded or inherited.
         let end = server.journal.end().0.max(1);
         executor.lease.all_shards().for_each(|shard| shard.last_offset = end);

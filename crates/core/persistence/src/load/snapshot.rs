@@ -368,6 +368,7 @@ fn note(Persistence { platform, loading, .. }: &Persistence, summary: &mut Summa
         }
         b"cluster-slot-states" => summary.open_slots = Some(value.to_vec()),
         SlotImports::AUX_FIELD => summary.slot_imports.aux_value = value.to_vec(),
+        SlotImports::ENTRIES_FIELD => summary.slot_imports.entries = value.to_vec(),
         StoredCatalog::EPOCH_FIELD => summary.catalog.epoch = number.unwrap_or(0),
         missing::COUNT => platform.warning(log_text::snapshot::lacks(number.unwrap_or(0))),
         missing::NAME => platform.warning(log_text::snapshot::lacks_key(&value.escape_ascii().to_string())),

@@ -31,9 +31,12 @@ pub(super) fn write_aside(page: &mut Page<'_>) {
     if let Some(node) = &page.server.cluster {
         page.field("cluster_slots_set_aside", node.aside.slots());
         page.field("cluster_keys_set_aside", node.aside.keys());
-        for (n, SlotWait { slots, is_import, node }) in node.ask(|it| it.slot_waits()).into_iter().enumerate() {
-            let operation = if is_import { "import" } else { "export" };
-            page.field(&format!("cluster_slot_wait{n}"), format!("operation={operation},slots={slots},node={node}"));
+        if let Some((slots, node)) = node.ask(|it| it.stalled_recording()) {
+            page.field("cluster_slots_unrecorded", format!("count={slots},node={node}"));
+        }
+        for (n, SlotWait { slots, kind, node }) in node.ask(|it| it.slot_waits()).into_iter().enumerate() {
+            let node = node.map_or_default(|node| format!(",node={node}"));
+            page.field(&format!("cluster_slot_wait{n}"), format!("operation={},slots={slots}{node}", kind.name()));
         }
     }
 }

@@ -316,8 +316,10 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
     ("aside", &[
         ("cluster_slots_set_aside cluster_keys_set_aside",
             "Cluster mode: slots lost without a migration, and the keys kept from them."),
+        ("cluster_slots_unrecorded",
+            "Only if slots of this durable primary have not been [recorded](cluster.md#slots-of-a-durable-cluster) for a node timeout, and so cannot move: their number, and the ID of the node that they wait for."),
         ("cluster_slot_wait<n>",
-            "An [atomic migration](cluster.md#an-atomic-slot-migration-that-fails) whose outcome is unknown: `import` or `export`, the slots that are not served here, and the ID of the node that they wait for."),
+            "Slots that are [not served here](cluster.md#slots-that-wait) until another shard answers: the operation (`export`, `import`, `move` or `record`), the slots, and the ID of the node that they wait for, if one is known."),
     ]),
     ("durability", &[
         ("durability_mode", "The `durability` directive."),

@@ -37,6 +37,7 @@ fn samples(kind: RecordKind) -> (Vec<u8>, Vec<u8>) {
         RecordKind::ExportGranted => {
             pair(&format!("cluster-export-granted {JOB}:{JOB}:7:1-5"), &format!("cluster-export-granted {JOB}"))
         }
+        RecordKind::SlotEntries => cut(format!("rubellite:required:slot-entries:1 {JOB} 1-5:7:held:{JOB}").as_bytes()),
         RecordKind::SharedConfig => pair(
             "rubellite:optional:shared-config:1 000000000000000300000000000000075292cae0b0883e19",
             "rubellite:optional:shared-config:1 seven",

@@ -32,6 +32,8 @@ const PATIENCE: Micros = 2_500_000;
 const LOOK_AGAIN: Micros = 1_000_000;
 /// How long a new cluster may take to become ready, before the plan is run again.
 const FORMING: Duration = Duration::from_secs(60);
+/// How long clients use a slot whose move has turned back, before its keys return.
+const RETURNING: Micros = 300_000;
 /// How often it looks again when the cluster is changing.
 const ROUNDS: usize = 20;
 /// As with `--cluster-replace`: if both nodes have a key, the source's value is the one that was served.
@@ -73,6 +75,8 @@ pub struct Move {
     pub target: Pid,
     /// By `CLUSTER MIGRATESLOTS`, or else key by key.
     pub is_atomic: bool,
+    /// A key-by-key move returns its keys and is cancelled, as by the `fix` of `valkey-cli`.
+    pub turns_back: bool,
 }
 
 /// What the operator and the universe tell each other.
@@ -328,10 +332,26 @@ impl Operator {
         }
     }
 
-    async fn try_move(&self, hand: &Hand, Move { slot, source, target, is_atomic }: Move) -> Result<(), Halt> {
+    async fn try_move(
+        &self,
+        hand: &Hand,
+        Move { slot, source, target, is_atomic, turns_back }: Move,
+    ) -> Result<(), Halt> {
         let (picture, who) = self.round(hand).await;
         let id_of = |pid: Pid| who.iter().find(|(_, it)| **it == pid).map(|(id, _)| id.clone()).ok_or(Halt::Gone);
         let (from, to, number) = (id_of(source)?, id_of(target)?, slot.to_string());
+        if turns_back && !is_atomic {
+            hand.note(format!("moves slot {slot} from {} to {} and back", source.0, target.0));
+            self.tell(hand, source, &["CLUSTER", "SETSLOT", &number, "MIGRATING", to.as_str()]).await?;
+            let mut tool = executor(hand, &who, &picture);
+            tool.step(&Step::MoveKeys { slot, from: from.clone(), to: to.clone() }).await?;
+            tool.step(&Step::Assign { slot, at: to.clone(), owner: from.clone() }).await?;
+            hand.sleep(RETURNING).await;
+            // The source's copy of a key is the one that was served.
+            tool.options.replace = false;
+            tool.step(&Step::MoveKeys { slot, from: to.clone(), to: from }).await?;
+            return Ok(tool.step(&Step::Close { slot, at: to }).await?);
+        }
         if !is_atomic {
             return self.move_keys(hand, &picture, &who, slot, from, to).await;
         }

@@ -93,7 +93,13 @@ impl<T: Transport> Executor<'_, T> {
         while !left.is_empty() {
             let replies = self.send(at, &left).await?;
             for (command, reply) in std::mem::take(&mut left).into_iter().zip(&replies) {
-                match self.check(at, reply) {
+                // The target of a durable move does not own the slot yet.
+                let late = reply
+                    .as_str()
+                    .filter(|it| it.starts_with("PENDING "))
+                    .map(|it| format!("{REPLICAS_ARE_LATE} {it}"));
+                let late = late.map(|text| Value::Error(text.into_bytes()));
+                match self.check(at, late.as_ref().unwrap_or(reply)) {
                     Err(error) if harmless.iter().any(|text| error.mentions(text)) => (),
                     Err(error) if error.mentions(REPLICAS_ARE_LATE) && self.transport.now() < deadline => {
                         left.push(command);

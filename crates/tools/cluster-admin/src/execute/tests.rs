@@ -73,6 +73,7 @@ fn a_move_empties_every_database_and_informs_the_new_owner_first() {
         #0: SELECT 1
         #0: CLUSTER GETKEYSINSLOT 7 10 -> *
         #0: SELECT 0
+        #1: CLUSTER SETSLOT 7 NODE #1 -> PENDING The source has not answered
         #1: CLUSTER SETSLOT 7 NODE #1
         #0: CLUSTER SETSLOT 7 NODE #1 -> -ERR Please use SETSLOT only with masters.";
     assert_eq!(step(Step::Move { slot: slot(7), from: id(0), to: id(1) }, script), Ok(()));

@@ -38,6 +38,12 @@ pub fn run(request: &Request, ours: Release, open_directory: OpenDirectory) -> R
     }
     screen::print(&plan(&members, &steps, &homes))?;
     screen::print(&effects::describe(&fleet, &picture.servers, &members, &steps)?)?;
+    let is_durable_node = |it: &Server| it.is_in_cluster() && it.info.is("durability_mode", "replicated");
+    if picture.servers.iter().any(|it| is_durable_node(it) && Release::of(it).version == "0.9.0") {
+        screen::print(
+            "\nNo slot moves until the last node is upgraded. After that, this cluster cannot go back to 0.9.0.\n",
+        )?;
+    }
     let findings = Findings::of(&fleet, &picture.servers, &members, &steps, &outdated)?;
     let (note, mut blockers) = findings.judge("--restart", request.apply);
     screen::print(&note)?;

@@ -228,7 +228,7 @@ pub fn judge(
             return Admission::Pause;
         }
     }
-    if let Some(view) = unlikely_some(control.cluster.as_ref()).filter(|view| !view.jobs().is_empty()) {
+    if let Some(view) = unlikely_some(control.cluster.as_ref()).filter(|view| view.has_handovers()) {
         let is_held = match &server.cluster {
             _ if route::concerns(row) => route::is_held(control, view, client, row, flags, args),
             Some(node) if row.fullname == "cluster|nodes" && !how.in_exec => Ok(node.is_saving_claim(view)),

@@ -5,7 +5,6 @@ use keyspace::DbIndex;
 use persistence::save::SaveError;
 use persistence::{Dataset, StoredCatalog};
 
-use crate::cluster::encode_imports;
 use crate::control::Control;
 use crate::run::Executor;
 use crate::server::Server;
@@ -31,7 +30,11 @@ impl Executor<'_> {
             data_offset: server.data_offset.get(server.journal.history().id),
             has_local_writes: server.replication.has_local_writes(),
             times_put_back: server.cluster.as_ref().map_or(0, |node| node.aside.times_put_back()),
-            slot_imports: self.control().cluster.as_deref().map(encode_imports).unwrap_or_default(),
+            slot_imports: server
+                .cluster
+                .as_ref()
+                .zip(control.cluster.as_deref())
+                .map_or_default(|(node, view)| node.save_imports(view)),
             node_id: named_view.map(|view| view.me().id.to_string()),
             site_state: server.features.shadows.as_ref().map(|owner| owner.save()),
             catalog: server.features.catalog.as_ref().map(|owner| owner.save()).unwrap_or_default(),

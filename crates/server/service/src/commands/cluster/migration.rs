@@ -64,7 +64,7 @@ fn describe(out: &mut Reply, job: &JobInfo) {
 
 /// `CLUSTER SYNCSLOTS` from an ordinary client. The connection of an import, the primary's stream and files do not come here.
 pub(super) fn syncslots(call: &mut Call<'_, '_>) -> Done {
-    let node = node(call)?;
+    node(call)?;
     let words: Vec<&[u8]> = call.args.iter().skip(3).collect();
     match &*String::from_utf8_lossy(call.args.at(2)).to_ascii_uppercase() {
         "ESTABLISH" if !call.executor.in_exec() => {
@@ -84,10 +84,6 @@ pub(super) fn syncslots(call: &mut Call<'_, '_>) -> Done {
             call.client.out.status(CAPABILITY)
         }
         "CAPA" => {}
-        "LEADER" if words.is_empty() => {
-            let now = node.now();
-            call.client.out.integer(i64::from(node.ask(|machine| machine.is_leader(now))));
-        }
         "FINISH" => return Record::finish(&words).and(Err(error::cluster::syncslots_only_migration("FINISH"))),
         word if MESSAGES.contains(&word) => return Err(error::cluster::syncslots_only_migration(word)),
         _ => return Err(error::common::SYNTAX),

@@ -2,8 +2,11 @@
 //!
 //! SETSLOT on a primary with replicas goes to them first: when the client has its answer, a replica that is promoted knows
 //! what the primary knew. The command waits for their acknowledgements like WAIT does, and is then run.
+//!
+//! A durable shard changes its slots by entries in its journal instead (`cluster::ownership`).
 
-use ::cluster::{Report, SetSlot, Slot};
+use ::cluster::{Report, SetSlot, Slot, SlotOutcome};
+use node::replication::wait;
 use node::slot_keys;
 use resp::error::{self, Error};
 use session::{Flag, Wait};
@@ -20,23 +23,14 @@ pub(super) fn addslots(call: &mut Call<'_, '_>) -> Done {
 }
 
 fn add(call: &mut Call<'_, '_>, slots: &[Slot]) -> Done {
-    let node = node(call)?;
-    let exported = node.ask(|machine| Vec::from_iter(slots.iter().filter(|slot| machine.has_exported(**slot))));
     change(call, |machine, now, _, out| machine.add_slots(now, slots, out))?;
-    // Durable replicas do not take an exported slot back by gossip. They must know of it before its first write.
-    let id = node.view().me().id.to_string();
-    let is_durable = call.executor.server.durability.is_on();
-    for slot in exported.into_iter().filter(|_| is_durable) {
-        let slot = slot.number().to_string();
-        call.executor.log(call.client.db, &[b"CLUSTER", b"SETSLOT", slot.as_bytes(), b"NODE", id.as_bytes()], true);
-    }
     call.client.out.ok();
     Ok(())
 }
 
 pub(super) fn delslots(call: &mut Call<'_, '_>) -> Done {
     let slots = listed(call)?;
-    change(call, |machine, now, _, out| machine.del_slots(now, &slots, out))?;
+    change(call, |machine, now, keys, out| machine.del_slots(now, &slots, keys, out))?;
     call.client.out.ok();
     Ok(())
 }
@@ -48,7 +42,7 @@ pub(super) fn addslotsrange(call: &mut Call<'_, '_>) -> Done {
 
 pub(super) fn delslotsrange(call: &mut Call<'_, '_>) -> Done {
     let slots = ranged(call)?;
-    change(call, |machine, now, _, out| machine.del_slots(now, &slots, out))?;
+    change(call, |machine, now, keys, out| machine.del_slots(now, &slots, keys, out))?;
     call.client.out.ok();
     Ok(())
 }
@@ -146,6 +140,9 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
     }
     let slot = slot_at(call, 2)?;
     let (what, options) = meant(call)?;
+    if !from_primary && node.ask(|machine| machine.uses_entries(slot, what)) {
+        return set_by_entries(call, slot, what, options);
+    }
     {
         let keys = slot_keys::HeldKeys::of(call.executor);
         node.ask(|machine| machine.check_set_slot(slot, what, &keys, from_primary))?;
@@ -153,7 +150,10 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
     if !from_primary && matches!(what, SetSlot::Migrating(to) if node.ask(|machine| machine.would_downgrade(&to))) {
         return Err(error::cluster::SETSLOT_NOT_DURABLE);
     }
-    if !from_primary && call.executor.in_exec() && call.executor.control().authority.awaits_commits() {
+    // `valkey-cli --cluster fix` follows `ADDSLOTS` with a `STABLE` in the same transaction. That has nothing to commit.
+    let view = node.view();
+    let is_idle = what == SetSlot::Stable && view.migrating_to(slot).or(view.importing_from(slot)).is_none();
+    if !from_primary && !is_idle && call.executor.in_exec() && call.executor.control().authority.awaits_commits() {
         return Err(error::cluster::SETSLOT_UNCOMMITTED);
     }
     let timeout = timeout(call, options)?;
@@ -184,6 +184,35 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
     Ok(())
 }
 
+fn set_by_entries(call: &mut Call<'_, '_>, slot: Slot, what: SetSlot, options: usize) -> Done {
+    if call.executor.in_exec() {
+        return Err(error::cluster::SETSLOT_UNCOMMITTED);
+    }
+    let timeout = Some(timeout(call, options)?).filter(|ms| *ms > 0);
+    if let SetSlot::Importing(source) = what {
+        slot_keys::clear_for_import(call.executor, slot, source);
+    }
+    let ticket = change(call, |machine, now, keys, out| machine.request_slot(now, (slot, what), timeout, keys, out))?;
+    // The state machine ends the wait at its deadline.
+    let outcome = wait::until(None, move |server, out, is_unblocked| {
+        match server
+            .cluster
+            .as_ref()
+            .and_then(|node| node.with(|machine, _| machine.take_outcome(ticket)))
+            .transpose()?
+        {
+            None if is_unblocked => return Err(error::common::NOREPLICAS),
+            None => return Ok(false),
+            Some(SlotOutcome::Done) => out.ok(),
+            Some(SlotOutcome::Pending) => out.status(error::cluster::SETSLOT_PENDING),
+            Some(SlotOutcome::StillOpen) => out.status(error::cluster::SETSLOT_STILL_OPEN),
+        }
+        Ok(true)
+    });
+    wait::answer_or_suspend(call, outcome, false);
+    Ok(())
+}
+
 /// What SETSLOT asks for, and where its options begin. A slot's owner is asked about before the node that is named.
 fn meant(call: &Call<'_, '_>) -> Result<(SetSlot, usize), Error> {
     let node = node(call)?;
@@ -204,7 +233,7 @@ fn meant(call: &Call<'_, '_>) -> Result<(SetSlot, usize), Error> {
             Ok((SetSlot::Migrating(named(error::cluster::setslot_unknown)?), 5))
         }
         (b"importing", 5..) => {
-            if checks_owner && view.is_mine(slot) {
+            if checks_owner && view.is_mine(slot) && view.migrating_to(slot).is_none() {
                 return Err(error::cluster::setslot_owner(slot.number()));
             }
             Ok((SetSlot::Importing(named(error::cluster::setslot_unknown)?), 5))

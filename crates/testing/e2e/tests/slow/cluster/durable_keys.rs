@@ -1,7 +1,7 @@
-//! Under `durability replicated`, only the log changes the keys of a node that loses slots.
+//! Under `durability replicated`, only a shard's log changes its slots and their keys.
 
-use e2e::cluster::{Cluster, slot};
-use e2e::{Builder, Server, wait};
+use e2e::cluster::{Cluster, manager, slot};
+use e2e::{Builder, Output, Program, Server, wait};
 
 use crate::support::slot_migration::outcome;
 
@@ -39,17 +39,6 @@ fn a_former_primary_brings_no_deleted_key_back() {
     e2e::cluster::take_over(former, &cluster.nodes);
     ask(former, "SET {foo}later 1", "OK");
     assert_eq!([former.run("EXISTS foo").integer(), former.run("DBSIZE").integer()], [0, 1]);
-}
-
-/// Gives the slot of `key` to a node without moving any key.
-fn claim(key: &str, by: &Server) {
-    by.run("CLUSTER BUMPEPOCH");
-    ask(by, &format!("CLUSTER SETSLOT {} NODE {}", slot(key.as_bytes()), by.cluster_id()), "OK");
-}
-
-fn take(key: &str, by: &Server, nodes: &[Server]) {
-    claim(key, by);
-    e2e::cluster::wait_for_agreement(nodes);
 }
 
 /// Adds 100 keys to the slot of `foo`, which the node's next start takes ten seconds to load.
@@ -100,23 +89,6 @@ fn a_former_primary_that_receives_a_claim_while_it_loads_keeps_its_keys() {
 }
 
 #[test]
-fn a_slot_that_was_taken_by_force_returns_with_its_keys_after_a_failover() {
-    let cluster = cluster();
-    let [owner, other] = ["a", "b"].map(|key| &cluster.nodes[cluster.owner(key)]);
-    lose_slot_and_fail_over(&cluster, owner, other);
-}
-
-#[test]
-fn a_slot_that_was_taken_just_after_its_import_returns_with_its_keys_after_a_failover() {
-    let cluster = cluster();
-    let [source, owner, third] = ["a", "b", "c"].map(|key| &cluster.nodes[cluster.owner(key)]);
-    ask(source, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE {0} {0} NODE {1}", slot(b"a"), owner.cluster_id()), "OK");
-    assert_eq!(outcome(source), Ok(()));
-    e2e::cluster::wait_for_agreement(&cluster.nodes);
-    lose_slot_and_fail_over(&cluster, owner, third);
-}
-
-#[test]
 fn a_migrated_slot_that_addslots_takes_back_stays_with_the_shard_after_a_failover() {
     let mut cluster = cluster();
     let [at, other] = ["a", "b"].map(|key| cluster.owner(key));
@@ -125,7 +97,7 @@ fn a_migrated_slot_that_addslots_takes_back_stays_with_the_shard_after_a_failove
     ask(owner, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE {slot} {slot} NODE {}", target.cluster_id()), "OK");
     assert_eq!(outcome(owner), Ok(()));
     e2e::cluster::wait_for_agreement(&cluster.nodes);
-    [target, owner].iter().for_each(|node| ask(node, &format!("CLUSTER DELSLOTS {slot}"), "OK"));
+    ask(target, &format!("CLUSTER DELSLOTS {slot}"), "OK");
     ask(owner, &format!("CLUSTER ADDSLOTS {slot}"), "OK");
     owner.run("CLUSTER BUMPEPOCH");
     ask(owner, "SET a 2", "OK");
@@ -134,56 +106,72 @@ fn a_migrated_slot_that_addslots_takes_back_stays_with_the_shard_after_a_failove
     ask(&cluster.nodes[next], "GET a", "\"2\"");
 }
 
-/// `other` takes the slot of `a` from `owner`, whose replica then succeeds it and takes the slot back.
-fn lose_slot_and_fail_over(cluster: &Cluster, owner: &Server, other: &Server) {
-    let replica = &cluster.nodes[cluster.replica_of(owner)];
-    take("a", other, &cluster.nodes);
-    owner.wait_for_log("stay in the dataset");
-    e2e::cluster::take_over(replica, &cluster.nodes);
-    replica.wait_for_info("durability_state", "leading");
-    take("a", replica, &cluster.nodes);
-    ask(replica, "SET {a}later 1", "OK");
-    assert_eq!(replica.run("EXISTS a").integer(), 1);
+#[test]
+fn no_command_takes_a_slot_from_the_shard_that_has_its_keys() {
+    let cluster = cluster();
+    let [owner, other] = ["a", "b"].map(|key| &cluster.nodes[cluster.owner(key)]);
+    let slot = slot(b"a");
+    other.run("CLUSTER BUMPEPOCH");
+    let refusal = other.run(&format!("CLUSTER SETSLOT {slot} NODE {}", other.cluster_id())).to_string();
+    assert!(refusal.contains("still has keys"), "{refusal}");
+    other.connect().expect(&format!("CLUSTER DELSLOTS {slot}"), "OK");
+    assert!(other.run(&format!("CLUSTER ADDSLOTS {slot}")).to_string().contains("already busy"));
+    owner.connect().expect("GET a", "\"1\"");
 }
 
 #[test]
-fn a_new_import_removes_the_old_keys_of_its_slot_and_a_load_does_not_bring_them_back() {
+fn a_new_import_sets_the_old_keys_of_its_slot_aside_and_a_restart_does_not_bring_them_back() {
     let mut cluster = cluster();
-    let [at, other, third] = ["a", "b", "c"].map(|key| cluster.owner(key));
-    let replica = cluster.replica_of(&cluster.nodes[at]);
+    let [at, other] = ["a", "b"].map(|key| cluster.owner(key));
     let (owner, source) = (&cluster.nodes[at], &cluster.nodes[other]);
-    take("a", source, &cluster.nodes);
+    ask(owner, &format!("CLUSTER DELSLOTS {}", slot(b"a")), "OK");
+    ask(source, &format!("CLUSTER ADDSLOTS {}", slot(b"a")), "OK");
+    cluster.settle();
     set_slot(owner, "IMPORTING", source);
     set_slot(source, "MIGRATING", owner);
     [owner, source].iter().for_each(|node| set_slot(node, "NODE", owner));
-    e2e::cluster::wait_for_agreement(&cluster.nodes);
-    ask(owner, "SET foo 2", "OK");
-    assert_eq!([owner, &cluster.nodes[replica]].map(|node| node.run("DBSIZE").integer()), [1, 1]);
-
-    prolong_load(&mut cluster.nodes[at]);
-    cluster.nodes[replica].signal("STOP");
-    cluster.nodes[at].kill();
-    start_loading(&mut cluster.nodes[at]);
-    let owner = &cluster.nodes[at];
-    claim("b", &cluster.nodes[third]);
-    wait::until("a new view", || owner.run("CLUSTER NODES").text().contains(&format!(" 0-{}", slot(b"b") - 1)));
-    assert_eq!(owner.info("loading"), "1");
-    owner.wait_for_info("loading", "0");
-    cluster.nodes[replica].signal("CONT");
-    ask(owner, "DBSIZE", "(integer) 101");
+    assert_eq!((owner.run("DBSIZE").integer(), owner.info("cluster_keys_set_aside").as_str()), (1, "1"));
+    cluster.nodes[at].kill_and_restart();
+    cluster.settle();
+    ask(&cluster.nodes[cluster.owner("a")], "EXISTS a", "(integer) 0");
 }
 
 #[test]
 fn an_import_that_is_opened_again_keeps_the_keys_that_have_arrived() {
     let cluster = cluster();
-    let [owner, source] = ["a", "b"].map(|key| &cluster.nodes[cluster.owner(key)]);
-    take("a", source, &cluster.nodes);
-    ask(source, "SET a 2", "OK");
-    set_slot(owner, "IMPORTING", source);
-    set_slot(source, "MIGRATING", owner);
-    assert_eq!(source.run(&format!("MIGRATE 127.0.0.1 {} a 0 10000", owner.port())).to_string(), "OK");
-    ask(owner, &format!("CLUSTER SETSLOT {} STABLE", slot(b"a")), "OK");
-    set_slot(owner, "IMPORTING", source);
-    [owner, source].iter().for_each(|node| set_slot(node, "NODE", owner));
-    ask(owner, "GET a", "\"2\"");
+    let [source, target] = ["a", "b"].map(|key| &cluster.nodes[cluster.owner(key)]);
+    ask(source, "SET {a}2 2", "OK");
+    set_slot(target, "IMPORTING", source);
+    set_slot(source, "MIGRATING", target);
+    let migrate =
+        |key: &str| source.connect().expect(&format!("MIGRATE 127.0.0.1 {} {key} 0 10000", target.port()), "OK");
+    migrate("a");
+    let reply = target.run(&format!("CLUSTER SETSLOT {} STABLE", slot(b"a"))).to_string();
+    assert!(reply.starts_with("OPEN "), "{reply}");
+    set_slot(target, "IMPORTING", source);
+    migrate("{a}2");
+    [target, source].iter().for_each(|node| set_slot(node, "NODE", target));
+    target.connect().expect("EXISTS a {a}2", "(integer) 2");
+}
+
+/// Each prefix of the commands of a reshard, with most keys on either side.
+#[test]
+fn the_fix_of_valkey_cli_finishes_a_move_that_has_stopped_after_any_command() {
+    let cluster = Builder::ours().durable().config("cluster shop; cluster-spread-primaries no").cluster(3, 2);
+    let (keys, slot) = (["a", "{a}2", "{a}3"], slot(b"a"));
+    keys.iter().for_each(|key| ask(&cluster.nodes[cluster.owner("a")], &format!("SET {key} 1"), "OK"));
+    for count in 1..=7 {
+        let source = &cluster.nodes[cluster.owner("a")];
+        let target = cluster.primaries().into_iter().find(|it| it.port() != source.port()).unwrap();
+        let set = |words: &str, peer: &Server| format!("CLUSTER SETSLOT {slot} {words} {}", peer.cluster_id());
+        let migrations = keys.map(|key| (source, format!("MIGRATE 127.0.0.1 {} {key} 0 10000", target.port())));
+        let steps = [(target, set("IMPORTING", source)), (source, set("MIGRATING", target))];
+        let steps = steps.into_iter().chain(migrations).chain([target, source].map(|at| (at, set("NODE", target))));
+        steps.take(count).for_each(|(node, line)| node.connect().expect(&line, "OK"));
+        let fix = format!("fix {} --cluster-yes", source.address());
+        Output::of(manager(&Program::valkey(), &fix)).success();
+        cluster.settle();
+        cluster.nodes[cluster.owner("a")].connect().expect(&format!("EXISTS {}", keys.join(" ")), "(integer) 3");
+        assert_eq!(cluster.primaries().iter().map(|it| it.run("DBSIZE").integer()).sum::<i64>(), 3, "after {count}");
+    }
 }

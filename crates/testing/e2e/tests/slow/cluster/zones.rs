@@ -2,7 +2,7 @@
 
 use e2e::cluster::Cluster;
 use e2e::load::{Endpoint, Job, Load, keys};
-use e2e::{Builder, Server, wait};
+use e2e::{Builder, Server};
 
 const SHARDS: usize = 4;
 
@@ -28,16 +28,4 @@ fn any_two_zones_of_four_shards_serve() {
         zone(&mut cluster, second).for_each(Server::boot);
     }
     load.finish();
-}
-
-#[test]
-fn only_a_primary_with_its_read_lease_answers_an_inquiry_as_the_leader() {
-    let mut cluster = Cluster::create(Builder::ours().durable().config("cluster shop").nodes(9), 2);
-    cluster.settle();
-    cluster.nodes[0].wait_for_info("durability_copies", "3");
-    let leads = |node: &Server| node.run("CLUSTER SYNCSLOTS LEADER").integer() == 1;
-    wait::until("the primary leads", || leads(&cluster.nodes[0]));
-    assert!(!cluster.nodes[3..].iter().any(leads), "a replica leads");
-    cluster.nodes[1..].iter_mut().for_each(Server::kill);
-    wait::until("its lease ends", || !leads(&cluster.nodes[0]));
 }

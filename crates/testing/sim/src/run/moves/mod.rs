@@ -107,11 +107,12 @@ impl World<'_> {
 
     fn fail_move(&mut self, play: &mut Play) -> Result<(), String> {
         let Some(first) = self.draw_move(play, |_| true) else { return Ok(()) };
-        let (plot, first) = (play.plot.clone(), Move { is_atomic: play.plot.is_atomic, ..first });
+        let (plot, first) =
+            (play.plot.clone(), Move { is_atomic: play.plot.is_atomic, turns_back: play.plot.turns_back, ..first });
         let others = Vec::from_iter(self.leaders().into_iter().filter(|it| ![first.source, first.target].contains(it)));
         let third = if others.is_empty() { first.target } else { *play.random.pick(&others) };
         if plot.leaves_mark && third != first.target {
-            let abandoned = Move { target: third, is_atomic: false, ..first };
+            let abandoned = Move { target: third, is_atomic: false, turns_back: false, ..first };
             let tool = self.start_move(play, abandoned);
             self.await_step(abandoned, Step::Importing)?;
             self.processes[tool.index()].stop(true, &mut self.u);
@@ -214,7 +215,13 @@ impl World<'_> {
         let slots = self.owners.lists.iter().map(|(slot, _)| *slot);
         let slots = slots.filter(|slot| play.tools.iter().all(|(_, it)| it.slot != *slot));
         let moves = slots.flat_map(|slot| {
-            pairs(&leaders, &leaders).into_iter().map(move |(source, target)| Move { slot, source, target, is_atomic })
+            pairs(&leaders, &leaders).into_iter().map(move |(source, target)| Move {
+                slot,
+                source,
+                target,
+                is_atomic,
+                turns_back: false,
+            })
         });
         let moves = Vec::from_iter(moves.filter(|it| self.owns(it.source, it.slot) && fits(it)));
         (!moves.is_empty()).then(|| *play.random.pick(&moves))
@@ -253,11 +260,11 @@ impl World<'_> {
         Ok(())
     }
 
-    fn has_reached(&mut self, Move { slot, source, target, is_atomic }: Move, step: Step) -> bool {
+    fn has_reached(&mut self, Move { slot, source, target, is_atomic, .. }: Move, step: Step) -> bool {
         let Some((from, to)) = self.view(source).zip(self.view(target)) else { return false };
         let import = to.jobs().iter().filter(|job| job.slots.contains(slot)).find_map(|job| job.import.as_ref());
         match step {
-            Step::Importing => import.is_some() || to.importing_from(slot).is_some(),
+            Step::Importing => import.is_some() || to.importing_from(slot).is_some() || to.is_marked(slot),
             Step::Migrating => from.hold(slot) >= Some(Hold::Writes) || from.migrating_to(slot).is_some(),
             Step::Copied => self.has_key(target, slot),
             Step::Complete if is_atomic => import.is_some_and(|it| it.is_complete),

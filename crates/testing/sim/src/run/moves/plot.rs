@@ -15,7 +15,7 @@ pub(super) enum Step {
     Copied,
     /// The target has logged a complete import, or the key has left the source.
     Complete,
-    /// The source has sent its grant. A key-by-key move has none, so there it is `Claimed`.
+    /// The source has given the slot away. For a key-by-key move it is `Claimed`.
     Granted,
     /// The target routes the slot to itself.
     Claimed,
@@ -64,6 +64,7 @@ pub(super) struct Plot {
     pub leaves_mark: bool,
     pub delays: Vec<Lateness>,
     pub is_atomic: bool,
+    pub turns_back: bool,
     pub import: Import,
     pub step: Step,
     /// How long after that step the nodes fail, at most, in thousandths of a node timeout.
@@ -104,6 +105,7 @@ impl Plot {
             leaves_mark: random.chance(150),
             delays: (0..random.below(3)).map(|_| lateness(random)).collect(),
             is_atomic: chores.picks_atomic(random),
+            turns_back: round == Round::FailedMove && random.chance(400),
             import: *random.pick(&[Import::Never, Import::Meanwhile, Import::Afterwards]),
             step: *random.pick(&STEPS),
             lag: *random.pick(&[0, 0, 1, 200]),
@@ -124,7 +126,6 @@ impl Plot {
                 is_atomic: chores.migrate > 0,
                 import: *random.pick(&[Import::Meanwhile, Import::Afterwards]),
                 step: Step::Released,
-                // Grants and receipts protect the slot for two node timeouts.
                 lag: *random.pick(&[600, LONG, LONG]),
                 victims: random.pick(&[&[Source][..], &[Source], &[Source, Target], &[SourceZone]]).to_vec(),
                 moves_meanwhile: Some(0),
@@ -145,7 +146,6 @@ impl Plot {
                 loses_power: true,
                 moves_meanwhile: Some(random.between(1, 2)),
                 drains_target: chores.reshard > 0,
-                // For two node timeouts, a new owner outbids the shard that gave it the slot.
                 absence: LONG,
                 hears_shard_first: true,
                 ..any

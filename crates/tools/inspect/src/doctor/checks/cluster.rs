@@ -96,6 +96,13 @@ pub const CHECKS: &[Check] = &[
         look: Look::Cases(|picture| waits(picture, slot_waits::in_doubt)),
     },
     Check {
+        name: "slots-unrecorded",
+        gravity: Warning,
+        title: "A durable shard has not recorded its slots",
+        why: "They are served, but do not move between durable shards until every shard has confirmed them.",
+        look: Look::Cases(|picture| waits(picture, slot_waits::unrecorded)),
+    },
+    Check {
         name: "keys-aside",
         gravity: Warning,
         title: "Keys of lost slots were set aside",
@@ -202,6 +209,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "slots-waiting",
         "node a h:1@2 myself,master - 0 0 1 connected 0-16383; cluster_slot_wait0:operation=export,slots=5-5,node=b",
     ),
+    ("slots-unrecorded", "cluster_slots_unrecorded:count=5,node=b"),
     ("cluster-weakened", "cluster_weakened:appendfsync"),
     ("keys-aside", "cluster_keys_set_aside:4"),
 ];
