@@ -92,6 +92,7 @@ pub struct Marks {
     /// A start has cut a tail off the AOF that may have been acknowledged, and the copy has not been verified since (rule 22).
     pub is_doubtful: bool,
     /// The roster has shrunk from three or more members to this copy and one other, and `durability-min-copies` is not set (rule 2).
+    /// The file has an empty last line for it, because 0.9.0 skips that and refuses an unknown word.
     pub had_three: bool,
 }
 
@@ -103,7 +104,6 @@ impl fmt::Display for Marks {
         self.inherited.iter().try_for_each(|offset| write!(f, " inherited {offset}"))?;
         self.proposed.iter().try_for_each(|copy| write!(f, " proposed {copy}"))?;
         self.floor.iter().try_for_each(|offset| write!(f, " floor {offset}"))?;
-        f.write_str(if self.had_three { " three" } else { "" })?;
         f.write_str(if self.is_doubtful { " doubtful" } else { "" })
     }
 }
@@ -136,11 +136,13 @@ impl Stored {
             Proof::Saved { history, offset } => format!("saved {history} {offset}"),
         };
         let Stored { copy, roster, marks, history, .. } = self;
-        ENVELOPE.seal(&format!("{copy} {} {proof}{marks}{history}\n", Optional(roster.as_ref()))).into_bytes()
+        let end = if marks.had_three { "\n\n" } else { "\n" };
+        ENVELOPE.seal(&format!("{copy} {} {proof}{marks}{history}{end}", Optional(roster.as_ref()))).into_bytes()
     }
 
     pub fn from_file(file: &[u8]) -> Result<Stored, Malformed> {
-        let mut fields = Fields::of(ENVELOPE.open(file).map_err(|_| Malformed)?.trim_end_matches('\n'), ' ');
+        let body = ENVELOPE.open(file).map_err(|_| Malformed)?;
+        let mut fields = Fields::of(body.trim_end_matches('\n'), ' ');
         let (copy, roster) = (fields.value()?, fields.optional()?);
         let proof = match fields.word()? {
             "none" => Proof::None,
@@ -149,7 +151,8 @@ impl Stored {
             "saved" => Proof::Saved { history: fields.value()?, offset: fields.value()? },
             _ => return Err(Malformed),
         };
-        let (mut marks, mut history) = (Marks::default(), History::default());
+        let mut marks = Marks { had_three: body.ends_with("\n\n"), ..Marks::default() };
+        let mut history = History::default();
         while let Ok(name) = fields.word() {
             match name {
                 "former" => marks.former = Some(fields.value()?),
@@ -158,7 +161,6 @@ impl Stored {
                 "inherited" => marks.inherited = Some(fields.value()?),
                 "floor" => marks.floor = Some(fields.value()?),
                 "proposed" => marks.proposed = Some(fields.value()?),
-                "three" => marks.had_three = true,
                 "doubtful" => marks.is_doubtful = true,
                 "replid" => history.ids.push(fields.value()?),
                 "reign" => _ = history.enter(fields.value()?, fields.value()?),

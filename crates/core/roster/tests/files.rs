@@ -54,6 +54,14 @@ fn a_witness_shows_the_seats_until_the_mode_is_switched_off() {
 }
 
 #[test]
+fn the_mark_of_three_copies_adds_no_word_that_0_9_0_would_refuse() {
+    let stored = Stored { marks: Marks { had_three: true, ..Marks::default() }, ..stored(Proof::Synced) };
+    let file = stored.to_file();
+    assert!(String::from_utf8_lossy(&file).contains(&format!("{ROSTER} synced\n\ncrc64 ")));
+    assert_eq!(Stored::from_file(&file), Ok(stored));
+}
+
+#[test]
 fn the_file_of_a_server_has_a_stable_format_and_refuses_damage() {
     let stored = stored(Proof::Written { boot: "b-1".to_owned() });
     let file = stored.to_file();
