@@ -24,8 +24,8 @@ use super::memory::{GONE_MS, LEFT_MS};
 const SILENT_MS: i64 = 3_000;
 /// The least timeout, which leaves time for a probe.
 const LEAST_TIMEOUT_MS: i64 = 5_000;
-/// The timeout under Sentinels that do not report theirs, such as those of Redis and Valkey.
-const DEFAULT_TIMEOUT_MS: i64 = 10_000;
+/// The timeout under Sentinels that do not report theirs, such as those of Redis and Valkey. It is their default.
+const DEFAULT_TIMEOUT_MS: i64 = 30_000;
 const PROBE_MS: i64 = 2_000;
 /// A longer time between two ticks is a stall.
 const STALL_MS: i64 = 1_000;
@@ -230,7 +230,7 @@ mod tests {
 
     #[test]
     fn the_timeout_is_that_of_the_sentinels() {
-        for (down_after, expected) in [(30_000, 30_000), (100, LEAST_TIMEOUT_MS)] {
+        for (down_after, expected) in [(40_000, 40_000), (100, LEAST_TIMEOUT_MS)] {
             let mut it = primary();
             it.set_timeout(down_after);
             assert_eq!(run(&mut it, 60_000, [Cut; 5]), Some(expected));
@@ -241,7 +241,7 @@ mod tests {
     fn an_isolation_outlasts_the_connections_and_ends_with_contact_or_refused_probes() {
         for fates in [[Runs, Runs, Cut, Cut, Cut], [Cut, Cut, Cut, Cut, Runs], [Stopped; 5]] {
             let mut it = primary();
-            run(&mut it, 20_000, [Cut; 5]);
+            run(&mut it, 2 * DEFAULT_TIMEOUT_MS, [Cut; 5]);
             run(&mut it, 2 * GONE_MS, [Vanished; 5]);
             assert!(it.is_isolated());
             run(&mut it, PROBE_MS, fates);
