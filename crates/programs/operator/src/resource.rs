@@ -34,7 +34,7 @@ pub struct Spec {
     /// Replicas of each primary; by default 2 with storage, and 1 in a cache.
     #[schemars(range(min = 0, max = 8))]
     pub replicas: Option<i32>,
-    /// A resource with storage keeps each acknowledged write unless this is false. A cluster then needs at least two replicas.
+    /// A resource with storage keeps each acknowledged write unless this is false. True needs a cluster with two or more replicas.
     pub durable: Option<bool>,
     /// Accept that the data are lost when the pods end. Required without storage.
     #[serde(default)]

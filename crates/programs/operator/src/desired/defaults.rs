@@ -3,6 +3,7 @@
 //! They apply only to a deployment that began with them, so that a new operator changes no other. The state records that, and
 //! so do the volumes, which outlive the resource and its Secrets.
 
+use super::durable::{SHARD_SIZE, has_line};
 use super::secrets::Secrets;
 use crate::observed::Observed;
 use crate::problem::{Cause::InvalidSpec, Problem};
@@ -18,14 +19,17 @@ pub fn apply(spec: &Spec, secrets: &mut Secrets, observed: &Observed) -> Spec {
     }
     // Whatever `durable` says, so that turning it off deletes no volume.
     spec.replicas = spec.replicas.or((spec.topology != Topology::Standalone).then_some(2));
+    // Only `durable` names a running cluster or takes its name away. A change of `replicas` must do neither.
+    let file = secrets.mounted.get("server.conf");
+    let is_named = file.map_or(spec.shard_size() >= SHARD_SIZE, |it| has_line(it, "cluster "));
     let directives: &[_] = match spec.topology {
         _ if spec.durable.is_some() => &[],
         Topology::Standalone => &[("appendfsync", "always")],
-        Topology::Sentinel => &[("appendfsync", "always"), ("durability", "replicated")],
-        Topology::Cluster => {
+        Topology::Cluster if is_named => {
             spec.durable = Some(true);
             &[]
         }
+        Topology::Sentinel | Topology::Cluster => &[("appendfsync", "always"), ("durability", "replicated")],
     };
     for (name, value) in directives {
         if !spec.config.keys().any(|it| it.eq_ignore_ascii_case(name)) {
@@ -76,12 +80,24 @@ mod tests {
             ("sentinel", "config", json!({"AppendFsync": "no"}), "3 replicated no"),
             ("sentinel", "durable", json!(false), "3 - -"),
             ("cluster", "durable", json!(false), "9 - -"),
-            ("cluster", "replicas", json!(1), "set durable: false"),
+            ("cluster", "replicas", json!(1), "6 replicated always"),
         ] {
             let mut model = Model::new(stored(topology));
             model.spec[field] = value;
             let outcome = outcome(&mut model);
             assert!(outcome.ends_with(expected), "{topology} with {field}: {outcome}");
+        }
+    }
+
+    #[test]
+    fn scaling_neither_names_a_cluster_nor_takes_its_name_away() {
+        for (before, after, expected) in [(1, 2, "9 replicated always"), (2, 1, "set durable: false")] {
+            let mut model = Model::new(stored("cluster"));
+            model.spec["replicas"] = json!(before);
+            outcome(&mut model);
+            model.spec["replicas"] = json!(after);
+            let outcome = outcome(&mut model);
+            assert!(outcome.ends_with(expected), "{before} to {after}: {outcome}");
         }
     }
 

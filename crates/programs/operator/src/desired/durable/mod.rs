@@ -16,7 +16,7 @@ use crate::problem::{Cause::InvalidSpec, Problem};
 use crate::resource::{DURABLE_NEEDS, Spec, Topology};
 
 /// Two copies of each write, and one server that may be restarting.
-const SHARD_SIZE: usize = 3;
+pub const SHARD_SIZE: usize = 3;
 
 /// States the directive's defaults too, so that a value that is removed from `config` returns to them.
 pub fn set(file: &mut Directives, spec: &Spec, name: &str) -> Result<(), Problem> {
@@ -45,8 +45,7 @@ pub fn check(spec: &Spec, file: &Directives, secrets: &Secrets, observed: &Obser
     let is_replicated = file.show("durability").is_some_and(|mode| mode == "replicated");
     // The file of a deployment that has never worked binds nothing.
     let mounted = secrets.mounted.get("server.conf").filter(|_| secrets.state.origin.is_some());
-    let has_line =
-        |start: &str| mounted.map(|it| String::from_utf8_lossy(it).lines().any(|line| line.starts_with(start)));
+    let has_line = |start: &str| mounted.map(|it| has_line(it, start));
     let is_named =
         has_line("cluster ") == Some(true) || observed.servers().any(|it| it.report.info.get("cluster_name").is_some());
     if spec.durable != Some(true) {
@@ -77,6 +76,10 @@ pub fn check(spec: &Spec, file: &Directives, secrets: &Secrets, observed: &Obser
              cluster is up to date"
         )))
     })
+}
+
+pub fn has_line(file: &[u8], start: &str) -> bool {
+    String::from_utf8_lossy(file).lines().any(|line| line.starts_with(start))
 }
 
 fn is_unprepared(server: &Member) -> bool {
