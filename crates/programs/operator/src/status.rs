@@ -149,7 +149,8 @@ fn full(primary: &Member) -> Option<Problem> {
 fn no_spare(observed: &Observed) -> Option<String> {
     observed.primaries().find_map(|primary| {
         let (config, size) = (&primary.report.config, observed.of(primary.group).count() as u64);
-        let copies = if config.is("durability", "replicated") { config.number("durability-min-copies") } else { 0 };
+        let copies = primary.report.info.number("durability_min_copies").max(config.number("durability-min-copies"));
+        let copies = if config.is("durability", "replicated") { copies } else { 0 };
         let needs = [
             ("min-replicas-to-write", config.number("min-replicas-to-write").saturating_add(1)),
             ("durability-min-copies", copies),
@@ -350,5 +351,13 @@ mod tests {
             model.spec["replicas"] = json!(2);
             assert_eq!(current(&mut model).message, "up to date");
         }
+    }
+
+    #[test]
+    fn the_number_of_copies_in_effect_counts() {
+        let mut model = Model::settled(json!({"topology": "sentinel", "config": {"durability": "replicated"}}));
+        assert_eq!(no_spare(&model.observed), None);
+        model.member("db-shard-0-0").report.info.set("durability_min_copies", 2);
+        assert!(no_spare(&model.observed).is_some());
     }
 }

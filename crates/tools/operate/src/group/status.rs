@@ -80,7 +80,7 @@ impl Verdict {
 
     fn of(layout: Option<Layout>, picture: Picture, names: &[String]) -> Verdict {
         let mut problems = members::read(names, &picture, &Outdated::NONE).err().unwrap_or_default();
-        let (mut rows, mut warnings) = (Vec::new(), String::new());
+        let (mut rows, mut warnings) = (Vec::new(), members::without_spare(names, &picture.servers).concat());
         let (mut silent, mut all_serve) = (Vec::new(), picture.data().any(|it| it.kind() == Some(Kind::Primary)));
         for (server, name) in picture.servers.iter().zip(names) {
             let own = problems.iter().position(|it| it.starts_with(&format!("{name} "))).map(|at| problems.remove(at));

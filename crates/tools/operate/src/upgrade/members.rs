@@ -117,6 +117,21 @@ pub fn defects(picture: &Picture, server: &Server) -> Vec<Defect> {
     all
 }
 
+/// A warning for each primary that needs all its servers for a commit. None while a server is down, which may be the spare.
+pub fn without_spare(names: &[String], servers: &[Server]) -> Vec<String> {
+    let all_answer = servers.iter().all(|it| it.failure().is_none());
+    let warning = |(name, Server { info, .. }): (&String, &Server)| {
+        let (needed, copies) = (info.number("durability_min_copies"), durability::replicas(info).len() as u64 + 1);
+        (all_answer && durability::is_primary(info) && needed >= copies.max(2)).then(|| {
+            format!(
+                "Warning: {name} needs {needed} copies of each write and has {copies}, so writes stop whenever a server does. \
+                 Add a replica, or lower durability-min-copies on all servers.\n"
+            )
+        })
+    };
+    names.iter().zip(servers).filter_map(warning).collect()
+}
+
 /// Why a server has given no reading, as a clause after its name.
 pub fn silence(server: &Server) -> String {
     let what = if matches!(server.failure(), Some(Failure::Login(_))) { "refuses the login" } else { "is unreachable" };
@@ -286,6 +301,16 @@ mod tests {
         ] {
             assert!(members(&[server(1, PRIMARY), other]).unwrap_err()[0].contains(expect), "{expect}");
         }
+    }
+
+    #[test]
+    fn a_primary_that_needs_all_its_servers_is_named() {
+        let warnings = |needed: u8, replicas: &str| {
+            let info = format!("{PRIMARY} durability_reason:none durability_min_copies:{needed} {replicas}");
+            without_spare(&["a".to_owned()], &[server(1, &info)]).concat()
+        };
+        assert!(warnings(2, "slave0:ip=h,port=2").contains("a needs 2 copies of each write and has 2"));
+        assert_eq!([warnings(2, "slave0:ip=h,port=2 slave1:ip=h,port=3"), warnings(1, "")], ["", ""]);
     }
 
     const BEFORE: [&str; 3] = ["master - 0-16383", "slave a", "slave a"];
