@@ -107,8 +107,11 @@ impl Verdict {
             let own = own.map(|it| it[name.len() + 1..].to_owned());
             let own = own.or(is_removed.then(|| "has been removed, but is still listed".to_owned()));
             let own = own.or((!doubts.is_empty()).then(|| "has slots that wait for another shard".to_owned()));
-            let own =
-                own.or(server.info.absent_sites().next().map(|(site, _)| shown(&format!("has no link to {site}"))));
+            let mut unlinked =
+                server.info.absent_sites().next().map(|(site, _)| shown(&format!("has no link to {site}")));
+            // Another site is no part of a group or a named cluster, and must not hold up its maintenance.
+            warnings.extend(unlinked.take_if(|_| server.is_peer()).map(|it| format!("Warning: {name} {it}.\n")));
+            let own = own.or(unlinked);
             let state = own.or(defect.map(|it| shown(&it.to_string()))).unwrap_or("ok".to_owned());
             let role = if server.info.is_empty() { "-" } else { server.role() };
             rows.push([name.clone(), role.to_owned(), shown(server.program().1), state]);
@@ -151,4 +154,24 @@ fn name(picture: &Picture, server: &Server) -> Address {
     let mut nodes = picture.data().flat_map(|it| &it.nodes);
     let node = server.myself().or_else(|| nodes.find(|node| Address::tcp(&node.host, node.port) == server.address));
     node.filter(|node| !node.hostname.is_empty()).map_or(server.address.clone(), address_of)
+}
+
+#[cfg(test)]
+mod tests {
+    use discovery::Fields;
+
+    use super::*;
+
+    #[test]
+    fn a_missing_site_is_only_a_warning_for_a_group() {
+        let verdict = |more: &str| {
+            let info = format!("rubellite_version:1 role:master site_peer_b:state=down,reason=refused {more}");
+            let info = Fields::of_lines(&info.replace(' ', "\n"));
+            let server = Server { info, ..Server::new(Address::tcp("h", 1), String::new()) };
+            Verdict::of(None, Picture { servers: vec![server], ..Picture::default() }, &["a".to_owned()])
+        };
+        assert_eq!(verdict("").obstacle().as_deref(), Some("a has no link to b"));
+        let member = verdict("group_name:shop group_state:member group_reason:none");
+        assert_eq!((member.obstacle(), &*member.warnings), (None, "Warning: a has no link to b.\n"));
+    }
 }
