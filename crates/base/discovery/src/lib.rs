@@ -18,6 +18,7 @@
 #![forbid(unsafe_code)]
 
 mod address;
+mod defaults;
 mod error;
 mod fields;
 mod node;

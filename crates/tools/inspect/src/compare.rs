@@ -111,7 +111,7 @@ fn value<'s>(directive: &Directive, server: &'s Server) -> Option<&'s str> {
 fn setting(directive: &'static Directive, reference: &Server, other: &Server) -> Option<Difference> {
     let (wanted, actual) = (value(directive, reference)?, value(directive, other)?);
     let differs = match directive.effect {
-        _ if wanted == actual => false,
+        _ if wanted == actual || has_new_default(directive.name, reference, other) => false,
         // The default user is compared instead of `requirepass`.
         Effect::None(_) | Effect::Password => false,
         // A port may have any number, but not be closed.
@@ -127,6 +127,16 @@ fn setting(directive: &'static Directive, reference: &Server, other: &Server) ->
         }
     };
     differs.then(|| Difference::Setting { directive, wanted: wanted.to_owned(), actual: actual.to_owned() })
+}
+
+/// Whether one server has the former default of a directive, and the other has the current one.
+pub fn has_new_default(name: &str, one: &Server, other: &Server) -> bool {
+    let is_former = |it: &Server| it.info.former_default(name).is_some_and(|value| it.config.is(name, value));
+    let is_current = |it: &Server| {
+        let is_default = |directive: &Directive| directive.show(&Config::default()) == it.config.text(name).as_bytes();
+        it.info.former_default(name).is_none() && directives::find(name.as_bytes()).is_some_and(is_default)
+    };
+    is_former(one) && is_current(other) || is_former(other) && is_current(one)
 }
 
 /// Releases spell some values differently, such as the order of `notify-keyspace-events`.
@@ -230,7 +240,8 @@ mod tests {
 
     #[test]
     fn the_table_decides_which_settings_differ() {
-        const OURS: &str = "rubellite_version:1";
+        const OURS: &str = "rubellite_version:1\nrecovery_log_state:off";
+        const FORMER: &str = "rubellite_version:1";
         const REDIS: &str = "redis_version:7.0.0";
         for (one, program, other, differs) in [
             ("hz=10", OURS, "hz=20", true),
@@ -240,6 +251,14 @@ mod tests {
             ("repl-backlog-size=5000000", REDIS, "repl-backlog-size=1048576", true),
             ("lazyfree-lazy-expire=yes", REDIS, "lazyfree-lazy-expire=no", false),
             ("notify-keyspace-events=xE", REDIS, "notify-keyspace-events=Ex", false),
+            (
+                "durability-min-copies=0,search-min-prefix=1",
+                FORMER,
+                "durability-min-copies=1,search-min-prefix=2",
+                false,
+            ),
+            ("durability-min-copies=0", OURS, "durability-min-copies=1", true),
+            ("durability-min-copies=2", FORMER, "durability-min-copies=1", true),
             ("durability=replicated", REDIS, "hz=10", false),
             ("port=1,dir=/a,threads=1,dynamic-hz=no", OURS, "port=2,dir=/b,threads=2,dynamic-hz=yes", false),
         ] {

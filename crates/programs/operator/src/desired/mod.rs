@@ -14,7 +14,7 @@ mod tests;
 pub mod trial;
 mod users;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
@@ -48,6 +48,8 @@ pub struct Desired<'a> {
     pub files: Files,
     /// The run-time directives, as `CONFIG GET` should show them.
     pub directives: BTreeMap<String, String>,
+    /// Those of them that the file does not set. They return to their defaults.
+    pub unset: BTreeSet<String>,
     pub access: Access,
     /// The sizes of the StatefulSets for now. Only a step of the planner shrinks one.
     pub sets: BTreeMap<Group, usize>,
@@ -142,6 +144,7 @@ impl<'a> Desired<'a> {
         }
         state.directives.extend(server.run_time_names());
         let directives = state.directives.iter().filter_map(|name| Some((name.clone(), server.show(name)?))).collect();
+        let unset = &state.directives - &server.run_time_names().collect();
         memory::check(&directives, observed)?;
         check_databases(&server, observed)?;
 
@@ -219,7 +222,8 @@ impl<'a> Desired<'a> {
         files.extend(access.mounted.clone());
         // Proxies that an earlier operator has created read this file, whatever their revision.
         files.insert("proxy.conf".to_owned(), files[&revisions.proxy_file()].clone());
-        let mut desired = Desired { spec, image, state, files, directives, access, sets, revisions, trials, following };
+        let mut desired =
+            Desired { spec, image, state, files, directives, unset, access, sets, revisions, trials, following };
         if !desired.are_proxies_done(observed) {
             let current = desired.revisions.proxy_file();
             let earlier = secrets.mounted.iter().filter(|(name, _)| name.starts_with("proxy") && **name != current);

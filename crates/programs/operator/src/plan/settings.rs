@@ -18,6 +18,9 @@ pub fn directives(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
     servers.sort_by_key(|member| member.is_primary() == is_durable);
     servers.into_iter().find_map(|member| {
         let mut wanted = desired.directives.clone();
+        // An older image may refuse this release's default.
+        let former = |name: &String| Some((name.clone(), member.report.info.former_default(name)?.to_owned()));
+        wanted.extend(desired.unset.iter().filter_map(former));
         if migration::follower(desired, observed).is_some_and(|first| first.pod.name == member.pod.name) {
             wanted.extend(desired.following.iter().flat_map(|it| it.directives.clone()));
         }

@@ -234,6 +234,24 @@ fn directives_are_set_in_a_safe_order_and_reset_when_removed() {
 }
 
 #[test]
+fn a_removed_directive_returns_to_the_default_of_the_servers_release() {
+    let config = json!({"search-max-prefix-expansions": 300, "search-min-prefix": 1});
+    let mut model = Model::settled(json!({"topology": "sentinel", "config": config}));
+    model.spec["config"] = json!({"search-min-prefix": 1});
+    let mut is_due = |info: &[&str], expansions: u32| {
+        for member in &mut model.observed.members {
+            info.iter().for_each(|name| member.report.info.set(name, 1));
+            member.report.config.set("search-max-prefix-expansions", expansions);
+        }
+        let next =
+            model.with_desired("first", |model, desired, _| super::settings::directives(desired, &model.observed));
+        next.unwrap().is_some()
+    };
+    assert!(is_due(&["rubellite_version"], 300) && !is_due(&[], 200));
+    assert!(is_due(&["recovery_log_state"], 200) && !is_due(&[], 0));
+}
+
+#[test]
 fn maxmemory_does_not_grow_before_the_memory_limit() {
     let mut model = Model::settled(json!({"topology": "sentinel", "resources": {"limits": {"memory": "1Gi"}}}));
     model.spec["resources"]["limits"]["memory"] = json!("4Gi");

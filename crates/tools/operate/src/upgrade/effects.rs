@@ -10,10 +10,13 @@ use cluster_admin::capacity::Memory;
 use cluster_admin::order::{Members, Part, Step, Way};
 use command::registry::{Mode as CommandMode, Registry};
 use config::{Config, Directive, Effect, Included, Mode, Reason, Surroundings, directives};
+use discovery::Fields;
+use inspect::compare::has_new_default;
 use inspect::picture::Server;
 use inspect::text::{bytes, shown, shown_bytes};
 
 use super::fleet::Fleet;
+use super::members::without_spare;
 use crate::config_file::quoted;
 use crate::error::{Error, Result};
 use crate::renames;
@@ -34,6 +37,7 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
         "\nIf a host reboots meanwhile, its servers start from their configuration files with the binary that is installed there. \
          Rerun this command to resume.\n",
     );
+    text.extend(without_spare(&fleet.names, servers).iter().map(|warning| format!("\n{warning}")));
     for step in steps {
         let (Step::Restart(at) | Step::Pause(at)) = *step else { continue };
         if members.0[at].part == Part::Sentinel {
@@ -50,6 +54,7 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
             (file, told.file) = (path.display().to_string(), lines);
         }
         let is_kept = |item: &str| match item {
+            _ if has_former_default(&servers[at].info, &told, item) => true,
             // A member does not start without its line.
             "group" if can_read && servers[at].is_member() => told.file.arguments("group").next().is_some(),
             // The profile does not have the lines of each host.
@@ -109,6 +114,13 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
     Ok(text)
 }
 
+/// Whether a directive that no file sets is at the default of the server's earlier release.
+fn has_former_default(info: &Fields, told: &Told, name: &str) -> bool {
+    let is_unset = |it: &Directive| it.names().all(|name| told.file.arguments(name).next().is_none());
+    info.former_default(name).is_some_and(|value| told.setting(name) == Some(value.as_bytes()))
+        && directives::find(name.as_bytes()).is_some_and(is_unset)
+}
+
 /// It has a file of its own, which the profile does not describe.
 pub fn is_standby(server: &Server) -> bool {
     server.is_replica() && !server.is_member() && !server.is_in_cluster()
@@ -128,6 +140,7 @@ pub fn unlike_profile(fleet: &Fleet, server: &Server, is_chosen: impl Fn(&Direct
 /// The settings and certificates that differ between two readings of a server.
 pub fn changes(before: &Server, after: &Server) -> Vec<String> {
     let settings = directives::all().map(|it| it.name).filter(|name| !DERIVED.contains(name));
+    let settings = settings.filter(|name| !has_new_default(name, before, after));
     let settings = settings.filter(|name| before.config.get(name).is_some_and(|it| !after.config.is(name, it)));
     let is_new = |(name, value): (&str, &str)| name.ends_with("_cert_serial") && !after.info.is(name, value);
     settings.chain(before.info.iter().any(is_new).then_some("a certificate")).map(str::to_owned).collect()
@@ -275,7 +288,7 @@ mod tests {
     #[test]
     fn without_its_files_only_what_may_have_changed_on_a_server_is_named() {
         let changed = |info: &str| {
-            let info = discovery::Fields::of_lines(&info.replace(' ', "\n"));
+            let info = Fields::of_lines(&info.replace(' ', "\n"));
             let server = Server { info, ..Server::new(client::Address::tcp("h", 1), String::new()) };
             let items = ["users", "databases", "maxmemory", "timeout", "tls-cert-file"].into_iter();
             Vec::from_iter(items.filter(|item| may_have_changed(&server, item))).join(" ")
@@ -285,5 +298,23 @@ mod tests {
         assert_eq!(changed("acl_unsaved:0 cmdstat_config|set:calls=1"), "users maxmemory timeout tls-cert-file");
         let sharing = "acl_unsaved:0 cmdstat_config|set:calls=1 shared_config_version:3 shared_config_local:timeout";
         assert_eq!(changed(sharing), "timeout tls-cert-file");
+    }
+
+    #[test]
+    fn the_default_of_an_earlier_release_is_no_unsaved_setting() {
+        let named = |info: &str, value: &str, file: &str| {
+            let told = Told {
+                settings: ["search-max-prefix-expansions", "search-max-expansions"]
+                    .map(|it| (it.to_owned(), value.into()))
+                    .to_vec(),
+                file: ConfigFile { lines: split(file.as_bytes()), ..ConfigFile::default() },
+                ..Told::default()
+            };
+            unsaved(&told, &[], |item| has_former_default(&Fields::of_lines(info), &told, item)).len()
+        };
+        assert_eq!(named("rubellite_version:0.9.0", "200", ""), 0);
+        assert_eq!(named("rubellite_version:0.9.0", "300", ""), 1);
+        assert_eq!(named("rubellite_version:0.9.0", "200", "search-max-expansions 300\n"), 1);
+        assert_eq!(named("rubellite_version:0.9.0\nrecovery_log_state:off", "200", ""), 1);
     }
 }

@@ -2,6 +2,7 @@
 
 use super::Gravity::{Danger, Warning};
 use super::{Case, Check, Look};
+use crate::compare::has_new_default;
 use crate::durability::{self, Problem};
 use crate::picture::{Picture, Server};
 use crate::text::{shell_word, shown};
@@ -185,7 +186,7 @@ fn differing_settings(picture: &Picture, server: &Server) -> Option<Case> {
     }
     ["durability-min-copies", "durability-timeout"].into_iter().find_map(|name| {
         let (own, expected) = (server.config.get(name)?, other.config.get(name)?);
-        (own != expected).then(|| {
+        (own != expected && !has_new_default(name, server, other)).then(|| {
             Case::new(format!("{name} is {}, and {} on the primary", shown(own), shown(expected)))
                 .tell(server, &format!("CONFIG SET {name} {}", shell_word(expected)))
                 .tell(server, "CONFIG REWRITE")
@@ -239,6 +240,11 @@ pub const HEALTHY: &[&str] = &[
     durable!(
         "durability_state:stalled; durability_reason:too-few-witnesses; cluster_enabled:1",
         "node a 10.0.0.1:7000@2 myself,master - 0 0 0 connected"
+    ),
+    // An upgraded replica, and a primary with the former default.
+    durable!(
+        "rubellite_version:0.9.0; durability-min-copies=1",
+        "another; role:slave; master_replid:5a; durability_mode:replicated; durability-min-copies=0"
     ),
     // A Valkey replica that cannot be promoted, and one of another primary.
     durable!("slave0:ip=10.0.0.2,port=7001,state=online; another; role:slave; master_replid:5a; slave_priority:0"),
