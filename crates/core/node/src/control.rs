@@ -12,7 +12,7 @@ use acl::Users;
 use authority::{Authority, Situation};
 use command::context::{CursorMark, DefaultRule, Defaults, Env, FilterDefaults, Interceptor, SeriesDefaults};
 use config::directives::replication::Durability;
-use config::directives::snapshot::{RdbCompatibleWith, RdbVersionCheck, RedisVersion};
+use config::directives::snapshot::{RdbCompatibleWith, RdbVersionCheck};
 use config::{Config, Endpoint};
 use keyspace::{ShardMap, UnixMillis};
 use session::pubsub::Subscriber;
@@ -172,7 +172,7 @@ impl Control {
     pub fn new(config: Arc<Config>, users: Arc<Users>) -> Self {
         let env = Arc::new(env_of(&config));
         let env_no_block = Arc::new(Env { deny_blocking: true, ..(*env).clone() });
-        let env_obeying = obeying(&env_no_block, false);
+        let env_obeying = obeying(&env_no_block, false, false);
         let guard_ms = config.replication.sentinel_guard_ms;
         Control {
             overridden: BTreeMap::new(),
@@ -216,7 +216,7 @@ impl Control {
     pub fn with_config(&self, config: Arc<Config>) -> Self {
         let env = Arc::new(env_of(&config));
         let env_no_block = Arc::new(Env { deny_blocking: true, ..(*env).clone() });
-        let env_obeying = obeying(&env_no_block, self.env_obeying.is_canonical);
+        let env_obeying = obeying(&env_no_block, self.env_obeying.is_canonical, self.env_obeying.is_from_later_redis);
         let mut control = Control { config, env, env_no_block, env_obeying, ..self.clone() };
         control.skip_checksums(self.env.skip_checksum);
         control.intercept(self.env.interceptor.clone());
@@ -316,15 +316,15 @@ impl Control {
     }
 }
 
-fn obeying(env: &Env, is_canonical: bool) -> Arc<Env> {
+fn obeying(env: &Env, is_canonical: bool, is_from_later_redis: bool) -> Arc<Env> {
     let defaults = if is_canonical { Arc::default() } else { env.defaults.clone() };
-    Arc::new(Env { obey: true, is_canonical, defaults, interceptor: None, ..env.clone() })
+    Arc::new(Env { obey: true, is_canonical, is_from_later_redis, defaults, interceptor: None, ..env.clone() })
 }
 
 impl Control {
-    /// Says whether the commands of the primary and the AOF are Rubellite's.
-    pub fn expect_canonical_commands(&mut self, is_canonical: bool) {
-        self.env_obeying = obeying(&self.env_no_block, is_canonical);
+    /// Says who writes the commands of the primary and the AOF.
+    pub fn expect_commands(&mut self, is_canonical: bool, is_from_later_redis: bool) {
+        self.env_obeying = obeying(&self.env_no_block, is_canonical, is_from_later_redis);
     }
 }
 
@@ -401,7 +401,6 @@ fn env_of(config: &Config) -> Env {
         lazy_user_flush: config.lazyfree.lazy_user_flush,
         rdb_version: u32::from(persistence::version::newest_rdb(config.snapshot.rdb_compatible_with.reader()).0),
         for_redis_8_8: config.snapshot.rdb_compatible_with.reader() == RdbCompatibleWith::Redis88,
-        is_from_later_redis: config.snapshot.rdb_compatible_with.origin > Some(RedisVersion(8, 8)),
         rdb_relaxed: config.snapshot.rdb_version_check == RdbVersionCheck::Relaxed,
         rdb_compression: config.snapshot.rdbcompression,
         ..Env::default()

@@ -56,6 +56,11 @@ impl Writer {
         self.format.is_some() && self.origin().is_none()
     }
 
+    /// Whether a Redis after 8.8 wrote the snapshot itself.
+    pub fn is_later_redis(&self) -> bool {
+        self.inherited.is_none() && self.origin() > Some(RedisVersion(8, 8))
+    }
+
     /// The Redis from which the data came. Rubellite writes `redis-ver` too, but Redis always writes its own newest format, and
     /// Rubellite writes that one only for Redis.
     fn origin(&self) -> Option<RedisVersion> {

@@ -123,7 +123,7 @@ pub struct Env {
     pub obey: bool,
     /// The command is obeyed, and Rubellite has written it. It means what it did in every release, whatever the defaults are here.
     pub is_canonical: bool,
-    /// The data came from a Redis after 8.8, for which a command may mean more than it does here.
+    /// The command comes from a primary that is a Redis after 8.8, for which it may mean more than it does here.
     pub is_from_later_redis: bool,
     /// Whether only keys may be read that the arguments name (SORT's BY and GET): the user may not read every key.
     pub named_keys_only: bool,

@@ -20,7 +20,8 @@ use resp::error::Error;
 use script::Library;
 use value::Limits;
 
-use super::{Replay, inherit_origin};
+use super::Replay;
+use super::snapshot::inherit_origin_of_file;
 use crate::run::execution::busy::{NoOtherClients, OtherClients};
 use crate::run::{Executor, OwnTask};
 use crate::server::Server;
@@ -156,7 +157,7 @@ impl Importer for Files<'_, '_> {
     }
 
     fn inherit(&mut self, writer: Writer) {
-        inherit_origin(self.executor, writer);
+        inherit_origin_of_file(self.executor, writer);
     }
 
     fn open_slot_imports(&mut self, imports: &SlotImports) {

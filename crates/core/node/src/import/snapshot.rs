@@ -130,10 +130,20 @@ pub fn flush(executor: &mut Executor<'_>) {
 
 /// The data were replaced by those of a snapshot from this writer. The executor holds the global lock.
 pub fn inherit_origin(executor: &mut Executor<'_>, writer: Writer) {
+    inherit(executor, writer, writer.is_later_redis());
+}
+
+/// The same for a file. Any release may have appended to an AOF whose base Redis wrote.
+pub(super) fn inherit_origin_of_file(executor: &mut Executor<'_>, writer: Writer) {
+    inherit(executor, writer, false);
+}
+
+fn inherit(executor: &mut Executor<'_>, writer: Writer, is_later_redis: bool) {
     if let Some(config) = executor.server.persistence.inherit_origin(writer, &executor.control().config) {
         executor.publish_control(|control| *control = control.with_config(Arc::new(config)));
     }
-    if executor.control().env_obeying.is_canonical != writer.is_native() {
-        executor.publish_control(|control| control.expect_canonical_commands(writer.is_native()));
+    let env = &executor.control().env_obeying;
+    if (env.is_canonical, env.is_from_later_redis) != (writer.is_native(), is_later_redis) {
+        executor.publish_control(|control| control.expect_commands(writer.is_native(), is_later_redis));
     }
 }

@@ -166,3 +166,15 @@ fn a_flush_of_many_pieces_is_loaded_whole_or_not_at_all() {
         assert_eq!(server.run("DBSIZE").integer(), 5, "{threads} threads");
     }
 }
+
+#[test]
+fn a_partial_json_mset_of_release_0_9_loads_after_data_of_a_later_redis() {
+    e2e::rubellite_only!("an AOF of 0.9.0");
+    for base in [&b"REDIS0011\xfa\x0credis-origin\x048.10"[..], b"REDIS0014\xfa\x09redis-ver\x068.10.0"] {
+        let commands = ["JSON.SET k $ {}", "JSON.MSET k $.x 1 k $.a.b 1"].map(|line| encode(&words(line)));
+        let mut server = Server::prepare(&Program::ours(), &AOF);
+        std::fs::write(server.file("appendonly.aof"), [base, b"\xff", &[0; 8], &commands.concat()].concat()).unwrap();
+        server.boot();
+        assert_eq!(server.run("JSON.GET k").text(), r#"{"x":1}"#);
+    }
+}
