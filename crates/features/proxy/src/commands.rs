@@ -19,17 +19,20 @@ mod tracking;
 mod transaction;
 mod wait;
 
+use std::sync::atomic::Ordering;
+
 use command::traits::Traits;
 use command::{Flags, Group, Lookup, Row};
 use resp::Args;
 use resp::error::{cluster, common, multi, proxy as errors};
 
 use self::task::{Flow, Task, answer, reject};
+use crate::callees::Callee;
 use crate::class::{Class, Handling, Merge};
 use crate::client::{Access, Client};
 use crate::part::{Form, Via};
 use crate::router::Router;
-use crate::scripts::{self, Callee, Sha};
+use crate::scripts::{self, Sha};
 
 #[inline]
 pub fn dispatch(router: &mut Router, client: &mut Client, args: Args<'_>) -> Flow {
@@ -92,7 +95,7 @@ fn dispatch_slowly(
     if class == Class::ScriptLoad {
         remember_script(router, client, &args[2]);
     } else if writes && row.fullname.starts_with("function|") {
-        router.shared.scripts.lock().forget_functions();
+        router.shared.function_changes.fetch_add(1, Ordering::Relaxed);
     }
     if client.transaction.is_some() && !matches!(class, Class::Exec | Class::Discard | Class::Reset | Class::Quit) {
         if row.has(Flags::NO_MULTI) {

@@ -1,5 +1,6 @@
 //! Which server has issued a cursor of `SCAN`, `HSCAN`, `SSCAN` or `ZSCAN`.
 //!
+//! Rubellite restarts a scan with a foreign cursor itself. The proxy must do so in front of Redis, Valkey and Rubellite 0.9.0.
 //! The server is not encoded in the cursor, because programs rely on cursors being as small as a server's.
 
 use std::collections::BTreeMap;

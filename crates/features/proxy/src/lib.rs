@@ -29,6 +29,7 @@ mod settings;
 mod slab;
 mod topology;
 
+mod callees;
 mod class;
 mod cursors;
 pub mod script_text;

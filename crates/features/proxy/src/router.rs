@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub use self::send::EMPTY_TRANSACTION;
+use crate::callees::Callees;
 use crate::link::Link;
 use crate::pool::Pools;
 use crate::shared::Shared;
@@ -57,6 +58,7 @@ pub struct Router {
     pub needs_password: Option<(bool, u64)>,
     /// By lower-case name. `None` is a name that the servers do not know either.
     pub foreign: BTreeMap<Vec<u8>, (Option<Foreign>, u64)>,
+    pub callees: Callees,
     /// The layouts in `CLUSTERSCAN` cursors, by their node and checksum.
     pub layouts: BTreeMap<(Option<NodeIndex>, u16), Vec<u8>>,
     /// Lets the other threads serve the requests that have arrived earlier.
@@ -81,6 +83,7 @@ impl Router {
             stats: Deltas::default(),
             needs_password: None,
             foreign: BTreeMap::new(),
+            callees: Callees::default(),
             layouts: BTreeMap::new(),
             await_other_threads: None,
             spares: Vec::new(),

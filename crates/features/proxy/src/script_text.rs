@@ -3,6 +3,7 @@
 //! Any use of the server's API that is not understood counts as a call of an unknown command. Time and memory are nearly
 //! linear in the text, and bounded by `MOST_TOKENS`.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use resp::integer;
@@ -30,9 +31,9 @@ pub struct Calls<'a> {
 }
 
 /// A part of a string that is joined with `..`. Keys and arguments count from 1.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operand<'a> {
-    Literal(&'a [u8]),
+    Literal(Cow<'a, [u8]>),
     Key(usize),
     Argument(usize),
 }
@@ -138,7 +139,7 @@ fn leading_operands<'a>(tokens: &[Token<'a>], constants: &Constants<'_, 'a>) -> 
     let (mut operands, mut rest, mut outer) = (Vec::new(), tokens, Vec::new());
     for _ in 0..PATTERN_TOKENS {
         let (operand, mut after) = match *rest {
-            [Text(text), ref after @ ..] => (Operand::Literal(text), after),
+            [Text(text), ref after @ ..] => (Operand::Literal(text.into()), after),
             [Word(table), Sign(b'['), Word(index), Sign(b']'), ref after @ ..] => {
                 match (table, integer::parse_unsigned(index)) {
                     (b"KEYS" | b"keys", Some(index)) => (Operand::Key(index as usize), after),

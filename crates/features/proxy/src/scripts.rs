@@ -16,18 +16,6 @@ pub struct Scripts {
     bodies: BTreeMap<Sha, Arc<[u8]>>,
     order: VecDeque<Sha>,
     bytes: usize,
-    /// Until when a call with keys needs no check.
-    passes: BTreeMap<Callee, u64>,
-}
-
-/// What a request runs.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Callee {
-    Script(Sha),
-    /// A script whose code the proxy does not have.
-    Unread(Sha),
-    /// By the digest of its name.
-    Function(Sha),
 }
 
 pub fn sha(body: &[u8]) -> Sha {
@@ -51,21 +39,6 @@ impl Scripts {
 
     pub fn get(&self, sha: &Sha) -> Option<Arc<[u8]>> {
         self.bodies.get(sha).cloned()
-    }
-
-    pub fn pass(&mut self, callee: Callee, until: u64) {
-        if self.passes.len() >= MOST_SCRIPTS {
-            self.passes.clear();
-        }
-        self.passes.insert(callee, until);
-    }
-
-    pub fn has_passed(&self, callee: Callee, now: u64) -> bool {
-        self.passes.get(&callee).is_some_and(|until| now < *until)
-    }
-
-    pub fn forget_functions(&mut self) {
-        self.passes.retain(|callee, _| !matches!(callee, Callee::Function(_)));
     }
 }
 

@@ -83,6 +83,8 @@ pub struct Shared {
     pub(crate) scripts: Mutex<Scripts>,
     /// The number of `SCRIPT FLUSH` commands so far.
     pub(crate) script_flushes: AtomicU64,
+    /// The number of `FUNCTION` commands that write, so far.
+    pub(crate) function_changes: AtomicU64,
     /// A connection pool may continue a scan on any of its connections.
     pub(crate) cursors: Mutex<Cursors<16_384>>,
     pub(crate) subscribing: Arc<Subscribing>,
@@ -108,6 +110,7 @@ impl Shared {
             started_at: now,
             handling: command::table::rows().map(Handling::of).collect(),
             scripts: Mutex::default(),
+            function_changes: AtomicU64::new(0),
             script_flushes: AtomicU64::new(0),
             cursors: Mutex::default(),
             has_logged_cross_slot: AtomicBool::new(false),

@@ -8,37 +8,36 @@
 //! | keys | names such a command, unless its pattern has the hash tag of the keys |
 //! | no keys | names such a command, could catch the node's error, or has a command that cannot be identified |
 
+use std::sync::atomic::Ordering;
+
 use resp::error::{proxy as errors, script};
 use resp::{Args, Error, Value, integer};
 use structures::{crc16, glob};
 
 use super::task::{Flow, Task, call, reject};
+use crate::callees::{Callee, WideCalls};
 use crate::class::Class;
 use crate::client::Client;
 use crate::part::{Part, State, Target};
 use crate::router::Router;
 use crate::script_text::{self, Calls, Operand};
-use crate::scripts::Callee;
 use crate::{frame, scripts};
-
-/// How long a server's answer about code holds for calls with keys. A library can be replaced through another proxy.
-const LOOKUP_VALID_MS: u64 = 1000;
 
 /// The hash tag of a pattern must end within so many bytes.
 const MOST_PATTERN_BYTES: usize = 1024;
 
 /// `None` if the request may go on.
-pub fn check(router: &Router, client: &mut Client, class: Class, callee: Callee, args: Args<'_>) -> Option<Flow> {
-    let has_passed = |callee| first_key(args).is_some() && router.shared.scripts.lock().has_passed(callee, router.now);
+pub fn check(router: &mut Router, client: &mut Client, class: Class, callee: Callee, args: Args<'_>) -> Option<Flow> {
     let verdict = match (client.lookup.take(), callee) {
         (Some(verdict), _) => verdict,
-        _ if router.topology.shards.len() < 2 || has_passed(callee) => Ok(()),
+        _ if router.topology.shards.len() < 2 => Ok(()),
+        _ if let Some(verdict) = judge_known(router, callee, args) => verdict,
         _ if class == Class::Eval => judge(router, &script_text::calls(&args[1], None), callee, args),
         (None, Callee::Script(sha)) => {
             let body = router.shared.scripts.lock().get(&sha);
             match body {
                 Some(body) => judge(router, &script_text::calls(&body, None), callee, args),
-                None if has_passed(Callee::Unread(sha)) => Ok(()),
+                None if let Some(verdict) = judge_known(router, Callee::Unread(sha), args) => verdict,
                 None => return Some(look_up(Callee::Unread(sha), args)),
             }
         }
@@ -66,7 +65,7 @@ fn look_up(callee: Callee, args: Args<'_>) -> Flow {
                 Some(error) if part.state == State::Failed => Err(Error::foreign(error)),
                 // Redis lacks `SCRIPT SHOW`, and a user may lack the permission. A refusal would stop every call.
                 Some(_) if target != Target::Home => {
-                    router.shared.scripts.lock().pass(callee, router.now + LOOKUP_VALID_MS);
+                    router.callees.insert(callee, &WideCalls::default(), router.now);
                     Ok(())
                 }
                 Some(error) if is_function => Err(errors::keyless_unchecked(error)),
@@ -98,37 +97,56 @@ fn library_of<'a>(libraries: &'a Value, name: &[u8]) -> Option<&'a [u8]> {
     libraries.as_array()?.iter().find(has_it)?.field("library_code")?.as_bytes()
 }
 
+/// The verdict on a call with keys, if the code has been read.
+fn judge_known(router: &mut Router, callee: Callee, args: Args<'_>) -> Option<Result<(), Error>> {
+    let key = first_key(args)?;
+    router.callees.note_function_changes(router.shared.function_changes.load(Ordering::Relaxed));
+    let wide = router.callees.get(callee, router.now)?;
+    Some(judge_with_keys(router, &wide, key, args))
+}
+
 #[cold]
-fn judge(router: &Router, calls: &Calls<'_>, callee: Callee, args: Args<'_>) -> Result<(), Error> {
-    let key_count = integer::parse_unsigned(&args[2]).map_or(0, |count| args.len().min(count as usize));
-    let passed = args.get(3 + key_count).filter(|_| calls.calls_argument);
-    let error = if let Some(key) = first_key(args) {
-        let is_wide = |name: &[u8]| {
-            let class = router.shared.registry.command(name).map(|id| router.shared.handling[id.index()].class);
-            matches!(class, Some(Class::Primaries(_) | Class::Scan))
-        };
-        let patterns = calls.commands.iter().zip(&calls.patterns).filter(|(name, _)| is_wide(name));
-        if patterns.clone().next().is_none() && !calls.calls_argument {
-            let until = if let Callee::Script(_) = callee { u64::MAX } else { router.now + LOOKUP_VALID_MS };
-            router.shared.scripts.lock().pass(callee, until);
-        }
-        let mut slots = patterns.map(|(_, pattern)| slot_of(pattern, args, key_count));
-        (passed.is_some_and(is_wide) || slots.any(|slot| slot != Some(crc16::slot(key)))).then_some(errors::WIDE_SCRIPT)
-    } else {
-        let named = calls.commands.iter().copied().zip(calls.arguments.iter().copied());
-        let mut all = named.chain(passed.map(|name| (name, None)));
-        let is_safe = all.all(|(name, argument)| is_complete(router, name, argument, calls.catches_errors));
-        (calls.is_indirect || !is_safe).then_some(errors::KEYLESS_SCRIPT)
-    };
-    error.inspect(|error| router.shared.log_cross_slot(error.text())).map_or(Ok(()), Err)
+fn judge(router: &mut Router, calls: &Calls<'_>, callee: Callee, args: Args<'_>) -> Result<(), Error> {
+    if let Some(key) = first_key(args) {
+        let named = calls.commands.iter().zip(&calls.patterns).filter(|(name, _)| is_wide(router, name));
+        let patterns = named.map(|(_, pattern)| pattern.clone()).collect();
+        let wide = WideCalls { patterns, calls_argument: calls.calls_argument };
+        router.callees.insert(callee, &wide, router.now);
+        return judge_with_keys(router, &wide, key, args);
+    }
+    let passed = args.get(3 + key_count(args)).filter(|_| calls.calls_argument);
+    let named = calls.commands.iter().copied().zip(calls.arguments.iter().copied());
+    let mut all = named.chain(passed.map(|name| (name, None)));
+    let is_safe = all.all(|(name, argument)| is_complete(router, name, argument, calls.catches_errors));
+    if calls.is_indirect || !is_safe { refuse(router, errors::KEYLESS_SCRIPT) } else { Ok(()) }
+}
+
+fn judge_with_keys(router: &Router, wide: &WideCalls<'_>, key: &[u8], args: Args<'_>) -> Result<(), Error> {
+    let is_refused = wide.calls_argument && args.get(3 + key_count(args)).is_some_and(|name| is_wide(router, name))
+        || wide.patterns.iter().any(|pattern| slot_of(pattern, args) != Some(crc16::slot(key)));
+    if is_refused { refuse(router, errors::WIDE_SCRIPT) } else { Ok(()) }
+}
+
+fn refuse(router: &Router, error: Error) -> Result<(), Error> {
+    router.shared.log_cross_slot(error.text());
+    Err(error)
+}
+
+fn key_count(args: Args<'_>) -> usize {
+    integer::parse_unsigned(&args[2]).map_or(0, |count| args.len().min(count as usize))
+}
+
+fn is_wide(router: &Router, name: &[u8]) -> bool {
+    let class = router.shared.registry.command(name).map(|id| router.shared.handling[id.index()].class);
+    matches!(class, Some(Class::Primaries(_) | Class::Scan))
 }
 
 /// The slot of all keys that match a pattern with this start, if it has a hash tag.
-fn slot_of(start: &[Operand<'_>], args: Args<'_>, key_count: usize) -> Option<u16> {
+fn slot_of(start: &[Operand<'_>], args: Args<'_>) -> Option<u16> {
     let bytes = start.iter().map_while(|operand| match *operand {
-        Operand::Literal(text) => Some(text),
+        Operand::Literal(ref text) => Some(&text[..]),
         Operand::Key(index) => args.get(index.checked_add(2)?),
-        Operand::Argument(index) => args.get(index.checked_add(2 + key_count)?),
+        Operand::Argument(index) => args.get(index.checked_add(2 + key_count(args))?),
     });
     let pattern = Vec::from_iter(bytes.flatten().copied().take(MOST_PATTERN_BYTES));
     let fixed = glob::prefix(&pattern);

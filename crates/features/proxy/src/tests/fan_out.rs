@@ -105,12 +105,34 @@ fn a_script_with_keys_may_list_only_the_keys_of_its_hash_tag() {
     }
 }
 
+/// The reply to `FUNCTION LIST WITHCODE` for a function `f` that passes its key to this command.
+fn library(command: &str) -> String {
+    let code = format!("redis.register_function('f',function(keys)redis.call('{command}',keys[1])end)");
+    format!("*1|*4|+functions|*1|*2|+name|$1|f|+library_code|${}|{code}", code.len())
+}
+
+#[test]
+fn a_function_that_lists_keys_is_read_by_one_client_and_judged_at_each_call() {
+    let mut rig = Rig::cluster(&[]);
+    let (reader, other, call) = (rig.client(), rig.client(), "FCALL f 1 {a}*");
+    rig.send(reader, &[call]);
+    rig.serve(3, &["FUNCTION LIST WITHCODE"], &library("KEYS"));
+    rig.serve(3, &[call], ":1");
+    rig.send(other, &["FCALL f 1 a"]);
+    assert!(rig.replies(other).contains("uses the whole keyspace"));
+
+    rig.pass(1000);
+    rig.send(reader, &[call]);
+    rig.send(other, &["FCALL f 1 a"]);
+    assert!(rig.replies(other).contains("uses the whole keyspace"));
+    rig.serve(3, &["FUNCTION LIST WITHCODE"], &library("GET"));
+    rig.serve(3, &[call], ":2");
+    rig.send(other, &["FCALL f 1 a"]);
+    rig.serve(3, &["FCALL f 1 a"], ":3");
+}
+
 #[test]
 fn the_code_of_a_function_with_keys_is_read_once_in_a_while() {
-    let library = |command: &str| {
-        let code = format!("redis.register_function('f',function(keys)redis.call('{command}',keys[1])end)");
-        format!("*1|*4|+functions|*1|*2|+name|$1|f|+library_code|${}|{code}", code.len())
-    };
     let mut rig = Rig::cluster(&[]);
     let client = rig.client();
     for reply in [library("GET"), "-NOPERM no".to_owned()] {
