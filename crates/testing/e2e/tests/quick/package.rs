@@ -67,10 +67,25 @@ fn apt_removes_no_package_that_would_delete_the_data() {
         command.output().unwrap().status.success()
     };
     let removal = "redis-tools 5:7.0.15-1 > - **REMOVE**";
+    let enabled = "etc/systemd/system/multi-user.target.wants/redis-server.service";
+    put(host.path(), enabled, "");
     std::fs::create_dir_all(host.path().join("var/lib/redis/empty")).unwrap();
     assert!(is_allowed(&[removal]), "there are no data");
     put(host.path(), "var/lib/redis/appendonlydir/appendonly.aof.manifest", "");
     assert!(!is_allowed(&["redis-server 5:7.0.15-1 > - **REMOVE**", removal]));
     assert!(is_allowed(&[removal, "rubellite 0.9.0 > - **REMOVE**"]));
     assert!(is_allowed(&["redis-tools 5:7.0.15-1 < 5:7.0.15-2 /cache/redis-tools.deb", "vim 1 > - **REMOVE**"]));
+
+    std::fs::remove_file(host.path().join(enabled)).unwrap();
+    put(host.path(), "etc/rubellite/rubellite.conf", "# dir /var/lib/redis\ndir /var/lib/redis-adopted\n");
+    assert!(is_allowed(&[removal]), "the data have been adopted");
+    for (path, text) in [
+        ("run/redis/redis-server.pid", "1"),
+        ("etc/rubellite/other.conf", "dir /var/lib/redis\n"),
+        ("etc/systemd/system/rubellite@.service.d/00-redis-layout.conf", "WorkingDirectory=/var/lib/redis/%i\n"),
+    ] {
+        put(host.path(), path, text);
+        assert!(!is_allowed(&[removal]), "{path}");
+        std::fs::remove_file(host.path().join(path)).unwrap();
+    }
 }
