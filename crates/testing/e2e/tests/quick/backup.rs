@@ -38,7 +38,7 @@ fn a_cluster_backup_has_the_keys_that_move_and_a_doubtful_one_replaces_none() {
     let [first, later] = ["a", "b"].map(|key| &cluster.nodes[cluster.owner(key)]);
     let files = || {
         let read = |entry: fs::DirEntry| String::from_utf8_lossy(&fs::read(entry.path()).unwrap()).into_owned();
-        Vec::from_iter(fs::read_dir(&directory).unwrap().flatten().map(read))
+        Vec::from_iter(fs::read_dir(&directory).unwrap().flatten().filter(|it| it.path().is_file()).map(read))
     };
     later.run("SET b moved-value");
     (0..10).for_each(|n| _ = first.run(&format!("SET {{a}}{n} 1")));
@@ -58,7 +58,8 @@ fn a_cluster_backup_has_the_keys_that_move_and_a_doubtful_one_replaces_none() {
     first.run("CONFIG SET rdb-key-save-delay 0");
     first.connect().expect(&format!("CLUSTER SETSLOT {} MIGRATING {}", cluster::slot(b"a"), later.cluster_id()), "OK");
     let output = cluster::manage(&line);
-    assert!(!output.status.success() && output.stdout.contains("was kept") && files() == before, "{output:?}");
+    assert!(!output.status.success() && output.stdout.contains("is kept") && files() == before, "{output:?}");
+    assert_eq!(fs::read_dir(directory.path().join("incomplete")).unwrap().count(), 4);
     fs::remove_file(directory.path().join("nodes.json")).unwrap();
     let output = cluster::manage(&line);
     assert!(!output.status.success() && output.stdout.contains("may lack keys") && files().len() == 4, "{output:?}");

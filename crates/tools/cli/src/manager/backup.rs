@@ -1,10 +1,10 @@
 //! `--cluster backup`: a snapshot of each primary, and the slots of each node.
 //!
 //! The shards are saved in turn, so a key that moves meanwhile may be in no file. The new files replace the earlier backup only
-//! when all are complete, and no slot has moved.
+//! when all are complete, and no slot has moved. Files that may lack keys go into a subdirectory instead.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cluster_admin::{Node, NodeId, Picture, Slot, check};
 
@@ -16,6 +16,7 @@ use crate::modes::sync::{self, Download};
 use crate::session::Session;
 
 const ATTEMPTS: usize = 3;
+const INCOMPLETE: &str = "incomplete";
 
 pub fn run(manager: &Manager) -> Result<(), Failure> {
     for _ in 0..ATTEMPTS {
@@ -34,20 +35,27 @@ fn attempt(manager: &Manager) -> Result<bool, Failure> {
     let is_good = cluster.check(false)?;
     let errors = if is_good { 0 } else { cluster.errors };
     let named = manager.word(1);
-    let (folder, picture) = (Path::new(&named), &cluster.picture);
+    let (mut folder, picture) = (PathBuf::from(&named), &cluster.picture);
     if !folder.is_dir() {
         return manager.fail(&format!("[ERR] {named} is not a valid directory\n"));
     }
     let lacks_shard = picture.unreachable_primaries > 0 && !check::uncovered(picture).is_empty();
     let gap = lacks_shard.then_some("a shard is unreachable");
     let gap = gap.or((!check::open_slots(picture).is_empty()).then_some("slots are open"));
-    let path = folder.join("nodes.json");
-    if let Some(gap) = gap.filter(|_| path.exists()) {
-        let remedy = "To save the rest, name an empty directory";
-        return manager.fail(&format!("[ERR] The backup in {named} was kept, because {gap}. {remedy}.\n"));
+    if gap.is_some() && folder.join("nodes.json").exists() {
+        folder.push(INCOMPLETE);
+        manager.warn(&format!("*** The backup in {named} is kept. Saving to: {}\n", folder.display()))?;
+        if let Err(error) = std::fs::create_dir_all(&folder) {
+            return manager.fail(&format!(
+                "[ERR] Could not create {}: {}\n",
+                folder.display(),
+                client::os_text(&error)
+            ));
+        }
     }
+    let path = folder.join("nodes.json");
     let primaries = picture.nodes.iter().filter(|node| node.primary.is_none());
-    let files: Vec<Download> = primaries.map(|node| download(manager, node, folder)).collect::<Result<_, _>>()?;
+    let files: Vec<Download> = primaries.map(|node| download(manager, node, &folder)).collect::<Result<_, _>>()?;
     if gap.is_none() && owners(picture) != owners(&Cluster::load(manager, &host, port, false)?.picture) {
         return Ok(false);
     }
@@ -64,7 +72,8 @@ fn attempt(manager: &Manager) -> Result<bool, Failure> {
             "*** Cluster seems to have some problems, please be aware of it if you're going to restore this backup.\n",
         )?;
     }
-    gap.map_or(Ok(true), |gap| manager.fail(&format!("[ERR] The backup in {named} may lack keys, because {gap}.\n")))
+    let folder = folder.display();
+    gap.map_or(Ok(true), |gap| manager.fail(&format!("[ERR] The backup in {folder} may lack keys, because {gap}.\n")))
 }
 
 fn download(manager: &Manager, node: &Node, folder: &Path) -> Result<Download, Failure> {
