@@ -215,9 +215,9 @@ impl Cluster {
             part.is_some_and(|part| part.is_deposed) && self.nodes.myself().replica_of == Some(sender);
     }
 
-    pub(crate) fn hear_durability(&mut self, t: &mut Turn<'_>, sender: Key, message: &[u8]) {
+    pub(crate) fn hear_durability(&mut self, sender: Key, message: &[u8]) {
         if let Some(message) = message.strip_prefix(b"slots ") {
-            self.receive_slot_message(t, sender, message);
+            self.receive_slot_message(sender, message);
         } else if self.durability.inbox.len() < MOST_WAITING {
             self.durability.inbox.push_back((self.nodes[sender].id, message.to_vec()));
         }

@@ -43,6 +43,8 @@ pub(crate) struct Link {
     pub is_rubellite: bool,
     /// The peer accepts light durability packets on this link.
     pub accepts_light: bool,
+    /// When all slot entries may be sent on it again.
+    pub entries_due: i64,
     /// The last offset report on this link.
     pub reported_offset: Option<u64>,
     pub peer: Option<IpAddr>,
@@ -102,6 +104,7 @@ fn new(now: i64, node: Option<Key>) -> Link {
         extensions: false,
         is_rubellite: false,
         accepts_light: false,
+        entries_due: 0,
         reported_offset: None,
         peer: None,
         local: None,

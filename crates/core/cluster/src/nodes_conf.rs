@@ -1,8 +1,8 @@
-//! `nodes.conf`: the cluster as this node knew it when it last told the disk.
+//! `nodes.conf`: the cluster as this node knew it at its last save.
 //!
 //! ```text
 //!   <id> <ip>:<port>@<bus port>,<hostname>,<name>=<value>,… <flags> <primary or -> <ping> <pong> <epoch> <link> <slots> …
-//!   vars checksum <16 hex digits> [replicaSyncedAt <ms>] [slotsGranted|slotsReceived <handover>]… [slotsExported <ranges>]
+//!   vars checksum <16 hex digits> [replicaSyncedAt <ms>] [slotsGranted|slotsReceived <handover>]… [slotEntries <entries>]
 //!        [source|promotedFrom <host>:<port>] [busLogin <level>] currentEpoch <n> lastVoteEpoch <n>
 //! ```
 //!

@@ -76,7 +76,7 @@ impl Cluster {
         self.nodes[sender].data_received = t.now;
         match *body {
             Body::Publish { sharded, channel, message } => self.hear_publish(t, sharded, channel, message),
-            Body::Durability(message) => self.hear_durability(t, sender, message),
+            Body::Durability(message) => self.hear_durability(sender, message),
             _ => {}
         }
     }
@@ -90,6 +90,9 @@ impl Cluster {
         }
         if let Some(key) = sender {
             self.hear_header(t, key, link, header);
+        }
+        if self.ownership.is_stale && !matches!(body, Body::Durability(_)) {
+            self.reroute(t);
         }
         let (stated, header) = (header, &*self.corrected(header, &body));
         match body {
@@ -507,7 +510,7 @@ impl Cluster {
                 self.outbid_giver(t, node, epoch, &slots, false);
                 self.claim(t, node, epoch, &slots);
             }
-            Body::Durability(message) => self.hear_durability(t, sender, message),
+            Body::Durability(message) => self.hear_durability(sender, message),
             Body::Ping { .. } | Body::Module => {}
         }
     }

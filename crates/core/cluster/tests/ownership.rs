@@ -1,6 +1,6 @@
 //! A durable shard's log owns its slots, whatever gossip says. The nodes are numbered as in `named.rs`.
 
-use cluster::{Config, JobState, SetSlot, Slot, SlotOutcome, WaitKind};
+use cluster::{Config, JobState, Report, SetSlot, Slot, SlotOutcome, WaitKind};
 use resp::error::Error;
 use roster::weaken::Rule;
 
@@ -262,7 +262,7 @@ fn a_given_slot_waits_for_its_target_until_that_is_forgotten() {
     [1, 4, 7].into_iter().for_each(|at| net.kill(at));
     assert!(mentions(set(&mut net, 0, SetSlot::Node, 1), "NOREPLICAS"));
     let [wait] = &net.nodes[0].cluster.slot_waits()[..] else { panic!("one wait") };
-    assert_eq!((wait.kind, wait.node, wait.slots.to_string()), (WaitKind::Move, Some(net.id(1)), "7-7".to_owned()));
+    assert_eq!((wait.kind, wait.node, wait.slots.to_string()), (WaitKind::Move, net.id(1), "7-7".to_owned()));
     assert!(mentions(net.ask(0, |cluster, now, out| cluster.reset(now, false, &Data::default(), out)), "is moving"));
     assert!(mentions(add(&mut net, 0), "CLUSTER FORGET"));
     forget(&mut net, 0, 1);
@@ -271,6 +271,56 @@ fn a_given_slot_waits_for_its_target_until_that_is_forgotten() {
     net.run(2 * TIMEOUT);
     assert_eq!(writers(&mut net), [0]);
     assert!(net.nodes[0].cluster.slot_waits().is_empty());
+}
+
+#[test]
+fn the_source_serves_its_keys_while_the_target_is_down_and_closes_the_move_once_that_is_forgotten() {
+    let mut net = durable(3, 1, true);
+    [1, 4, 7].into_iter().for_each(|at| net.kill(at));
+    assert!(mentions(set(&mut net, 0, SetSlot::Migrating, 1), "NOREPLICAS"));
+    assert!(shows_open_slot(&net, 0) && net.write(0, SLOT) == Some(2));
+    forget(&mut net, 0, 1);
+    net.run(2 * TIMEOUT);
+    assert!(!shows_open_slot(&net, 0) && net.write(0, SLOT) == Some(3));
+    open(&mut net, 0, 2);
+}
+
+#[test]
+fn a_flush_of_a_complete_import_fails_the_move_before_the_slots_are_requested() {
+    let mut net = durable(3, 1, true);
+    migrate(&mut net, 0, 1, JobState::FailoverPaused);
+    [4, 7].into_iter().for_each(|at| net.nodes[at].server.lags = true);
+    net.run(100);
+    net.put_key(1, None);
+    net.report(1, Report::Flushed { slots: None });
+    [4, 7].into_iter().for_each(|at| net.nodes[at].server.lags = false);
+    net.run(200);
+    assert_eq!(net.write(0, SLOT), Some(2));
+}
+
+#[test]
+fn the_only_shard_with_slots_records_them_for_its_first_move() {
+    let mut net = durable(1, 1, true);
+    let blank = net.add();
+    net.meet(blank, 0);
+    net.run(2 * TIMEOUT);
+    assert!(net.nodes[0].cluster.slot_log().is_none());
+    migrate(&mut net, 0, blank, JobState::Success);
+    assert!(net.nodes[0].cluster.slot_log().is_some() && net.write(blank, SLOT) == Some(2));
+}
+
+#[test]
+fn durable_shards_use_entries_beside_an_asynchronous_one() {
+    let mut net = durable_with(3, 1, false, |net| {
+        for at in [2, 5, 8] {
+            let config = Config { is_durable: false, ..net.nodes[at].cluster.config().clone() };
+            net.ask(at, |cluster, now, out| cluster.configure(now, config, out));
+            net.nodes[at].has_roster = false;
+        }
+    });
+    open(&mut net, 0, 1);
+    let (foreign, source) = (Slot::new(16000).unwrap(), SetSlot::Importing(net.id(2)));
+    assert!(!net.nodes[0].cluster.uses_entries(foreign, source));
 }
 
 #[test]
@@ -340,4 +390,17 @@ fn a_shard_that_turns_durability_off_returns_its_slots_to_gossip() {
     assert!(!net.nodes[2].cluster.uses_entries(slot(), SetSlot::Stable));
     migrate(&mut net, 0, 1, JobState::Success);
     assert!(keeps(&mut net, 1) && net.owner(2, SLOT) == Some(1));
+}
+
+#[test]
+fn an_import_mark_outlasts_the_first_entry_of_its_slot() {
+    let mut net = durable(3, 1, true);
+    delete(&mut net, 0);
+    net.run(TIMEOUT);
+    add(&mut net, 0).unwrap();
+    assert_eq!(set(&mut net, 1, SetSlot::Importing, 0), DONE);
+    net.run(TIMEOUT);
+    assert!(info(&net, 0).contains("cluster_my_slots_unrecorded:0") && shows_open_slot(&net, 1));
+    assert_eq!(stable(&mut net, 1), DONE);
+    assert!(!shows_open_slot(&net, 1));
 }

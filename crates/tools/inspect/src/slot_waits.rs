@@ -30,20 +30,19 @@ impl fmt::Display for SlotWait {
 /// The slots that are not served here until another shard answers.
 pub fn in_doubt(server: &Server) -> Vec<SlotWait> {
     let waits = server.info.numbered("cluster_slot_wait").filter_map(|(_, wait)| {
-        let (slots, node) = (wait.get("slots")?, wait.get("node").map(NodeId::new));
+        let (slots, node) = (wait.get("slots")?, NodeId::new(wait.get("node")?));
         let first: u16 = slots.split('-').next()?.parse().ok()?;
         let role = match wait.get("operation")? {
             "import" => "the source of their migration",
             "export" => "the target of their migration",
-            "record" => "which must confirm that their former shard is gone",
+            "record" => "which must confirm that a forgotten shard is gone",
             _ => "the other end of their move",
         };
-        let peer = node.as_ref().map_or_else(|| "a shard that was forgotten".to_owned(), |node| name(server, node));
-        let (condition, words) = match node.filter(|_| !wait.is("operation", "export")) {
-            Some(node) => (FORGET_SHARD, format!("FORGET {}", shell_word(node.as_str()))),
-            None => (KEEP_SLOTS, format!("SETSLOT {first} NODE {}", shell_word(server.myself()?.id.as_str()))),
+        let (condition, words) = match wait.is("operation", "export") {
+            true => (KEEP_SLOTS, format!("SETSLOT {first} NODE {}", shell_word(server.myself()?.id.as_str()))),
+            false => (FORGET_SHARD, format!("FORGET {}", shell_word(node.as_str()))),
         };
-        let fact = format!("slots {} wait for {peer}, {role}", shown(slots));
+        let fact = format!("slots {} wait for {}, {role}", shown(slots), name(server, &node));
         Some(SlotWait { fact, condition, command: format!("{} CLUSTER {words}", server.command_line()) })
     });
     waits.collect()
@@ -55,7 +54,7 @@ pub fn unrecorded(server: &Server) -> Vec<SlotWait> {
         let node = NodeId::new(wait.get("node")?);
         Some(SlotWait {
             fact: format!("{} slots wait for {}", shown(wait.get("count")?), name(server, &node)),
-            condition: "Start that node, upgrade it, or give its shard durability replicated. Only if it is gone for good:",
+            condition: "Start that node, or upgrade it. Only if it is gone for good:",
             command: format!("{} CLUSTER FORGET {}", server.command_line(), shell_word(node.as_str())),
         })
     });
@@ -106,10 +105,8 @@ mod tests {
             assert_eq!(waits[0].fact, format!("slots 5-7 9-9 wait for h:2, the {side} of their migration"));
             assert_eq!(waits[0].command, format!("cli -h h -p 1 CLUSTER {words}"));
         }
-        for (node, words) in [(",node=b", "FORGET b"), ("", "SETSLOT 5 NODE a")] {
-            let waits = in_doubt(&server("", &format!("operation=move,slots=5-5{node}")));
-            assert_eq!(waits[0].command, format!("cli -h h -p 1 CLUSTER {words}"));
-        }
+        let waits = in_doubt(&server("", "operation=move,slots=5-5,node=b"));
+        assert_eq!(waits[0].command, "cli -h h -p 1 CLUSTER FORGET b");
         let waits = open(&server(" [5->-b] [6->-b] [9-<-c]", ""));
         let facts = Vec::from_iter(waits.iter().map(|it| it.fact.as_str()));
         assert_eq!(facts, ["slots [9] are importing from c", "slots [5-6] are migrating to h:2"]);

@@ -21,7 +21,8 @@ impl Cluster {
         self.check_may_migrate()?;
         let mut planned: Vec<(SlotRanges, Key)> = Vec::new();
         while let Some((first, rest)) = words.split_first() {
-            if !first.eq_ignore_ascii_case(b"slotsrange") {
+            // valkey-cli 9.1 sends this word with its terminating NUL.
+            if !first.strip_suffix(b"\0").unwrap_or(first).eq_ignore_ascii_case(b"slotsrange") {
                 return Err(SYNTAX);
             }
             words = rest;
@@ -47,7 +48,9 @@ impl Cluster {
             if overlap(ranges.slots(), &self.ownership.routes.table.slots(Entry::is_shared)) {
                 return Err(error::MIGRATE_MANUAL_EXPORT);
             }
-            if let Some(old) = self.node_without_entries().filter(|_| self.needs_entries(ranges.slots())) {
+            if let Some(old) =
+                self.node_without_entries().filter(|_| self.needs_entries(ranges.slots(), self.nodes[target].id))
+            {
                 return Err(self.obstacle_error(old));
             }
             planned.push((ranges, target));
@@ -97,7 +100,7 @@ impl Cluster {
         if owner != source {
             return Err(error::MIGRATE_OWNERSHIP);
         }
-        if self.needs_entries(open.ranges.slots()) && !self.is_logged_import(open.ranges.slots()) {
+        if self.needs_entries(open.ranges.slots(), source_id) && !self.is_logged_import(open.ranges.slots()) {
             return Err(self.node_without_entries().map_or(error::MIGRATE_OWNERSHIP, |old| self.obstacle_error(old)));
         }
         self.turn(now, out, |cluster, t| {

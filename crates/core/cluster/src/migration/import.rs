@@ -118,10 +118,14 @@ impl Cluster {
             },
             // An AOF that is being replayed flushes what earlier migrations have left.
             Report::Flushed { .. } if self.recovery.is_loading() => {}
-            // The source may have deleted its keys, so those of other databases and slots must stay.
-            Report::Flushed { .. } if import.is_complete && self.is_logged_import(job.ranges.slots()) => {}
+            // Once the slots are requested, the source may delete its keys. So those of other databases and slots must stay.
+            Report::Flushed { .. }
+                if import.is_complete
+                    && job.state != JobState::WaitingForPaused
+                    && self.is_logged_import(job.ranges.slots()) => {}
             Report::Flushed { slots } if slots.is_none_or(|slots| overlap(slots, job.ranges.slots())) => {
                 if self.nodes.myself().is_primary() && job.state != JobState::CleaningUp {
+                    import.is_complete &= !self.is_logged_import(job.ranges.slots());
                     import.fail(t, job, FLUSHED);
                 } else if job.state == JobState::OccurringOnPrimary {
                     import.is_complete = false;

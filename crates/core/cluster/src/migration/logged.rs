@@ -78,8 +78,9 @@ impl Cluster {
 
     /// Whether a connected export has to wait for entries before it sends `ESTABLISH`.
     pub(super) fn awaits_entries(&mut self, job: &Common, export: &mut Export) -> bool {
-        let waits =
-            export.logged.is_none() && self.target_shard(export).is_some() && self.needs_entries(job.ranges.slots());
+        let waits = export.logged.is_none()
+            && self.target_shard(export).is_some()
+            && self.needs_entries(job.ranges.slots(), export.target);
         if waits {
             (export.logged, self.ownership.is_due) = (Some(Logged::Unopened), true);
         }

@@ -10,8 +10,8 @@ use crate::id::NodeId;
 pub struct SlotWait {
     pub slots: SlotRanges,
     pub kind: WaitKind,
-    /// The primary of the other shard; `None` if that shard has no known primary.
-    pub node: Option<NodeId>,
+    /// The primary of the other shard, as far as this node knows.
+    pub node: NodeId,
 }
 
 /// Why slots wait.
@@ -23,7 +23,7 @@ pub enum WaitKind {
     Import,
     /// The other shard of a move has yet to commit its next [entry](crate::ownership).
     Move,
-    /// The slots were those of a forgotten shard, and another shard has yet to confirm that.
+    /// The slots' entries name a forgotten shard, and another shard has yet to confirm that.
     Record,
 }
 
@@ -46,7 +46,7 @@ impl Cluster {
                 Side::Export(export) => (WaitKind::Export, export.is_in_doubt().then_some(export.target)),
                 Side::Import(import) => (WaitKind::Import, import.source.filter(|_| import.is_in_doubt(job.state))),
             };
-            let node = Some(self.nodes[self.current_primary(peer?)?].id);
+            let node = self.nodes[self.current_primary(peer?)?].id;
             Some(SlotWait { slots: job.ranges.clone(), kind, node })
         });
         waits.chain(self.entry_waits()).collect()

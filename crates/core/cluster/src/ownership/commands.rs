@@ -76,12 +76,23 @@ pub(super) struct Commands {
     disowned: SlotSet,
 }
 
+impl Commands {
+    pub(super) fn has_pending(&self) -> bool {
+        !self.pending.is_empty()
+    }
+}
+
 impl Cluster {
     /// Whether `SETSLOT` goes through [`Cluster::request_slot`]. A move that gossip has begun ends by gossip.
     pub fn uses_entries(&self, slot: Slot, what: SetSlot) -> bool {
-        let begins_move = matches!(what, SetSlot::Migrating(_) | SetSlot::Importing(_));
         let is_marked = self.slots.migrating.contains_key(&slot) || self.slots.importing.contains_key(&slot);
-        self.entry_of(slot).is_some() || begins_move && !is_marked && self.needs_entries(&SlotSet::new())
+        let begins_move = match what {
+            SetSlot::Migrating(peer) | SetSlot::Importing(peer) => {
+                !is_marked && self.needs_entries(&SlotSet::new(), peer)
+            }
+            SetSlot::Stable | SetSlot::Node(_) => false,
+        };
+        begins_move || self.entry_of(slot).is_some()
     }
 
     /// Begins a `SETSLOT`. [`Action::Recheck`] announces its outcome. The caller holds the global lock.
@@ -156,7 +167,7 @@ impl Cluster {
             return Err(error::setslot_owner(slot.number()));
         }
         // A source of an earlier release would redirect clients to this node, which would not admit them.
-        if let Some(old) = Some(self.other_primary(source)?).filter(|key| self.node_without_entries() == Some(*key)) {
+        if let Some(old) = Some(self.other_primary(source)?).filter(|key| self.nodes[*key].lacks_entries()) {
             return Err(self.obstacle_error(old));
         }
         self.slots.lost.remove(slot);
@@ -177,18 +188,23 @@ impl Cluster {
     }
 
     /// A mark ends with any later generation, so it never outlives its move.
+    ///
+    /// Another shard's first entry for a slot ends no move. This node may be returning stray keys, which an import by gossip has left.
     pub(super) fn expire_marks(&mut self) {
         let super::Ownership { commands, routes, .. } = &mut self.ownership;
+        let imports = self.slots.importing.extract_if(.., |slot, _| routes.recorded.contains(*slot));
+        commands.marks.extend(imports.map(|(slot, source)| (slot, (self.nodes[source].id, None))));
         commands.marks.retain(|slot, (_, generation)| {
             let latest = routes.table.get(*slot).filter(|_| routes.recorded.contains(*slot));
+            let foreign = latest.filter(|entry| entry.state == State::Held && entry.owner != self.nodes.myself().shard);
+            *generation = generation.or(foreign.map(|entry| entry.generation));
             *generation == latest.map(|entry| entry.generation)
         });
         commands.disowned.intersect(&routes.table.slots(Entry::is_shared));
     }
 
     pub(crate) fn obstacle_error(&self, node: Key) -> Error {
-        let is_old = self.nodes[node].participation.is_some() && !self.nodes[node].has_entries_bit();
-        error::slots_wait_for(self.nodes[node].id.as_str(), is_old)
+        error::slots_wait_for(self.nodes[node].id.as_str(), self.nodes[node].lacks_entries())
     }
 
     /// Takes every step that the commands and the requests of other shards allow.
@@ -269,7 +285,6 @@ impl Cluster {
                 self.open_step(command.slot, entry, wanted, SlotOutcome::StillOpen)
             }
             () if entry.owner == me && wanted != me => Step::End(Err(error::setslot_keys(number))),
-            () if entry.owner == me && !self.is_known_shard(entry.target) => Step::Append(entry.held_by(me)),
             () if !is_refused => Step::Ask(wanted),
             () if command.goal == Goal::Owner(me) && entry.owner != me => Step::End(Err(error::setslot_kept(number))),
             () => Step::End(Ok(SlotOutcome::StillOpen)),

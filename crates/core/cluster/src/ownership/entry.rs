@@ -102,6 +102,11 @@ impl Entry {
         }
     }
 
+    /// The shards without which this entry cannot stand. If one is forgotten, the slot is recorded again.
+    pub fn parties(self) -> impl Iterator<Item = ShardId> {
+        self.holder().into_iter().chain(self.is_shared().then_some(self.target))
+    }
+
     pub fn involves(self, shard: ShardId) -> bool {
         self.state != State::Free && (self.owner == shard || self.target == shard)
     }
@@ -142,6 +147,8 @@ impl Entry {
         let keys = match mine.filter(|mine| mine.is_import_of(me)) {
             _ if self.owner == me && self.state != State::Given => Keys::Keep,
             Some(import) if self.continues(import) || is_weak(Rule::StaleImport) => Keys::Keep,
+            // Gossip decides, and this shard still claims the slot.
+            None if self.state == State::Free => Keys::Keep,
             Some(import) if import.is_atomic && self.is_in_era_of(import) => Keys::Delete,
             _ => Keys::SetAside,
         };
@@ -177,8 +184,7 @@ impl Entry {
     pub fn parse(text: &str) -> Option<Entry> {
         let fields = Vec::from_iter(text.splitn(6, ':'));
         let [generation, state, owner, rest @ ..] = &fields[..] else { return None };
-        // The bound leaves room for every later generation.
-        let generation = generation.parse().ok().filter(|generation| *generation < 1 << 62)?;
+        let generation = generation.parse().ok().filter(|generation| *generation < 1 << 63)?;
         let (state, _) = *STATES.iter().find(|(_, name)| name == state)?;
         let entry = Entry::settled(generation, state, ShardId::parse(owner.as_bytes())?);
         match (state, rest) {

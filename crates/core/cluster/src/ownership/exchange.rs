@@ -24,6 +24,8 @@ use crate::turn::Turn;
 
 /// So many runs fit a durability packet.
 const RUNS_PER_MESSAGE: usize = 100;
+/// While slots move, many pings show another digest. A link waits so long for each further packet that all entries take.
+const RESEND_MS: i64 = 200;
 
 impl Digest {
     pub(super) fn of(known: &Table, unknown: &BTreeSet<ShardId>) -> Digest {
@@ -35,6 +37,11 @@ impl Digest {
 impl Node {
     pub(super) fn has_entries_bit(&self) -> bool {
         self.features.is_some_and(|bits| bits & ENTRIES != 0)
+    }
+
+    /// Whether it runs a release of Rubellite without entries.
+    pub(super) fn lacks_entries(&self) -> bool {
+        self.participation.is_some() && !self.has_entries_bit()
     }
 }
 
@@ -53,7 +60,9 @@ impl Cluster {
     /// Sends all known entries if a ping or pong shows others. They precede the pong, so a primary has them when it gains its lease.
     pub(crate) fn compare_entries(&mut self, t: &mut Turn<'_>, link: LinkId, header: &Header) {
         let differs = header.digest.entries != self.ownership.routes.digest.entries;
-        if header.features & ENTRIES != 0 && differs && !is_weak(Rule::Relay) {
+        let due = self.links.get_mut(link).filter(|link| t.now >= link.entries_due);
+        if let Some(due) = due.filter(|_| header.features & ENTRIES != 0 && differs && !is_weak(Rule::Relay)) {
+            due.entries_due = t.now + RESEND_MS * (self.ownership.known.runs().count() / RUNS_PER_MESSAGE) as i64;
             self.send_entries(t, &[link], &self.ownership.known.clone());
         }
     }
@@ -72,10 +81,11 @@ impl Cluster {
     }
 
     /// Handles a message without its first word. `None` if it is malformed.
-    pub(crate) fn receive_slot_message(&mut self, t: &mut Turn<'_>, sender: Key, message: &[u8]) -> Option<()> {
+    pub(crate) fn receive_slot_message(&mut self, sender: Key, message: &[u8]) -> Option<()> {
         let words = Vec::from_iter(message.splitn(3, |byte| *byte == b' '));
-        let entries = Table::parse(words.last()?)?;
-        self.learn(t, &entries);
+        // The bound leaves room for the generations that follow.
+        let entries = Table::parse(words.last()?).filter(|it| it.highest_generation() < 1 << 62)?;
+        self.learn(&entries);
         match words[..] {
             [b"want", shard, _] => self.receive_request(sender, ShardId::parse(shard)?, &entries),
             [b"stuck", _] => self.receive_refusal(&entries),
@@ -84,9 +94,8 @@ impl Cluster {
         Some(())
     }
 
-    fn learn(&mut self, t: &mut Turn<'_>, committed: &Table) {
+    fn learn(&mut self, committed: &Table) {
         self.ownership.is_stale |= self.ownership.known.merge(committed);
-        self.reroute(t);
     }
 
     /// Begins to wait for the commit of the log's entries that are not known yet. A new leader finds those of its predecessor.
@@ -115,7 +124,7 @@ impl Cluster {
     }
 
     fn announce(&mut self, t: &mut Turn<'_>, entries: &Table) {
-        self.learn(t, entries);
+        self.learn(entries);
         let links =
             Vec::from_iter(self.nodes.iter().filter_map(|(_, node)| node.link.filter(|_| node.has_entries_bit())));
         self.send_entries(t, &links, entries);

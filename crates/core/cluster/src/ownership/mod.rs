@@ -36,6 +36,7 @@ pub use self::table::SlotLog;
 pub(crate) use self::table::{Table, runs_of};
 use crate::action::Action;
 use crate::cluster::Cluster;
+use crate::id::NodeId;
 use crate::migration::Barrier;
 use crate::turn::Turn;
 
@@ -99,15 +100,14 @@ impl Cluster {
         routes.table.get(slot).filter(|_| routes.recorded.contains(slot))
     }
 
-    /// Whether these slots move only by entries, now or once they are recorded.
-    pub(crate) fn needs_entries(&self, slots: &SlotSet) -> bool {
-        let is_asynchronous = |key| {
+    /// Whether these slots move to or from `peer` only by entries, now or once they are recorded.
+    pub(crate) fn needs_entries(&self, slots: &SlotSet, peer: NodeId) -> bool {
+        let is_asynchronous = self.nodes.find(&peer).is_some_and(|key| {
             let part = self.participation_of(key);
             self.nodes[key].features.is_some() && !part.is_active && !part.is_loading
-        };
-        let mut owners = self.nodes.iter().filter(|(_, node)| node.owns_slots());
-        crate::migration::overlap(slots, &self.ownership.routes.recorded)
-            || self.durability.own.is_active && !owners.any(|(key, _)| is_asynchronous(key))
+        });
+        self.durability.own.is_active && !is_asynchronous
+            || crate::migration::overlap(slots, &self.ownership.routes.recorded)
     }
 
     /// Whether this node may append entries.

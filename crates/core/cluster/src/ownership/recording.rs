@@ -28,6 +28,14 @@ pub(super) struct Recording {
 }
 
 impl Cluster {
+    /// The only shard with slots needs no entries before its first move. If it joined another cluster, they would compete there.
+    fn wants_entries(&self) -> bool {
+        let has_rival =
+            || self.nodes.iter().any(|(_, node)| node.owns_slots() && node.shard != self.nodes.myself().shard);
+        let is_moving = self.ownership.commands.has_pending() || self.migrations.is_active();
+        self.durability.own.is_active && (is_moving || !self.ownership.routes.table.is_empty() || has_rival())
+    }
+
     /// The slots of this primary that have no entry, and are not being moved by gossip.
     fn unrecorded_slots(&self) -> SlotSet {
         let mut slots = self.nodes.myself().slots.clone();
@@ -39,16 +47,13 @@ impl Cluster {
 
     /// A node of a release that would refuse a record with entries.
     pub(crate) fn node_without_entries(&self) -> Option<Key> {
-        self.nodes.iter().find(|(_, node)| node.participation.is_some() && !node.has_entries_bit()).map(|(key, _)| key)
+        self.nodes.iter().find(|(_, node)| node.lacks_entries()).map(|(key, _)| key)
     }
 
     /// A node that keeps the cluster from getting its first entry. After that there is no way back to a release without entries.
     fn unready_node(&self) -> Option<Key> {
-        let is_unready = |(key, node): &(Key, &Node)| {
-            *key != self.nodes.me
-                && !node.is_handshake()
-                && (node.features.is_none() || node.owns_slots() && !self.participation_of(*key).is_active)
-        };
+        let is_unready =
+            |(key, node): &(Key, &Node)| *key != self.nodes.me && !node.is_handshake() && node.features.is_none();
         let unready = self.nodes.iter().find(is_unready).filter(|_| self.ownership.routes.table.is_empty());
         unready.map(|(key, _)| key).or_else(|| self.node_without_entries())
     }
@@ -67,7 +72,7 @@ impl Cluster {
 
     /// The node that this primary's unrecorded slots wait for.
     pub(crate) fn recording_obstacle(&self) -> Option<Key> {
-        let is_needed = self.durability.own.is_active && !self.unrecorded_slots().is_empty();
+        let is_needed = self.wants_entries() && !self.unrecorded_slots().is_empty();
         let least_healthy = || self.unconfirmed().min_by_key(|key| self.nodes[*key].is_normal());
         is_needed.then(|| self.unready_node().or_else(least_healthy))?
     }
@@ -75,8 +80,13 @@ impl Cluster {
     /// The fields of `CLUSTER INFO` about the slots of a durable shard that cannot move yet.
     pub(crate) fn recording_fields(&self) -> Vec<String> {
         let mut slots = self.nodes[self.nodes.primary_of(self.nodes.me)].slots.clone();
-        slots.subtract(&self.ownership.known.slots(|entry| entry.holder().is_some_and(|it| self.is_known_shard(it))));
-        let count = self.durability.own.is_active.then(|| format!("cluster_my_slots_unrecorded:{}", slots.len()));
+        slots.subtract(
+            &self
+                .ownership
+                .known
+                .slots(|entry| entry.holder().is_some() && entry.parties().all(|it| self.is_known_shard(it))),
+        );
+        let count = self.wants_entries().then(|| format!("cluster_my_slots_unrecorded:{}", slots.len()));
         let obstacle =
             self.recording_obstacle().map(|key| format!("cluster_recording_waits_for:{}", self.nodes[key].id));
         count.into_iter().chain(obstacle).collect()
@@ -89,7 +99,7 @@ impl Cluster {
     }
 
     pub(super) fn tick_recording(&mut self, t: &mut Turn<'_>) {
-        let wanted = if self.durability.own.is_active { self.unrecorded_slots() } else { SlotSet::new() };
+        let wanted = if self.wants_entries() { self.unrecorded_slots() } else { SlotSet::new() };
         let may_record = !wanted.is_empty() && self.leads(t.now) && self.unready_node().is_none();
         let super::Ownership { recording, unrecorded_since, .. } = &mut self.ownership;
         *unrecorded_since = unrecorded_since.or(Some(t.now)).filter(|_| !wanted.is_empty());

@@ -26,7 +26,7 @@ const NOTABLE_MS: i64 = 1000;
 pub(crate) struct Routes {
     /// The known entries, and the later ones of the log.
     pub table: Table,
-    /// The slots whose entry names a shard with a known node.
+    /// The slots whose entry names only shards with a known node.
     pub recorded: SlotSet,
     /// The same for each shard.
     by_shard: BTreeMap<ShardId, SlotSet>,
@@ -43,7 +43,7 @@ pub(crate) struct Routes {
 struct Wait {
     slots: SlotSet,
     since: i64,
-    hold: Hold,
+    hold: Option<Hold>,
 }
 
 impl Cluster {
@@ -91,18 +91,21 @@ impl Cluster {
     fn compute_routes(&mut self, (mine, shards): (ShardId, BTreeSet<ShardId>)) {
         if self.nodes.iter().all(|(key, node)| key == self.nodes.me || node.is_handshake()) {
             // A node that has forgotten its cluster must not bring those entries to another one.
-            self.ownership.known = self.ownership.known.runs().filter(|(_, entry)| entry.involves(mine)).collect();
+            self.ownership.known =
+                self.ownership.known.runs().filter(|(_, it)| it.owner == mine || it.target == mine).collect();
         }
         let mut table = self.ownership.known.clone();
         table.merge(self.log());
         let mut routes = Routes { waits: std::mem::take(&mut self.ownership.routes.waits), ..Routes::default() };
         let mut unknown = BTreeSet::new();
-        for (run, holder) in table.runs().filter_map(|(run, entry)| Some((run, entry.holder()?))) {
-            let slots = if shards.contains(&holder) {
-                routes.by_shard.entry(holder).or_default()
-            } else {
-                unknown.insert(holder);
-                &mut routes.orphaned
+        for (run, entry) in table.runs() {
+            let Some(holder) = entry.holder() else { continue };
+            let slots = match entry.parties().find(|shard| !shards.contains(shard)) {
+                None => routes.by_shard.entry(holder).or_default(),
+                Some(shard) => {
+                    unknown.insert(shard);
+                    &mut routes.orphaned
+                }
             };
             slots_of(run).for_each(|slot| _ = slots.insert(slot));
         }
@@ -192,7 +195,7 @@ impl Cluster {
         for (run, entry, logged) in entries {
             let Some(first) = Slot::new(run.start) else { continue };
             let slots: SlotSet = if routes.orphaned.contains(first) && self.has_roster() {
-                // The holder may only be unknown to this node. Recording shows whether all shards have forgotten it.
+                // A shard may only be unknown to this node. Recording shows whether all shards have forgotten it.
                 slots_of(run).filter(|slot| me.slots.contains(*slot)).collect()
             } else if routes.recorded.contains(first) && self.must_wait(entry, logged, first) {
                 slots_of(run).collect()
@@ -200,7 +203,13 @@ impl Cluster {
                 continue;
             };
             let since = routes.waits.get(&entry).map_or(t.now, |wait| wait.since);
-            let hold = if t.now - since > self.config.timeout_ms() { Hold::Refused } else { Hold::All };
+            // The source of an open move only spares its clients a loop of redirections. It must go on serving its own keys.
+            let is_optional = routes.recorded.contains(first) && entry.state == State::Open && logged == Some(entry);
+            let hold = match t.now - since {
+                waited if is_optional => (waited < NOTABLE_MS).then_some(Hold::All),
+                waited if waited > self.config.timeout_ms() => Some(Hold::Refused),
+                _ => Some(Hold::All),
+            };
             if !slots.is_empty() {
                 waits.entry(entry).or_insert(Wait { slots: SlotSet::new(), since, hold }).slots.unite(&slots);
             }
@@ -210,7 +219,7 @@ impl Cluster {
     }
 
     pub(crate) fn held_slots(&self) -> Vec<(SlotSet, Hold)> {
-        self.ownership.routes.waits.values().map(|wait| (wait.slots.clone(), wait.hold)).collect()
+        self.ownership.routes.waits.values().filter_map(|wait| Some((wait.slots.clone(), wait.hold?))).collect()
     }
 
     /// The slots that have waited notably long for another shard.
@@ -218,14 +227,21 @@ impl Cluster {
         let me = self.nodes.myself().shard;
         let waits = self.ownership.routes.waits.iter().filter(|(_, wait)| self.last_turn - wait.since >= NOTABLE_MS);
         waits.filter_map(move |(entry, wait)| {
-            let (kind, node) = if entry.holder().is_some_and(|holder| !self.is_known_shard(holder)) {
-                (WaitKind::Record, Some(self.recording_obstacle()?))
-            } else if entry.state == State::Held {
+            let (kind, node) = if entry.parties().any(|shard| !self.is_known_shard(shard)) {
+                (WaitKind::Record, self.recording_obstacle()?)
+            } else if entry.state == State::Held || wait.hold.is_none() {
                 return None;
             } else {
-                (WaitKind::Move, self.primary_of_shard(entry.peer_of(me)))
+                (
+                    WaitKind::Move,
+                    self.nodes
+                        .iter()
+                        .filter(|(_, it)| it.shard == entry.peer_of(me))
+                        .max_by_key(|(_, it)| (it.is_primary(), it.config_epoch))?
+                        .0,
+                )
             };
-            Some(SlotWait { slots: SlotRanges::of(&wait.slots)?, kind, node: node.map(|key| self.nodes[key].id) })
+            Some(SlotWait { slots: SlotRanges::of(&wait.slots)?, kind, node: self.nodes[node].id })
         })
     }
 }

@@ -35,8 +35,10 @@ pub(super) fn write_aside(page: &mut Page<'_>) {
             page.field("cluster_slots_unrecorded", format!("count={slots},node={node}"));
         }
         for (n, SlotWait { slots, kind, node }) in node.ask(|it| it.slot_waits()).into_iter().enumerate() {
-            let node = node.map_or_default(|node| format!(",node={node}"));
-            page.field(&format!("cluster_slot_wait{n}"), format!("operation={},slots={slots}{node}", kind.name()));
+            page.field(
+                &format!("cluster_slot_wait{n}"),
+                format!("operation={},slots={slots},node={node}", kind.name()),
+            );
         }
     }
 }

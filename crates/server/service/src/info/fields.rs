@@ -319,7 +319,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("cluster_slots_unrecorded",
             "Only if slots of this durable primary have not been [recorded](cluster.md#slots-of-a-durable-cluster) for a node timeout, and so cannot move: their number, and the ID of the node that they wait for."),
         ("cluster_slot_wait<n>",
-            "Slots that are [not served here](cluster.md#slots-that-wait) until another shard answers: the operation (`export`, `import`, `move` or `record`), the slots, and the ID of the node that they wait for, if one is known."),
+            "Slots that are [not served here](cluster.md#slots-that-wait) until another shard answers: the operation (`export`, `import`, `move` or `record`), the slots, and the ID of the node that they wait for."),
     ]),
     ("durability", &[
         ("durability_mode", "The `durability` directive."),

@@ -25,7 +25,7 @@ pub fn take_over(cluster: &Cluster, replica: &Member, is_overdue: bool) -> Optio
     }
 }
 
-/// Whether a majority of the replica's voters runs. `TAKEOVER` skips their check of its slots, so it is the last resort.
+/// Whether a majority of the replica's voters runs. `TAKEOVER` skips their vote, so it is the last resort.
 fn can_elect(cluster: &Cluster, replica: &Member) -> bool {
     let info = &replica.report.info;
     if info.is("cluster_voting", "nodes") && is_in_roster(replica) {

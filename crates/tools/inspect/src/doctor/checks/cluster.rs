@@ -99,7 +99,7 @@ pub const CHECKS: &[Check] = &[
         name: "slots-unrecorded",
         gravity: Warning,
         title: "A durable shard has not recorded its slots",
-        why: "They are served, but do not move between durable shards until every shard has confirmed them.",
+        why: "They are served, but do not move until every shard has confirmed them.",
         look: Look::Cases(|picture| waits(picture, slot_waits::unrecorded)),
     },
     Check {
