@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use super::Offline;
 use super::job::Job;
-use super::output::{failed, progress_bar, say};
+use super::output::{count_keys, failed, progress_bar, say};
 
 pub struct Replayer<'a> {
     job: &'a Job<'a>,
@@ -79,12 +79,28 @@ impl<'a> Replayer<'a> {
         }
         self.replay(index, dump, last.found.map(|it| it.offset), |restore| {
             last.found.map_or(Ok(()), |comparison| self.compare(index, comparison, restore))?;
-            for (slot, _) in Slot::all().zip(&self.job.plan.owners).filter(|(_, owner)| **owner != Some(index)) {
-                restore.remove_slot(slot, false).map_err(Error::Local)?;
-            }
+            self.remove_foreign_slots(index, restore)?;
             self.moved.get(&index).into_iter().flatten().try_for_each(|key| restore.add(key)).map_err(Error::Local)?;
             work(restore)
         })
+    }
+
+    /// Keys that `MIGRATE` had brought here are restored with their slot's owner, which may not be chosen.
+    fn remove_foreign_slots(&self, index: usize, restore: &mut Restore<'_>) -> Result<(), Error> {
+        let Job { plan, chosen, .. } = self.job;
+        for (slot, owner) in Slot::all().zip(&plan.owners).filter(|(_, owner)| **owner != Some(index)) {
+            let source = owner.filter(|owner| !chosen.contains(owner) && plan.imports(index, slot.number()));
+            let moved = restore.remove_slot(slot, source.is_some()).map_err(Error::Local)?;
+            if let Some(source) = source.filter(|_| !moved.is_empty()) {
+                self.say(format_args!(
+                    "Warning: this leaves out {} of slot {}, which was migrating. To get them, restore --shard {}",
+                    count_keys(moved.len() as u64),
+                    slot.number(),
+                    plan.shards[source].name,
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Applies the options for TTLs.

@@ -255,6 +255,8 @@ fn a_running_cluster_gets_keys_back_while_a_slot_moves() {
     cluster.nodes.iter().for_each(flush);
     let restored = archive.restore(&["--to-time", &time, "--shard", &source.run("CLUSTER MYSHARDID").text()]);
     assert_eq!(keys(&restored), "c", "one shard includes the keys that were on their way out");
+    let options = ["--to-time", &time, "--shard", &target.run("CLUSTER MYSHARDID").text()];
+    says(archive.restore_into(tempfile::tempdir().unwrap().path(), &options), 0, "leaves out 1 key of slot");
 }
 
 #[test]
