@@ -277,6 +277,12 @@ pub fn open_slot(
         Open::Leaves(_) if missing && present => Err(error::cluster::TRYAGAIN),
         Open::Leaves(target) if missing => Err(redirect(error::cluster::ask, view, asker(&client.info), slot, target)),
         Open::Comes if missing && several && is_asking => Err(error::cluster::TRYAGAIN),
+        // An interrupted MIGRATE has left the key on both shards, and clients have used the owner's copy since.
+        Open::Comes
+            if present && any(Flags::ASKING) && view.is_my_shards(slot) && control.config.site.name.is_none() =>
+        {
+            Err(error::common::BUSYKEY)
+        }
         _ => Ok(()),
     }
 }

@@ -342,6 +342,11 @@ impl Executor<'_> {
         {
             // ASK and TRYAGAIN reveal that a key is gone.
             self.hold(self.server.journal.end().0);
+            if e == error::common::BUSYKEY {
+                // The sender then deletes its outdated copy.
+                client.out.ok();
+                return Err(Outcome::Done);
+            }
             return Err(self.redirect(client, ready.id, &e));
         }
         Ok(())

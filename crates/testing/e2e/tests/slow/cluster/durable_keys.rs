@@ -154,6 +154,21 @@ fn an_import_that_is_opened_again_keeps_the_keys_that_have_arrived() {
     target.connect().expect("EXISTS a {a}2", "(integer) 2");
 }
 
+#[test]
+fn a_key_that_is_moved_back_does_not_replace_the_copy_of_the_source() {
+    let cluster = cluster();
+    let [source, target] = ["a", "b"].map(|key| &cluster.nodes[cluster.owner(key)]);
+    set_slot(target, "IMPORTING", source);
+    set_slot(source, "MIGRATING", target);
+    source.connect().expect(&format!("MIGRATE 127.0.0.1 {} a 0 10000 COPY", target.port()), "OK");
+    source.connect().expect("SET a 2", "OK");
+    let reply = source.run(&format!("CLUSTER SETSLOT {} STABLE", slot(b"a"))).to_string();
+    assert!(reply.starts_with("OPEN "), "{reply}");
+    target.connect().expect(&format!("MIGRATE 127.0.0.1 {} a 0 10000 REPLACE", source.port()), "OK");
+    source.connect().expect(&format!("CLUSTER SETSLOT {} STABLE", slot(b"a")), "OK");
+    source.connect().expect("GET a", "\"2\"");
+}
+
 /// Each prefix of the commands of a reshard, with most keys on either side.
 #[test]
 fn the_fix_of_valkey_cli_finishes_a_move_that_has_stopped_after_any_command() {
