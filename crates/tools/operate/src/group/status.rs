@@ -5,7 +5,7 @@ use cluster_admin::defect::{Area, Defect, archive_trouble};
 use discovery::Kind;
 use inspect::access::{Access, Failure};
 use inspect::picture::{Picture, Server, order};
-use inspect::probe::Probe;
+use inspect::probe::{Depth, Probe};
 use inspect::slot_waits;
 use inspect::survey::{Survey, Surveyor};
 use inspect::text::{several, shown};
@@ -75,7 +75,31 @@ impl Verdict {
         servers.sort_by_key(|it| order(&name(&picture, it)));
         let names = Vec::from_iter(servers.iter().map(|it| shown(&name(&picture, it).to_string())));
         picture.servers = servers;
-        Verdict::of(layout, picture, &names)
+        let mut verdict = Verdict::of(layout, picture, &names);
+        verdict.ask_sentinels(&request.access);
+        verdict
+    }
+
+    /// A primary lists neither its Sentinels nor a replica that is down. Only its own group counts, since they may monitor others.
+    fn ask_sentinels(&mut self, access: &Access) {
+        let is_monitored =
+            |it: &&Server| !it.is_replica() && !it.is_member() && it.info.get("sentinel_watcher0").is_some();
+        let primary = self.picture.data().find(is_monitored).filter(|_| self.picture.sentinels().next().is_none());
+        let Some(primary) = primary else { return };
+        let seeds = std::slice::from_ref(&primary.address);
+        let wider = Surveyor::new(access, Depth { clients: true, ..DEPTH }).survey(seeds).partial();
+        let Some((sentinel, group)) = wider.monitors(primary).next() else {
+            self.warnings += "Warning: no Sentinel could be asked, so only the connected servers were checked.\n";
+            return;
+        };
+        let listed = sentinel.instances.iter().filter(|(name, _)| name == group.text("name"));
+        let down = listed.filter_map(|(_, it)| wider.find(&it.address)).filter(|it| {
+            it.failure().is_some_and(|failure| failure.is_down()) && self.picture.find(&it.address).is_none()
+        });
+        let problems = Vec::from_iter(
+            down.map(|it| shown(&format!("{}, which the Sentinels list, cannot be reached", it.address))),
+        );
+        self.problems.extend(problems);
     }
 
     fn of(layout: Option<Layout>, picture: Picture, names: &[String]) -> Verdict {

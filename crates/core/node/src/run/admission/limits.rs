@@ -208,7 +208,8 @@ pub fn check_input(executor: &mut Executor<'_>, control: &Control, client: &mut 
 /// Closes a client that has been idle for too long.
 pub fn check_idle(executor: &Executor<'_>, control: &Control, client: &mut Client, now: UnixMillis) {
     let timeout = i64::from(control.config.network.timeout);
-    let exempt = [Flag::Replica, Flag::Monitor, Flag::Primary, Flag::Blocked, Flag::PubSub];
+    // A primary whose Sentinels are silent is isolated. If it closed their connections, it would take them for stopped.
+    let exempt = [Flag::Replica, Flag::Monitor, Flag::Primary, Flag::Blocked, Flag::PubSub, Flag::SentHello];
     let waits_for_server =
         !client.replies.is_empty() || matches!(client.wait(), Some(Wait::Parked(..) | Wait::HotLock | Wait::Turn));
     if timeout == 0 || waits_for_server || exempt.iter().any(|flag| client.info.is(*flag)) {

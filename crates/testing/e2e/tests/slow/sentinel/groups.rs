@@ -176,3 +176,29 @@ fn slots_are_moved_to_a_node_as_soon_as_it_was_added() {
     cluster::wait_for_agreement(&nodes);
     manage(format!("check {new}"));
 }
+
+#[test]
+fn the_status_of_a_primary_names_a_replica_and_a_sentinel_that_are_down() {
+    let Some(mut group) = start(&Program::ours(), 30_000, "") else { return };
+    let port = group.servers[0].port().to_string();
+    let status = || crate::support::doctor::run(&["status", &port]).unwrap();
+    wait::until("a whole deployment", || status().0 == 0);
+    group.servers[1].kill();
+    group.sentinels[2].kill();
+    let down = [&group.servers[1], &group.sentinels[2]].map(|it| format!("{}, which the Sentinels list", it.address()));
+    wait::until("both in the verdict", || matches!(status(), (1, text) if down.iter().all(|it| text.contains(it))));
+}
+
+#[test]
+fn the_idle_timeout_spares_a_silent_sentinel() {
+    let Some(group) = start(&Program::ours(), 30_000, "") else { return };
+    let links = || group.servers[0].run("CLIENT LIST").text().matches("-cmd ").count();
+    wait::until("all hellos", || group.servers[0].run("INFO").text().contains("sentinel_watcher2"));
+    group.sentinels.iter().for_each(|it| it.signal("STOP"));
+    let mut idle = group.servers[0].connect();
+    idle.expect("CLIENT SETNAME idler", "OK");
+    idle.expect("CONFIG SET timeout 1", "OK");
+    wait::until("the timeout", || !group.servers[0].run("CLIENT LIST").text().contains("name=idler"));
+    assert_eq!(links(), 3);
+    group.sentinels.iter().for_each(|it| it.signal("CONT"));
+}
