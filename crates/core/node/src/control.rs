@@ -351,15 +351,16 @@ fn defaults_of(config: &Config) -> Defaults {
     Defaults { series, filters, rules: DefaultRule::parse_all(&types.ts_compaction_policy).unwrap_or_default() }
 }
 
-/// With a `hash-seed`, servers and their restarts share one order, so cursors need no mark.
+/// With a `hash-seed`, servers and their restarts share one order, and so one mark.
 fn cursor_mark_of(config: &Config) -> CursorMark {
+    let order = structures::hash::hash(&structures::hash::name());
     if config.process.hash_seed.as_ref().is_some_and(|seed| !seed.is_empty()) {
-        return CursorMark::default();
+        return CursorMark::seeded(order);
     }
     let name = |it: &Endpoint| (it.host.to_ascii_lowercase(), it.port);
     let (own, members) = (config.member_address().map(name), config.group.list.iter().flat_map(|list| &list.members));
     let rank = members.clone().filter(|it| Some(name(it)) < own).count();
-    CursorMark::new(structures::hash::hash(&structures::hash::name()), rank, members.count())
+    CursorMark::new(order, rank, members.count())
 }
 
 /// What commands may depend on, taken out of the configuration.

@@ -210,7 +210,7 @@ pub struct Scan<'a> {
 impl<'a> Scan<'a> {
     /// Reads the arguments.
     pub fn begin(args: &Args<'a>, map: ShardMap, mark: CursorMark) -> Result<Self, Error> {
-        let (cursor, mark) = cursor(args.at(1), mark)?;
+        let (cursor, mark) = cursor(args.at(1), mark.of_keyspace(map))?;
         let options = ScanOptions::parse(args, 2, Scanned::Keyspace)?;
         let (shard, position) = map.of_cursor(cursor);
         let mut place = Place { shard, position };
