@@ -14,10 +14,13 @@ const MOST_TOKENS: usize = 1 << 20;
 /// A pattern is looked for among so many tokens of its call, and followed through so many of them.
 const PATTERN_TOKENS: usize = 32;
 
+/// Lua allows 200 parameters or loop variables.
+const MOST_NAME_TOKENS: usize = 400;
+
 /// What the text shows.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Calls<'a> {
-    /// The names of the commands that are called.
+    /// The names of the commands that are called. With `is_indirect`, all literals that could be such a name.
     pub commands: Vec<&'a [u8]>,
     /// The first argument of each of `commands`, if it is a literal.
     pub arguments: Vec<Option<&'a [u8]>>,
@@ -83,47 +86,92 @@ pub fn calls<'a>(code: &'a [u8], function: Option<&[u8]>) -> Calls<'a> {
         }
     }
     calls.is_indirect |= calls.calls_argument && (function.is_some() || !keeps_first_argument(&tokens));
+    if calls.is_indirect {
+        calls = Calls { commands: Vec::new(), arguments: Vec::new(), patterns: Vec::new(), ..calls };
+        for (at, token) in tokens.iter().enumerate() {
+            if let (before, &Text(name), after) = (&tokens[..at], token, &tokens[at + 1..])
+                && may_name_command(before, after)
+            {
+                calls.push(name, after, &constants);
+            }
+        }
+    }
     calls
+}
+
+/// Whether the literal between these tokens could be passed as a command's name. That comes first in a list, or follows the
+/// function in `pcall`. It is not an index, compared, or joined with another string.
+fn may_name_command(before: &[Token<'_>], after: &[Token<'_>]) -> bool {
+    match before {
+        _ if matches!(after, [Sign(b'.'), ..]) => false,
+        [.., Word(b"call" | b"pcall"), Sign(b',')] | [.., Word(b"pcall"), Sign(b'('), Word(_), Sign(b',')] => true,
+        _ => !matches!(before, [.., Sign(b',' | b'[' | b'.')] | [.., Sign(b'=' | b'~'), Sign(b'=')]),
+    }
 }
 
 impl<'a> Calls<'a> {
     /// Reads what follows `redis.call`.
     fn record(&mut self, tokens: &[Token<'a>], constants: &Constants<'_, 'a>) {
-        let (name, argument) = match *tokens {
-            [Sign(b'('), Text(name), Sign(b','), Text(argument), Sign(b',' | b')'), ..] => (name, Some(argument)),
-            [Sign(b'('), Text(name), Sign(b',' | b')'), ..] | [Text(name), ..] => (name, None),
+        match *tokens {
+            [Sign(b'('), Text(name), Sign(b',' | b')'), ..] => self.push(name, &tokens[2..], constants),
+            [Text(name), ..] => self.push(name, &[], constants),
             [Sign(b'('), Word(b"ARGV"), Sign(b'['), Word(b"1"), Sign(b']'), Sign(b',' | b')'), ..]
             | [Sign(b'('), Word(b"unpack"), Sign(b'('), Word(b"ARGV"), Sign(b')'), Sign(b')'), ..] => {
                 self.calls_argument = true;
-                return;
             }
-            _ => {
-                self.is_indirect = true;
-                return;
-            }
-        };
+            _ => self.is_indirect = true,
+        }
+    }
+
+    /// Adds a command, given the tokens after its name.
+    fn push(&mut self, name: &'a [u8], tokens: &[Token<'a>], constants: &Constants<'_, 'a>) {
         self.commands.push(name);
-        self.arguments.push(argument);
+        self.arguments.push(match *tokens {
+            [Sign(b','), Text(argument), Sign(b',' | b')'), ..] => Some(argument),
+            _ => None,
+        });
         let is_option = |token: &Token<'_>| matches!(token, Text(text) if text.eq_ignore_ascii_case(b"match"));
-        let mut depth = 0;
+        let mut depth = 1;
         let is_in_call = |token: &&Token<'_>| {
-            depth += i32::from(**token == Sign(b'(')) - i32::from(**token == Sign(b')'));
+            depth += nesting(token);
             depth > 0
         };
-        let before = match &name.to_ascii_lowercase()[..] {
-            b"keys" => Some(1),
-            b"scan" => tokens.iter().take(PATTERN_TOKENS).take_while(is_in_call).position(is_option),
+        let comma = match &name.to_ascii_lowercase()[..] {
+            b"keys" => Some(0),
+            b"scan" => tokens.iter().take(PATTERN_TOKENS).take_while(is_in_call).position(is_option).map(|at| at + 1),
             _ => None,
         };
-        self.patterns.push(leading_operands(before.and_then(|at| tokens.get(at + 2..)).unwrap_or_default(), constants));
+        let mut pattern = Pattern { operands: Vec::new(), steps_left: PATTERN_TOKENS };
+        if let Some([Sign(b','), expression @ ..]) = comma.and_then(|at| tokens.get(at..)) {
+            pattern.read(expression, constants);
+        }
+        self.patterns.push(pattern.operands);
     }
 }
 
-/// For each local variable that is assigned once, the tokens from its value on.
+/// 1 for an opening bracket, and -1 for a closing one.
+fn nesting(token: &Token<'_>) -> i32 {
+    i32::from(matches!(token, Sign(b'(' | b'{' | b'['))) - i32::from(matches!(token, Sign(b')' | b'}' | b']')))
+}
+
+/// For each local variable that is assigned once and shares its name with no parameter or loop variable, the tokens from its value on.
 type Constants<'t, 'a> = BTreeMap<&'a [u8], &'t [Token<'a>]>;
 
 fn constants<'t, 'a>(tokens: &'t [Token<'a>]) -> Constants<'t, 'a> {
-    let assignments = assignments(tokens);
+    let mut assignments = assignments(tokens);
+    for at in 0..tokens.len() {
+        let names = match tokens[at..] {
+            [Word(b"for"), ref names @ ..] => names,
+            [Word(b"function"), ref rest @ ..] => {
+                let open = rest.iter().take(PATTERN_TOKENS).position(|&token| token == Sign(b'('));
+                open.map_or(&[][..], |open| &rest[open + 1..])
+            }
+            _ => continue,
+        };
+        for name in name_list(names.iter().take(MOST_NAME_TOKENS)) {
+            assignments.remove(name);
+        }
+    }
     let constant = |at: usize| match tokens[at..] {
         [Word(b"local"), Word(name), Sign(b'='), ref value @ ..] if assignments.get(name) == Some(&1) => {
             Some((name, value))
@@ -133,35 +181,71 @@ fn constants<'t, 'a>(tokens: &'t [Token<'a>]) -> Constants<'t, 'a> {
     (0..tokens.len()).filter_map(constant).collect()
 }
 
-/// The operands with which an expression starts, as far as the text shows them.
-fn leading_operands<'a>(tokens: &[Token<'a>], constants: &Constants<'_, 'a>) -> Vec<Operand<'a>> {
-    // `outer` has what follows each variable whose value is being read.
-    let (mut operands, mut rest, mut outer) = (Vec::new(), tokens, Vec::new());
-    for _ in 0..PATTERN_TOKENS {
-        let (operand, mut after) = match *rest {
-            [Text(text), ref after @ ..] => (Operand::Literal(text.into()), after),
-            [Word(table), Sign(b'['), Word(index), Sign(b']'), ref after @ ..] => {
-                match (table, integer::parse_unsigned(index)) {
-                    (b"KEYS" | b"keys", Some(index)) => (Operand::Key(index as usize), after),
-                    (b"ARGV" | b"argv" | b"args", Some(index)) => (Operand::Argument(index as usize), after),
-                    _ => break,
-                }
-            }
-            [Word(name), ref after @ ..] if let Some(&value) = constants.get(name) => {
-                outer.push(after);
-                rest = value;
-                continue;
-            }
-            _ => break,
-        };
-        operands.push(operand);
-        while !matches!(after, [Sign(b'.'), Sign(b'.'), ..]) {
-            let Some(next) = outer.pop() else { return operands };
-            after = next;
+/// The operands with which a pattern starts, as far as the text shows them.
+struct Pattern<'a> {
+    operands: Vec<Operand<'a>>,
+    steps_left: usize,
+}
+
+impl<'a> Pattern<'a> {
+    /// Adds the operands of an expression. Returns the tokens after it, if all of it is known.
+    fn read<'t>(&mut self, mut rest: &'t [Token<'a>], constants: &Constants<'_, 'a>) -> Option<&'t [Token<'a>]> {
+        if is_conditional(rest) {
+            return None;
         }
-        rest = &after[2..];
+        loop {
+            self.steps_left = self.steps_left.checked_sub(1)?;
+            let after = match *rest {
+                // A method can return anything.
+                [Word(_), Sign(b':'), ..] | [Word(_), Sign(b'['), _, Sign(b']'), Sign(b':'), ..] => return None,
+                [Text(text), ref after @ ..] => {
+                    self.operands.push(Operand::Literal(text.into()));
+                    after
+                }
+                [Word(table), Sign(b'['), Word(index), Sign(b']'), ref after @ ..] => {
+                    let index = integer::parse_unsigned(index)? as usize;
+                    self.operands.push(match table {
+                        b"KEYS" | b"keys" => Operand::Key(index),
+                        b"ARGV" | b"argv" | b"args" => Operand::Argument(index),
+                        _ => return None,
+                    });
+                    after
+                }
+                [Word(b"string"), Sign(b'.'), Word(b"format"), Sign(b'('), Text(format), ref arguments @ ..] => {
+                    let (mut pieces, mut after) = (format.split(|&byte| byte == b'%'), arguments);
+                    self.operands.push(Operand::Literal(pieces.next()?.into()));
+                    for piece in pieces {
+                        let ([b's', text @ ..], [Sign(b','), argument @ ..]) = (piece, after) else { return None };
+                        after = self.read(argument, constants)?;
+                        self.operands.push(Operand::Literal(text.into()));
+                    }
+                    after.strip_prefix(&[Sign(b')')])?
+                }
+                [Word(name), ref after @ ..] => {
+                    self.read(constants.get(name)?, constants)?;
+                    after
+                }
+                _ => return None,
+            };
+            let [Sign(b'.'), Sign(b'.'), next @ ..] = after else { return Some(after) };
+            rest = next;
+        }
     }
-    operands
+}
+
+/// Whether the leading expression is `a and b`, whose value does not start with `a`.
+fn is_conditional(tokens: &[Token<'_>]) -> bool {
+    let mut depth = 0;
+    for pair in tokens.windows(2).take(PATTERN_TOKENS) {
+        depth += nesting(&pair[0]);
+        match pair {
+            _ if depth > 0 => {}
+            [_, Word(b"and")] => return true,
+            [_, Sign(b',' | b';' | b')' | b'}')] | [Word(_) | Text(_) | Sign(b')' | b']' | b'}'), Word(_)] => break,
+            _ => {}
+        }
+    }
+    false
 }
 
 /// Whether `ARGV[1]` and `unpack` are only read.

@@ -96,6 +96,28 @@ fn a_script_with_keys_may_list_only_the_keys_of_its_hash_tag() {
         ("EVAL local\tp=KEYS[1];p='*'redis.call('KEYS',p) 1 {b}", false),
         ("EVAL redis.call('SCAN',0);f('MATCH',KEYS[1]) 1 {b}", false),
         ("EVAL redis.call('DBSIZE') 1 {b}", false),
+        ("EVAL local\tok,r=pcall(redis.call,'keys','k*')\treturn\t#r 1 {b}", false),
+        ("EVAL local\tfunction\tr(...)\treturn\tredis.call(...)\tend\treturn\t#r('keys','k*') 1 {b}", false),
+        ("EVAL local\tcall,x=redis.call,1\treturn\t#call('keys','k*') 1 {b}", false),
+        ("EVAL local\tc='keys'\treturn\t#redis.call(c,'k*') 1 {b}", false),
+        ("EVAL local\ta={'keys','k*'}\treturn\t#redis.call(unpack(a)) 1 {b}", false),
+        ("EVAL return\t#redis['call']('keys','k*') 1 {b}", false),
+        ("EVAL local\tp=KEYS[1]\tand\tARGV[1]\tor\t'x'\treturn\t#redis.call('keys',p) 1 {b}", false),
+        (
+            "EVAL local\tp=KEYS[1]..'*'\tlocal\tfunction\tf(p)\treturn\t#redis.call('keys',p)\tend\treturn\tf('k*') 1 {b}",
+            false,
+        ),
+        ("EVAL local\tp=KEYS[1]\tfor\t_,p\tin\tipairs(ARGV)\tdo\tredis.call('keys',p)\tend 1 {b}", false),
+        ("EVAL redis.call('keys',KEYS[1]:sub(4)) 1 {b}", false),
+        ("EVAL redis.call('keys',string.format('*%s',KEYS[1])) 1 {b}", false),
+        ("EVAL redis.call('keys',string.format('%.0s*',KEYS[1])) 1 {b}", false),
+        ("EVAL redis.call('keys',string.format('%s*',KEYS[1])) 1 {b}", true),
+        ("EVAL pcall(redis.call,'keys',KEYS[1]..'*') 1 {b}", true),
+        ("EVAL pcall(redis.call,'scan',0,'match',KEYS[1]..'*') 1 {b}", true),
+        ("EVAL local\tp=KEYS[1]..'*'\tif\tp\tand\tx\tthen\tredis.call('keys',p)\tend 1 {b}", true),
+        ("EVAL redis.call(x,KEYS[1],'keys',t['keys'],t.keys,p..'keys',x=='keys') 1 {b}", true),
+        ("EVAL local\tfield='keys'\tredis.call('HGET',KEYS[1],field) 1 {b}", true),
+        ("EVAL local\tk=KEYS[1]\tredis.call('keys',string.format('{%s}:%d*',k,1)) 1 b", true),
     ] {
         let mut rig = Rig::cluster(&[]);
         let client = rig.client();
