@@ -131,6 +131,9 @@ impl Session {
             }
             if let Some(reply) = self.await_answer(command, as_text, confirmations)? {
                 self.learn(command, &reply);
+                if self.is_script && command.is(&["exec"]) && reply.is_null() {
+                    return Err(fatal("The transaction did not run: a key changed after WATCH"));
+                }
                 let mut results = reply.as_array().filter(|_| command.is(&["exec"])).into_iter().flatten();
                 if self.is_script
                     && let Some(error) = results.find_map(Value::as_error)

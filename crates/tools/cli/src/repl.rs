@@ -44,6 +44,9 @@ pub fn run(mut session: Session) -> Result<i32, Failure> {
     session.is_script = !for_people && session.vocabulary.is_own();
     match converse(&mut session, &mut None)? {
         Leave::With(0) if !for_people && session.withheld => Ok(1),
+        Leave::With(0) if session.is_script && session.in_multi => {
+            Err(fatal("The transaction did not run: the input ended after MULTI, without EXEC"))
+        }
         Leave::With(code) => Ok(code),
         Leave::Restart => Ok(0),
     }

@@ -319,7 +319,12 @@ fn under_its_own_name_the_client_stops_at_the_first_failure() {
         command
     };
     assert_eq!(code(own(), server.port(), "SET text a\nMULTI\nGET text\nEXEC\n"), Some(0));
-    for failure in ["INCR text", "MULTI\nINCR text\nEXEC", "GET 'unclosed", "0 PING"] {
+    for (input, expected) in [("MULTI\nSET a 1\n", 1), ("MULTI\nSET a 1\nQUIT\n", 1), ("MULTI\nDISCARD\n", 0)] {
+        assert_eq!(code(own(), server.port(), input), Some(expected), "{input}");
+        assert_eq!(code(tool("redis-cli"), server.port(), input), Some(0), "{input}");
+    }
+    let aborted = "WATCH text\nSET text b\nMULTI\nGET text\nEXEC";
+    for failure in ["INCR text", "MULTI\nINCR text\nEXEC", aborted, "GET 'unclosed", "0 PING"] {
         let input = format!("{failure}\nSET after 1\n");
         assert_eq!((code(own(), server.port(), &input), server.run("DEL after").integer()), (Some(1), 0), "{failure}");
         assert_eq!((code(tool("redis-cli"), server.port(), &input), server.run("DEL after").integer()), (Some(0), 1));
