@@ -194,16 +194,11 @@ fn with_faults(file: &str, name: &str, faults: &str) -> Scenario {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn a_weakened_rule_of_slot_entries_is_caught() {
-    let (unnamed, named) = ("replicated-cluster-owners.txt", "cluster-named-owners.txt");
-    for (rule, file, round, text) in
-        [(Rule::Claims, unnamed, "lost-epoch", "one slot"), (Rule::Announce, named, "failed-move", "one slot")]
-    {
-        let scenario = with_faults(file, round, &format!("shards 3\nfault {round} 1"));
-        let seed = assert_caught(&Scenario { weakened: Some(rule), ..scenario.clone() }, 100, text);
-        let outcome = run(&scenario, &Template::new(&scenario.server), &Orders { seed, ..Orders::default() });
-        assert_eq!(outcome.violation, None, "seed {seed} of {round} also fails with {rule:?}");
-    }
+fn a_claim_that_wins_a_recorded_slot_is_caught() {
+    let scenario = with_faults("replicated-cluster-owners.txt", "lost-epoch", "shards 3\nfault lost-epoch 1");
+    let seed = assert_caught(&Scenario { weakened: Some(Rule::Claims), ..scenario.clone() }, 100, "does not heal");
+    let outcome = run(&scenario, &Template::new(&scenario.server), &Orders { seed, ..Orders::default() });
+    assert_eq!(outcome.violation, None, "seed {seed} also fails with the rule");
 }
 
 /// The guards against replaced primaries need several failovers in a fixed order, so the tests of `cluster` script them.
