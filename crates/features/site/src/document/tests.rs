@@ -84,15 +84,25 @@ impl Data {
         for words in journal {
             match Note::parse(&words[1]).filter(|_| words[0] == b"PING") {
                 Some(note) => site.apply_note(&mut self.space(now), &note, &Limits::default()),
-                None => assert!(!self.call(None, now, words).0.starts_with('-')),
+                None => assert!(!self.call_as(None, true, now, words).0.starts_with('-')),
             }
         }
     }
 
-    /// Returns the reply and the journal.
+    /// A client's command. Returns the reply and the journal.
     fn call(&mut self, site: Option<&Site>, now: i64, words: &[impl AsRef<[u8]>]) -> (String, Vec<Words>) {
+        self.call_as(site, false, now, words)
+    }
+
+    fn call_as(
+        &mut self,
+        site: Option<&Site>,
+        obey: bool,
+        now: i64,
+        words: &[impl AsRef<[u8]>],
+    ) -> (String, Vec<Words>) {
         let owned = OwnedArgs::from_slices(words);
-        let (args, env) = (owned.as_args(), &Env { databases: 1, obey: site.is_none(), ..Env::default() });
+        let (args, env) = (owned.as_args(), &Env { databases: 1, obey, ..Env::default() });
         let Lookup::Found(id) = REGISTRY.lookup(&args) else { panic!("no such command: {args:?}") };
         let (row, mut space) = (REGISTRY.row(id), self.space(now));
         space.on_expired = if site.is_some() { OnExpired::Hide } else { OnExpired::Obey };
