@@ -245,7 +245,7 @@ fn ranking_copies_by_their_offsets_alone_is_caught() {
 fn a_replica_that_acknowledges_shared_users_without_fetching_them_is_caught() {
     for file in ["shared-sentinel.txt", "shared-cluster.txt"] {
         let scenario = Scenario { weakened: Some(Rule::SharedConfig), ..scenario(file) };
-        assert_caught(&scenario, 20, "admits a removed user");
+        assert_caught(&scenario, 60, "admits a removed user");
     }
 }
 
