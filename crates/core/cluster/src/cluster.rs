@@ -344,8 +344,11 @@ impl Cluster {
             self.spread.enable();
         }
         let gains_password = config.has_password() && !self.config.has_password();
+        // If this node failed before its next ping, some nodes would count other voters for as long as it is down.
+        let changes_voters = config.all_vote != self.config.all_vote;
         self.config = config;
         self.turn(now, out, |cluster, t| {
+            cluster.todo.broadcast |= changes_voters;
             if gains_password {
                 cluster.renew_links(t);
             }

@@ -132,6 +132,16 @@ fn one_node_without_the_bit_makes_all_count_primaries_and_no_change_stops_writes
 }
 
 #[test]
+fn a_change_of_the_bit_reaches_all_nodes_before_the_next_ping() {
+    let mut net = named(3, 1);
+    for (all_vote, voters) in [(false, "3"), (true, "9")] {
+        let_replicas_vote(&mut net, 8, all_vote);
+        net.run(100);
+        assert!((0..9).all(|at| field(&net, at, "cluster_voters") == voters), "{}", net.picture());
+    }
+}
+
+#[test]
 fn replicas_without_a_roster_cannot_elect_each_other() {
     let mut net = named(1, 1);
     net.nodes.iter_mut().for_each(|node| node.has_roster = false);
