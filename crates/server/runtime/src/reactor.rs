@@ -1,33 +1,39 @@
-//! An event loop: readiness in, turns of a handler out. A [`Reactor`] runs one on its own thread; a [`Pool`] shares threads among several.
+//! The event loop: polls sockets, reads and writes them, and calls a [`Handler`]. A [`Reactor`] runs one loop on its
+//! own thread. A [`Pool`] shares threads among several loops. One iteration of a loop is called a *turn*:
 //!
 //! ```text
-//!   poll ─► mark what is ready ─► read and `received`, connection by connection ─► `woken` ─► `timeout`
-//!     ▲                                                                                         │
-//!     └──── close what is done ◄─ one write per touched connection ◄─ `end_of_turn` ◄───────────┘
+//!   poll ─► mark ready sockets ─► read each and call `received` ─► `woken` ─► `timeout`
+//!     ▲                                                                           │
+//!     └── close finished connections ◄─ write pending output ◄─ `end_of_turn` ◄───┘
 //! ```
 //!
-//! The [`Handler`] owns what a connection means (its buffers, its parser, its replies); the reactor owns its socket. They
-//! name connections by *tokens*, small numbers that are used again after `closed`.
+//! The [`Handler`] owns a connection's protocol state: its buffers, parser and replies. The reactor owns its socket.
+//! Both identify a connection by its *token*, a small integer that is reused after `closed`.
 //!
-//! Readiness is edge-triggered: the kernel says once that a socket has become readable, and each connection remembers it
-//! until a read has found it empty. So a connection whose reading pauses costs nothing, and none of the calls that a busy
-//! turn makes is about registration: it is one `epoll_wait`, and per connection one `recv` and one `send`.
+//! Polling is edge-triggered: the kernel reports once that a socket is readable, and the connection keeps that flag
+//! until a read drains the socket. So pausing reads costs nothing, and a busy iteration changes no registrations. It
+//! makes one `epoll_wait`, plus one `recv` and one `send` per connection.
 //!
-//! Input buffers. A connection with no bytes left over owns no buffer: while it is served it is lent one of the
-//! reactor's, which is warm in the cache, and which is taken back when everything in it was consumed. A connection that
-//! leaves bytes behind keeps the buffer.
+//! # Query buffers
 //!
-//! Re-entry. `received`, `woken` and `timeout` are given the loop itself as [`Reenter`]. A handler that will not come back
-//! for a while calls [`Reenter::serve_limited`] now and then, and the loop makes a turn for all *other* connections with
-//! another handler, one that answers what may be answered meanwhile. Connections that were ready but had not had their
-//! turn are served too. This needs no second thread, so it works when there is only one.
+//! A connection without pending input has no query buffer. It borrows a shared one, which is warm in the CPU cache, and
+//! returns it if all input was consumed. A connection with unconsumed input keeps the buffer.
 //!
-//! Invariants
-//! 1. `received` is called for a token only while `wants_input` is true for it, and never within itself for the same token.
-//! 2. What the peer sent before it closed its side is given to the handler, and what that answers is written in full
-//!    before the connection is closed. With `drains_input`, the input is delivered after a reset too.
-//! 3. After `closed` the token is not named to the handler again until `accepted` or [`Reenter::connect`] gives it out anew.
-//! 4. A turn reads a bounded amount from each connection; who has more waits for the others.
+//! # Re-entry
+//!
+//! `received`, `woken` and `timeout` get the loop itself as a [`Reenter`]. During a long command, such as a script, the
+//! handler calls [`Reenter::serve_limited`] periodically. The loop then runs a nested iteration for all *other*
+//! connections, including those still queued in the outer iteration. It uses a second handler, which decides what may
+//! run meanwhile. This needs no second thread, so it also works on a single-threaded server.
+//!
+//! # Invariants
+//!
+//! 1. `received` is called for a token only while `wants_input` is true for it, and never recursively for that token.
+//! 2. Input that the peer sent before a half-close is delivered to the handler, and the replies are written in full
+//!    before the connection is closed. With `drains_input`, the input is also delivered after a connection reset.
+//! 3. After `closed`, the handler does not see the token again until `accepted` or [`Reenter::connect`] reuses it.
+//! 4. An iteration reads a bounded amount from each connection. A connection with more input is queued again, after the
+//!    others.
 
 mod balance;
 mod bell;
@@ -74,37 +80,37 @@ use self::zero_copy::ZeroCopySender;
 pub use crate::stream::{MAX_SLICES, Stream, hang_up, send_to};
 use crate::{clock, dial};
 
-/// The size of a lent buffer, and of the room that a connection's own buffer grows by.
+/// The size of a shared query buffer, and the step by which a connection's own buffer grows.
 pub const READ_SIZE: usize = 16 * 1024;
-/// How much a turn reads from one connection.
+/// The most bytes that one iteration reads from one connection.
 const TURN_LIMIT: usize = 256 * 1024;
-/// The same while it sends a big argument, which costs nothing but copying.
+/// The read limit while a connection sends a large bulk argument, which only has to be copied.
 const BIG_TURN_LIMIT: usize = 4 * 1024 * 1024;
 
 #[derive(Debug)]
 struct Conn {
     stream: Stream,
-    /// It stands in `Core::ready`.
+    /// The connection is in `Core::ready`.
     queued: bool,
-    /// The socket may hold bytes.
+    /// The socket may have unread bytes.
     readable: bool,
-    /// The peer has closed its side or reset the connection: reads go on until they say so.
+    /// The poller has reported a half-close or a reset. Reading continues until EOF or an error.
     hung_up: bool,
-    /// A read has said so.
+    /// A read has returned EOF.
     eof: bool,
-    /// An error has ended it.
+    /// The I/O error that ended the connection.
     broken: Option<io::ErrorKind>,
-    /// The last write was short, and no news of room has come since.
+    /// The send buffer is full: the last write was short, and no writable event has arrived since.
     full: bool,
-    /// Registered for writability.
+    /// The socket is registered for writable events.
     watches_room: bool,
-    /// Its input waits in the socket or in its buffer because the handler did not want it.
+    /// Reading is paused because `wants_input` was false. Input stays in the socket or the query buffer.
     paused: bool,
-    /// The connection attempt goes on.
+    /// An outgoing connection attempt is in progress.
     connecting: bool,
-    /// It came through the inbox and counts there.
+    /// The connection was assigned through the inbox, and counts towards this loop's connection total.
     dealt: bool,
-    /// When it had its latest turn.
+    /// When the connection was last served.
     served: Option<Instant>,
 }
 
@@ -127,45 +133,47 @@ impl Conn {
     }
 }
 
-/// An event loop with a thread of its own.
+/// An event loop that runs on its own thread.
 #[derive(Debug)]
 pub struct Reactor {
     core: Core,
     sibling: Option<Sibling>,
 }
 
+/// The state of one event loop, whether a [`Reactor`] or a [`Pool`] runs it.
 #[derive(Debug)]
 struct Core {
-    /// The loop's number in its pool.
+    /// The loop's index in its pool.
     index: usize,
-    /// The poll of the thread that runs the loop. In a pool it is lent for each turn.
+    /// The poller of the thread that runs the loop. In a pool, the loop borrows it for each iteration.
     poller: Option<Box<Poller>>,
     inbox: Arc<Inbox>,
     conns: Vec<Option<Conn>>,
     free: Vec<usize>,
-    /// Tokens with something to read or to go on with.
+    /// Connections that are readable, or whose buffered input can be processed again.
     ready: VecDeque<usize>,
-    /// Tokens whose output or end is to be looked at.
+    /// Connections that may have to be written to or closed.
     flush: Vec<usize>,
-    /// The token whose `received` is running, or `usize::MAX`.
+    /// The connection whose `received` call is running, or `usize::MAX`.
     running: usize,
-    /// Buffers to lend. More than one only after re-entry.
+    /// Free shared query buffers. There is more than one only after a nested iteration.
     buffers: Vec<Vec<u8>>,
-    /// A long argument or reply is under way, which a pause for a batch would only delay.
+    /// A large argument or reply is being transferred, so the loop must not sleep to batch requests.
     streams: bool,
-    /// Only a [`Reactor`] has it.
+    /// Load statistics that decide whether to sleep to batch requests. Only set for a [`Reactor`].
     crowd: Option<Crowd>,
-    /// Only a loop of a [`Pool`] has it.
+    /// Wakes the pool's monitor thread. Only set for a loop in a [`Pool`].
     monitor: Option<Arc<Bell>>,
     sender: ZeroCopySender,
     lingering: Lingering,
+    /// The socket whose `SO_RCVLOWAT` is raised while it receives a large argument.
     low_water: Option<Mark>,
 }
 
 const NOBODY: usize = usize::MAX;
 
 impl Reactor {
-    /// A loop without connections.
+    /// Creates an event loop without connections.
     pub fn new() -> io::Result<Self> {
         let poller = Poller::new()?;
         let core = Core::new(0, Waker::new(Arc::new([poller.alarm.clone()])));
@@ -175,7 +183,8 @@ impl Reactor {
         })
     }
 
-    /// Loops for several threads, whose handlers can keep the order of arrival with [`Reactor::sibling`].
+    /// Creates loops for `count` threads. Their handlers can use [`Reactor::sibling`] to run requests in arrival order
+    /// across threads.
     pub fn siblings(count: usize) -> io::Result<Vec<Self>> {
         let mut all = (0..count).map(|_| Reactor::new()).collect::<io::Result<Vec<_>>>()?;
         if count > 1 {
@@ -185,17 +194,17 @@ impl Reactor {
         Ok(all)
     }
 
-    /// `None` for a loop without siblings.
+    /// The handle for ordering requests across loops. `None` if this is the only loop.
     pub fn sibling(&self) -> Option<&Sibling> {
         self.sibling.as_ref()
     }
 
-    /// Where connections for this loop go, and its waker.
+    /// The queue of new connections for this loop, with the loop's waker.
     pub fn inbox(&self) -> &Arc<Inbox> {
         &self.core.inbox
     }
 
-    /// Turns until the handler is over.
+    /// Runs the loop until the handler's `is_over` returns true.
     pub fn run<H: Handler + ?Sized>(&mut self, handler: &mut H) -> io::Result<()> {
         crowd::be_punctual();
         while !handler.is_over() {
@@ -206,7 +215,7 @@ impl Reactor {
         Ok(())
     }
 
-    /// One turn: waits until something is ready or due, and serves it.
+    /// Runs one iteration: waits for an event or a deadline, and handles it.
     pub fn turn<H: Handler + ?Sized>(&mut self, handler: &mut H) -> io::Result<()> {
         let (core, gathering) = (&mut self.core, handler.gathering());
         let timeout = core.timeout(handler);
@@ -226,11 +235,12 @@ impl Reactor {
     }
 }
 
+/// Unwraps the poller, which a loop always has during an iteration.
 fn lent(poller: &mut Option<Box<Poller>>) -> &mut Poller {
     poller.as_mut().expect("a loop has a poll during its turn")
 }
 
-/// Notes an event in its connection, and queues that for reading or writing.
+/// Records a poll event in its connection, and queues the connection for reading or writing.
 #[inline]
 fn mark(
     conns: &mut [Option<Conn>],
@@ -277,7 +287,7 @@ impl Core {
         }
     }
 
-    /// Serves what the last poll has found, and what is due.
+    /// Runs one iteration: handles the events of the last poll, wakeups and the handler's deadline.
     fn turn<H: Handler + ?Sized>(&mut self, handler: &mut H) {
         self.take_events();
         let woken = unlikely(self.inbox.waker().take());
@@ -302,13 +312,13 @@ impl Core {
         self.inbox.turned();
     }
 
-    /// Ends a turn, and sends its output.
+    /// Ends an iteration and writes its output.
     fn finish<H: Handler + ?Sized>(&mut self, handler: &mut H) {
         handler.end_of_turn(self);
         self.write(handler);
     }
 
-    /// How long the loop may wait for an event before its next turn.
+    /// The timeout for the next poll. `None` means no timeout.
     fn timeout<H: Handler + ?Sized>(&mut self, handler: &H) -> Option<Duration> {
         let until = |at: i64| Duration::from_millis(at.saturating_sub(clock::unix_ms()).max(0) as u64);
         let mut timeout = handler.deadline().map(until);
@@ -324,14 +334,14 @@ impl Core {
         if has_work { Some(Duration::ZERO) } else { timeout }
     }
 
-    /// Serves the poll's events up to the first of another loop. The turn that follows does the rest.
+    /// Handles polled events up to the first that belongs to another loop. The next iteration handles the rest.
     fn serve_first<H: Handler + ?Sized>(&mut self, handler: &mut H) {
         let (unfinished, events) = (self.ready.len(), &mut lent(&mut self.poller).ready);
         while events.first().is_some_and(|event| event.socket.event_loop == self.index) {
             mark(&mut self.conns, &mut self.ready, &mut self.flush, self.running, events.remove(0));
         }
         if unfinished > 0 {
-            // Connections that have had their share wait for that turn.
+            // Connections that have reached their read limit wait for the next iteration.
             self.ready.rotate_left(unfinished);
         }
         for _ in unfinished..self.ready.len() {
@@ -341,7 +351,7 @@ impl Core {
         handler.pause();
     }
 
-    /// Marks the connections for which the poll has events.
+    /// Takes this loop's events from the poller, and queues their connections.
     #[inline]
     fn take_events(&mut self) {
         lent(&mut self.poller).ready.retain(|event| {
@@ -353,13 +363,13 @@ impl Core {
         });
     }
 
-    /// Moves all sockets into the poll of `thread`, which is the caller's.
+    /// Moves all sockets to the poller of `thread`, which must be the calling thread.
     #[cold]
     fn move_sockets(&mut self, thread: usize) {
         let former = self.inbox.waker().move_to(thread).selector;
         hang_ups::note_move();
         let poller = lent(&mut self.poller);
-        // Events from an earlier stay on this thread may be for connections that are gone.
+        // Events left from when this loop last ran on this thread may refer to closed connections.
         poller.ready.retain(|event| event.socket.event_loop != self.index);
         for (token, conn) in self.conns.iter_mut().enumerate() {
             let Some(conn) = conn else { continue };
@@ -372,7 +382,7 @@ impl Core {
         }
     }
 
-    /// Takes in the connections that were dealt to this loop.
+    /// Registers the new connections in this loop's inbox.
     #[inline(never)]
     fn welcome<C: Connections + ?Sized>(&mut self, handler: &mut C) {
         for Incoming { stream, info } in self.inbox.take() {
@@ -380,7 +390,7 @@ impl Core {
             let conn = self.conns[token].as_mut().expect("just placed");
             let id = SocketId { event_loop: self.index, token };
             let registered = lent(&mut self.poller).add(conn.stream.as_raw_fd(), id, false);
-            // Behind a handshake there may be more than the handshake, and the socket will not tell.
+            // The TLS handshake may have buffered request bytes, for which the socket reports no event.
             let holds_input = conn.stream.holds_input();
             (conn.readable, conn.queued) = (holds_input, holds_input);
             if registered.is_err() || !handler.accepted(token, info) {
@@ -391,6 +401,7 @@ impl Core {
         }
     }
 
+    /// Stores a connection and returns its token.
     fn place(&mut self, conn: Conn) -> usize {
         match self.free.pop() {
             Some(token) => {
@@ -406,7 +417,7 @@ impl Core {
 
     fn remove(&mut self, token: usize) {
         self.lower_mark(token);
-        // Closing the descriptor takes it out of the poll as well.
+        // Closing the file descriptor also removes it from the poller.
         if let Some(conn) = self.conns[token].take() {
             if conn.dealt {
                 self.inbox.left();
@@ -415,8 +426,8 @@ impl Core {
         }
     }
 
-    /// Reads from one connection and lets the handler look, again and again until the socket is empty, the handler has
-    /// enough, or the connection has had its share.
+    /// Reads from one connection and calls the handler, until the socket is drained, the handler wants no more input,
+    /// or the read limit is reached.
     fn serve<C, F>(&mut self, handler: &mut C, token: usize, received: F)
     where
         C: Connections + ?Sized,
@@ -447,7 +458,7 @@ impl Core {
                 self.ready.push_back(token);
                 break;
             }
-            // Who was paused may have sent more than was looked at: that comes first, so that its buffer does not grow.
+            // After a pause, process buffered input before reading more, so that the query buffer does not grow.
             let n = if conn.readable && !conn.eof && (!resumes || handler.input(token).is_empty()) {
                 let input = handler.input(token);
                 if input.capacity() == 0 && want == 0 {
@@ -490,27 +501,28 @@ impl Core {
         }
     }
 
-    /// Writes and, where due, closes every connection that was touched.
+    /// Writes the output of every connection that the handler has reported, and closes those that are finished.
     fn write<C: Connections + ?Sized>(&mut self, handler: &mut C) {
         let mut tokens = std::mem::take(&mut self.flush);
         handler.touched(&mut tokens);
         for token in tokens.drain(..) {
             self.settle(handler, token);
         }
-        // The memory goes back. What was put off (the running connection), and whom the end of one connection has given
-        // something to say to another, has its turn next, without a wait.
+        // Reuse the vector's allocation. The next iteration handles, without waiting, the connection that is still
+        // running and any that got output because another connection was closed.
         tokens.append(&mut self.flush);
         handler.touched(&mut tokens);
         self.flush = tokens;
     }
 
+    /// Writes one connection's output, then closes it or resumes reading as the handler requests.
     fn settle<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) {
         let Some(Some(conn)) = self.conns.get_mut(token) else { return };
         if unlikely(token == self.running) {
             self.flush.push(token);
             return;
         }
-        // An attempt that hangs can be given up.
+        // The handler can cancel a connection attempt that hangs.
         let is_wanted = |handler: &C| !matches!(handler.verdict(token), Verdict::CloseNow | Verdict::Abort);
         if unlikely(conn.connecting) && is_wanted(handler) && !self.finish_connecting(handler, token) {
             return;
@@ -596,7 +608,7 @@ impl Core {
     #[cold]
     fn linger<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) {
         let Some(Some(conn)) = self.conns.get_mut(token) else { return };
-        // The duplicate would keep the socket in the poll.
+        // The duplicated descriptor would keep the socket registered with the poller.
         lent(&mut self.poller).remove(conn.stream.as_raw_fd());
         let socket = conn.stream.as_fd().try_clone_to_owned();
         self.close(handler, token);
@@ -607,12 +619,12 @@ impl Core {
 
     #[inline(never)]
     fn close<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) {
-        // The handler hears of it while the socket is still open: until then others may know its number.
+        // Notify the handler before closing the socket: until then, other threads may use its file descriptor.
         handler.closed(token);
         self.remove(token);
     }
 
-    /// Looks whether a connection attempt has ended; true when the connection stands.
+    /// Checks whether a connection attempt has finished. Returns true if the connection is established.
     #[cold]
     fn finish_connecting<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) -> bool {
         let Some(Some(conn)) = self.conns.get_mut(token) else { return false };
@@ -637,7 +649,7 @@ impl Core {
 
 impl Reenter for Core {
     fn serve_limited(&mut self, handler: &mut dyn LimitedHandler) -> io::Result<()> {
-        // The thread's other loops wait for the long command too.
+        // The long command also stalls the other loops of this thread, so wake the pool's monitor.
         self.monitor.iter().for_each(|monitor| monitor.ring(Sleep::Doze));
         lent(&mut self.poller).poll(Some(Duration::ZERO))?;
         self.take_events();
@@ -671,12 +683,12 @@ impl Reenter for Core {
 }
 
 impl ConnInfo {
-    /// Whether the other end of the socket is on this host.
+    /// Whether the peer is connected through loopback or a Unix socket.
     pub fn has_local_address(&self) -> bool {
         self.peer.is_none_or(|peer| peer.ip().to_canonical().is_loopback())
     }
 
-    /// What is known of an accepted TCP connection.
+    /// Describes an accepted TCP connection.
     pub fn tcp(stream: &mio::net::TcpStream, peer: SocketAddr) -> Self {
         ConnInfo {
             peer: Some(peer),
@@ -690,7 +702,7 @@ impl ConnInfo {
         }
     }
 
-    /// What is known of a connection that came through the Unix socket at `path`.
+    /// Describes a connection accepted on the Unix socket at `path`.
     pub fn unix(stream: &mio::net::UnixStream, path: &std::path::Path) -> Self {
         ConnInfo {
             peer: None,
