@@ -1,4 +1,4 @@
-//! What a server consists of.
+//! [`Server`]: the state that all threads of a server share, like Redis's `struct redisServer`.
 
 mod clients;
 mod compression;
@@ -49,88 +49,88 @@ use stats::Stats;
 
 pub use platform::LogLevel;
 
-/// Faults that are met again and again, and told now and then.
+/// Rate limiters for log warnings about recurring errors.
 #[derive(Default)]
 pub struct Complaints {
-    /// The append-only file cannot be written.
+    /// A write to the AOF has failed.
     pub aof_write: Complaint,
-    /// It cannot be synced.
+    /// An fsync of the AOF has failed.
     pub aof_sync: Complaint,
-    /// The file of keys that were set aside cannot be written.
+    /// Cluster mode: the file with the keys that were set aside from lost slots cannot be written.
     pub aside: Complaint,
-    /// A disk call is slow.
+    /// A disk operation is slow.
     pub slow_disk: Complaint,
-    /// A module command was called and logged.
+    /// Set once the call of a module command has been logged.
     pub module_command: OnceLock<()>,
 }
 
-/// One server, shared by its threads.
+/// The subsystems of one server, shared by all its threads.
 pub struct Server {
-    /// The data plane.
+    /// The sharded keyspace and its locks.
     pub engine: Engine,
-    /// The one log of changes.
+    /// The write log, which feeds both the AOF and the replication stream.
     pub journal: Arc<Journal>,
     /// Discards writes that must not be propagated.
     pub quiet: NoLog,
-    /// Names of commands.
+    /// The command table, with lookup by name.
     pub registry: Registry,
-    /// What serves them.
+    /// The handler of each command.
     pub handlers: Handlers,
-    /// What may forbid a command.
+    /// The state that admission checks: role, pauses, ACL users and configuration. It is replaced as a whole.
     pub control: Published<Control>,
-    /// Who is connected, and what they take.
+    /// The connected clients and their memory usage.
     pub clients: Clients,
-    /// Subscriptions.
+    /// Pub/Sub subscriptions.
     pub pubsub: PubSub,
-    /// What is counted and measured.
+    /// Counters, latency histograms and command logs.
     pub stats: Stats,
-    /// Snapshots and the append-only file.
+    /// RDB snapshots and the AOF.
     pub persistence: Persistence,
-    /// Replicas, and the link to a primary.
+    /// The connected replicas, and the link to the primary.
     pub replication: Replication,
-    /// Its part in `durability replicated`.
+    /// The state of synchronous replication (`durability replicated`).
     pub durability: Durability,
-    /// The clock of its platform; put in before the server is shared.
+    /// The system clock, with a check for unconfirmed clock jumps. Set before the server is shared.
     pub clock: Arc<CheckedClock>,
     /// The Sentinels that monitor this server.
     pub watched: Watched,
-    /// The offset by which a restarted primary is compared with its replicas.
+    /// The replication offset by which a restarted primary is compared with its replicas.
     pub data_offset: data_offset::DataOffset,
-    /// Libraries of functions. They change only inside a global operation, or while a file is loaded.
+    /// The libraries of `FUNCTION LOAD`. They change only under the global lock, or while a file is loaded.
     pub functions: Functions,
-    /// The cache of scripts.
+    /// The `EVAL` script cache.
     pub scripts: Scripts,
-    /// Operations that run for long.
+    /// Long-running operations, for `-BUSY` replies and `SCRIPT KILL`.
     pub busy: Busy,
-    /// What the threads share to enforce `maxmemory`.
+    /// The shared state for enforcing `maxmemory`.
     pub pressure: Pressure,
-    /// Shards whose active expiry is overdue.
+    /// Keyspace shards in which active expiration is overdue.
     pub missed_expiry: Missed,
     /// The configuration at startup.
     pub startup_config: Arc<Config>,
-    /// Keys on their way to another server.
+    /// Keys that `MIGRATE` is sending to another server.
     pub frozen: Frozen,
-    /// Its start, its place among others, and its end.
+    /// Start time, run ID, watchdog state and shutdown state.
     pub life: Life,
-    /// What is told of faults that last.
+    /// Rate limiters for recurring warnings.
     pub complaints: Complaints,
-    /// The files.
+    /// File system access.
     pub disk: Arc<dyn Disk>,
     /// The thread that writes state files.
     pub files: Files,
     /// The thread that fsyncs the AOF.
     pub aof_sync: AofSync,
-    /// The process, its threads and sockets.
+    /// Operating system access: the process, threads, sockets and logging.
     pub host: Arc<dyn Host>,
-    /// The node of a cluster that this server is, if it is one; put in before the server is shared.
+    /// The cluster state, or `None` outside cluster mode. Set before the server is shared.
     pub cluster: Option<ClusterNode>,
-    /// What is attached to the core.
+    /// Optional subsystems that receive the server's events, such as search and the archive.
     pub features: Features,
 }
 
 impl Server {
-    /// Puts a server together. `io_threads` workers, each with one that stands in for it while a script runs for long; further
-    /// executors are background threads.
+    /// Creates a server. `executors` counts the `io_threads` workers and the background threads. Each worker also gets
+    /// a spare executor, which serves its other clients during a long script.
     pub fn new(
         mut control: Control,
         io_threads: usize,
@@ -208,26 +208,26 @@ impl Server {
         server
     }
 
-    /// A fault has been met. Whether to say so: it was not said of late.
+    /// Records an occurrence of an error, and returns whether the rate limit allows logging it now.
     pub fn may_complain(&self, complaint: &Complaint) -> bool {
         complaint.is_due((self.engine.clock().nanos() / 1_000_000) as i64)
     }
 
-    /// The same, and it is said.
+    /// Logs a rate-limited warning.
     pub fn complain(&self, complaint: &Complaint, text: &str) {
         if self.may_complain(complaint) {
             self.host.log(LogLevel::Warning, text);
         }
     }
 
-    /// It is over. That is logged if the log says that it is there.
+    /// Logs that an error has cleared, if a warning about it was logged.
     pub fn relieve(&self, complaint: &Complaint, text: &str) {
         if complaint.ends() {
             self.host.log(LogLevel::Notice, text);
         }
     }
 
-    /// The parts that features may use.
+    /// The parts of the server that features may use.
     pub fn handle(&self) -> Handle<'_> {
         let Server { engine, journal, control, persistence, clients, life, registry, pubsub, .. } = self;
         let (host, disk, disk_thread, counters) =
@@ -253,7 +253,7 @@ impl Server {
         self.features.iter().for_each(|feature| feature.on_event(&self.handle(), event));
     }
 
-    /// Reports to the atomic slot migrations. The control thread carries out what follows.
+    /// Reports an event to the atomic slot migration state machine. The control thread performs the resulting actions.
     pub fn report_migration(&self, report: ::cluster::Report<'_>) {
         let Some(node) = &self.cluster else { return };
         let has_actions = node.with(|machine, out| {
@@ -270,17 +270,17 @@ impl Server {
         self.registry.mode() == Mode::Sentinel
     }
 
-    /// Whether the server is to end.
+    /// Whether the server is stopping.
     pub fn is_over(&self) -> bool {
         self.life.is_over()
     }
 
-    /// Whether nothing may be told any more.
+    /// Whether all replies are suppressed, because they would acknowledge writes that are not on disk.
     pub fn is_mute(&self) -> bool {
         self.life.is_mute()
     }
 
-    /// Ends the server: every thread finishes its turn.
+    /// Stops the server. Each thread exits after its current iteration.
     pub fn stop(&self, exit_code: i32) {
         self.life.stop(exit_code);
         self.recheck();
@@ -291,12 +291,12 @@ impl Server {
         self.host.wake_control();
     }
 
-    /// Tells every thread that what its clients wait for may have come.
+    /// Wakes every event loop to recheck what its suspended clients wait for.
     pub fn recheck(&self) {
         self.handle().recheck();
     }
 
-    /// `CONFIG RESETSTAT`.
+    /// Resets the statistics, for `CONFIG RESETSTAT`.
     pub fn reset_stats(&self) {
         self.stats.reset(self.scripts.evicted());
         self.pressure.reset_stats();

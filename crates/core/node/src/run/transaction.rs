@@ -1,8 +1,8 @@
-//! A transaction that is queued, and `EXEC`. One that arrives whole may run from its pipeline's plan instead
-//! (`execution/group.rs`).
+//! `MULTI` and `EXEC`: queues the commands of a transaction, and runs them atomically. A transaction that arrives
+//! complete in one pipeline may skip the queue (`execution/group.rs`).
 //!
-//! `EXEC` locks the keys of all queued commands *and* all watched keys: two transactions that each watch what the other
-//! writes must not both commit.
+//! `EXEC` locks the keys of all queued commands *and* all watched keys. Otherwise two transactions that each watch what
+//! the other writes could both commit.
 
 use std::sync::atomic::Ordering;
 
@@ -31,7 +31,7 @@ pub fn begin(client: &mut Client) {
     show_queue(client);
 }
 
-/// A command was refused: an open transaction can no longer run.
+/// Marks an open transaction as aborted after a rejected command, so that `EXEC` fails with `EXECABORT`.
 pub(super) fn abort(client: &mut Client) {
     if let Some(multi) = &mut client.multi {
         multi.abort();
@@ -39,7 +39,7 @@ pub(super) fn abort(client: &mut Client) {
     }
 }
 
-/// Ends the open transaction and forgets the watched keys.
+/// Discards the open transaction, and unwatches all keys.
 pub fn discard(executor: &mut Executor<'_>, client: &mut Client) {
     close(client);
     unwatch(executor, client);
@@ -52,14 +52,14 @@ fn close(client: &mut Client) -> Option<Box<Multi>> {
     multi
 }
 
-/// Publishes the size of the queue, for `CLIENT LIST` and the client's memory.
+/// Publishes the queue's length and size, for `CLIENT LIST` and client memory accounting.
 fn show_queue(client: &Client) {
     let multi = client.multi.as_deref();
     client.info.multi.store(multi.map_or(-1, |multi| multi.count() as i64), Ordering::Relaxed);
     client.info.multi_bytes.store(multi.map_or(0, Multi::memory) as u64, Ordering::Relaxed);
 }
 
-/// Undoes [`close`], for an `EXEC` that runs again.
+/// Undoes [`close`], for an `EXEC` that will be retried.
 fn reopen(client: &mut Client, multi: Box<Multi>) {
     client.multi = Some(multi);
     client.info.set(Flag::Multi, true);
@@ -67,7 +67,7 @@ fn reopen(client: &mut Client, multi: Box<Multi>) {
 }
 
 impl Executor<'_> {
-    /// Queues an admitted command.
+    /// Queues a command that has passed admission, and replies `QUEUED`.
     #[inline(never)]
     pub(super) fn enqueue(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>) {
         let Ready { id, row, args, .. } = *ready;
@@ -88,7 +88,7 @@ impl Executor<'_> {
         limits::check_input(self, control, client);
     }
 
-    /// Whether `EXEC` starts under the global lock, and not just with the shards of its keys.
+    /// Whether `EXEC` needs the global lock, instead of only the shards of its keys.
     pub(super) fn exec_needs_global_lock(&mut self, client: &Client) -> bool {
         let (server, mut can_roll_back) = (self.server, true);
         client.multi.iter().flat_map(|multi| multi.commands()).any(|(id, args)| {
@@ -101,7 +101,7 @@ impl Executor<'_> {
         })
     }
 
-    /// Runs `EXEC`, and counts it.
+    /// Runs `EXEC`, feeds it to `MONITOR` clients, and updates the command statistics.
     #[inline(never)]
     pub(crate) fn run_exec(
         &mut self,
@@ -158,7 +158,7 @@ impl Executor<'_> {
         let routed = route::open_slot(&mut self.lease, control, client, &commands, &mut self.pending.rests_on_nodes);
         if routed.is_err() || watch::has_changed(self, client) {
             discard(self, client);
-            // The reply reveals that a key is gone, or was written.
+            // The reply reveals that a key was migrated or written, so it waits until the journal is durable.
             self.hold(self.server.journal.end().0);
             match routed {
                 Ok(()) => client.out.null_array(),
@@ -192,7 +192,7 @@ impl Executor<'_> {
     }
 }
 
-/// Drops a reply that exceeds the output limit. The transaction runs to its end, and then the client is closed.
+/// Drops a reply that exceeds the output buffer limit. The transaction still completes, and then the client is closed.
 fn cut_overflow(_: &mut Executor<'_>, client: &mut Client, _: usize, from: usize) {
     if client.out.overflows() {
         client.out.bytes.cut(from);

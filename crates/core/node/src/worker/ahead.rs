@@ -1,11 +1,12 @@
-//! Parses several requests of a pipeline before the first one runs, so that they can be planned together
+//! Parses several pipelined requests before the first one runs, so that their keys can be hashed and locked together
 //! (`run/locking/plan.rs`).
 //!
-//! Invariants
-//! 1. Looking ahead changes nothing that a client could see. An error in a later request is answered after all before it
-//!    have run; a request whose predecessor has made the client wait is forgotten and understood again when it is due.
-//! 2. An inline request is unquoted in place and could not be understood twice: it is looked at only when it is next.
-//! 3. Before authentication there is no looking ahead, because what a request may hold depends on the one before.
+//! # Invariants
+//!
+//! 1. Parsing ahead is invisible to the client. A protocol error is reported only after all earlier requests have run.
+//!    If a request suspends the client, the requests after it are discarded, and parsed again later.
+//! 2. An inline request is unquoted in place, and so cannot be parsed twice. It is parsed only when it is next to run.
+//! 3. Nothing is parsed ahead before authentication, because `AUTH` changes the size limits of the next request.
 
 use std::ops::Range;
 
@@ -14,54 +15,54 @@ use resp::args::{ArgRange, Args, is_nearly_all};
 use resp::error::Error;
 use resp::request::{Parsed, Parser, RequestKind, RequestLimits};
 
-/// An argument of this length is worth a buffer of its own.
+/// From this length in bytes, an argument is large enough to get its own buffer.
 pub const LONG: usize = 32 * 1024;
 
-/// The requests of one look, in order.
+/// The requests parsed by one call of [`Ahead::look`], in order.
 #[derive(Default)]
 pub struct Ahead {
     requests: Vec<Request>,
 }
 
-/// One of them.
+/// The location of one parsed request.
 pub struct Request {
-    /// Its bytes in the input.
+    /// Its byte range in the query buffer.
     bytes: Range<usize>,
-    /// Its arguments among the ranges.
+    /// The indexes of its arguments in `ranges`.
     args: Range<usize>,
     kind: RequestKind,
 }
 
 impl Request {
-    /// Its arguments; none for an empty line, which is not answered.
+    /// The request's arguments. An empty line has none, and gets no reply.
     #[inline]
     pub fn args<'i>(&self, input: &'i [u8], ranges: &'i [ArgRange]) -> Args<'i> {
         let is_request = self.kind == RequestKind::Multibulk;
         Args::new(&input[self.bytes.clone()], &ranges[self.args.clone()], is_request)
     }
 
-    /// Where the next one begins.
+    /// The position in the query buffer at which the next request starts.
     pub fn end(&self) -> usize {
         self.bytes.end
     }
 }
 
-/// Why a look ended.
+/// Why parsing stopped.
 pub enum Stop {
-    /// There is nothing more, or enough for this time.
+    /// The input is used up, or the batch is complete.
     Full,
-    /// A request has begun and not ended.
+    /// The last request is incomplete.
     Incomplete {
-        /// Bytes from its first that must be there before another look can get further.
+        /// How many bytes of that request, counted from its start, are needed before parsing can continue.
         need_len: usize,
     },
-    /// What comes next is malformed.
+    /// The next request has a protocol error.
     Error(Error),
 }
 
 impl Ahead {
-    /// Understands at most `most` requests of `input`, from `at` on. `ranges` holds what an earlier look has found of the
-    /// first.
+    /// Parses up to `most` requests from `input`, starting at `at`. If an earlier call has parsed part of the first
+    /// request, `ranges` has the arguments found so far.
     #[inline(never)]
     pub fn look(
         &mut self,
@@ -94,8 +95,9 @@ impl Ahead {
         Stop::Full
     }
 
-    /// The request at the start of `input`, with the memory of that, if nearly all of it is one argument: then a value, the
-    /// journal and replies can go on using it. What has come behind the request is all that stays.
+    /// Takes over the query buffer if one large argument of its first request nearly fills it. The stored value, the
+    /// journal and replies can then share that allocation without copying. Only the bytes after the request stay in
+    /// `input`.
     #[inline]
     pub fn take_long(&self, input: &mut Vec<u8>, ranges: &[ArgRange]) -> Option<Bytes> {
         let [request] = &self.requests[..] else { return None };
@@ -114,12 +116,12 @@ impl Ahead {
         })
     }
 
-    /// The requests found.
+    /// The complete requests that were parsed.
     pub fn requests(&self) -> &[Request] {
         &self.requests
     }
 
-    /// How many of the ranges belong to requests that are complete.
+    /// How many entries of `ranges` belong to complete requests.
     pub fn ranges(&self) -> usize {
         self.requests.last().map_or(0, |request| request.args.end)
     }

@@ -1,20 +1,23 @@
-//! The clients of one event loop.
+//! The worker: owns the clients of one event loop, and runs their requests.
 //!
-//! The reactor (crate `runtime`) owns the sockets. A *turn* is one iteration of its loop: it appends what it has read to each client's
-//! input and calls [`Worker::received`], then [`Worker::end_of_turn`], and then sends the output of the *touched* clients.
+//! The reactor (crate `runtime`) owns the sockets. A *turn* is one iteration of its event loop. The reactor appends
+//! what it has read to each client's query buffer and calls [`Worker::received`]. It then calls
+//! [`Worker::end_of_turn`], and sends the output of the *touched* clients: those that may have new output or must be
+//! closed.
 //!
 //! # Nested turns
 //!
-//! A long command, such as a script, must not silence the other clients of its thread. So it calls [`Turn::serve`] at intervals,
-//! which runs a turn for all other connections, on the same stack:
+//! A long command, such as a script, must not stall the other clients of its thread. So it periodically calls
+//! [`Turn::serve`], which runs a turn for all other connections, on the same stack:
 //!
 //! ```text
 //!   turn ─► client A: EVAL ─► serve ─► nested turn ─► client B: PING
 //! ```
 //!
-//! If the long command holds the global lock, the nested turn only gives the replies of a busy server. Otherwise it runs commands.
-//! Either way the running command keeps its executor and its client: the worker uses a spare executor meanwhile, the client is in
-//! `at_work` instead of `clients`, and messages for it, or its closing, wait until the command returns.
+//! If the long command holds the global lock, the nested turn only replies as a busy server does (`-BUSY`). Otherwise
+//! it runs commands. In both cases the long command keeps its executor and its client. The worker uses a spare executor
+//! meanwhile, and the client is listed in `at_work` instead of `clients`. Messages for that client, and closing it, are
+//! deferred until the command returns.
 
 mod ahead;
 mod certificate;
@@ -50,30 +53,30 @@ use crate::run::execution::call::ControlTable;
 use crate::run::{Executor, OwnTask};
 use crate::server::Server;
 
-/// The loop of an I/O thread, as its worker sees it while an operation runs.
+/// The event loop's interface for running a nested turn during a long command.
 pub trait Turn<'s> {
-    /// Makes a turn for all connections but the running one; what they send goes to [`Worker::received_meanwhile`].
+    /// Runs a turn for all connections except the running one. Their input goes to [`Worker::received_meanwhile`].
     fn serve(&mut self, worker: &mut Worker<'s>);
 }
 
-/// A loop without connections, for tests and for what needs none.
+/// A [`Turn`] that does nothing, for tests and for callers that need no nested turns.
 pub struct NoTurn;
 
 impl<'s> Turn<'s> for NoTurn {
     fn serve(&mut self, _: &mut Worker<'s>) {}
 }
 
-/// The clients of one I/O thread.
+/// The clients of one event loop, and the executor that runs their commands.
 pub struct Worker<'s> {
-    /// What runs commands.
+    /// Runs commands. While one is running, this is a spare executor.
     pub executor: Box<Executor<'s>>,
-    /// What serves others while an operation runs with the executor, and what is there while one of theirs does.
+    /// Spare executors. The first replaces `executor` while a command runs, and the second does so in a nested turn.
     spares: [Option<Box<Executor<'s>>>; 2],
-    /// How many executors are at work, one within the other.
+    /// The nesting depth: how many executors are running a command.
     lent: usize,
-    /// Clients whose commands run, outermost first: they are not among `clients` meanwhile.
+    /// Tokens of the clients whose commands are running, outermost first. They are not in `clients` meanwhile.
     at_work: Vec<usize>,
-    /// Those of them whose connections were closed while they were at work.
+    /// Tokens in `at_work` whose connection was closed while their command ran.
     gone: Vec<usize>,
     clients: Vec<Option<Box<Client>>>,
     tokens: Map<u64, usize>,
@@ -81,29 +84,29 @@ pub struct Worker<'s> {
     touched: Vec<usize>,
     messages: VecDeque<Message>,
     paused: VecDeque<u64>,
-    /// Clients that wait for the global lock, in order.
+    /// IDs of the clients that wait for the global lock, in arrival order.
     wants_global_lock: VecDeque<u64>,
     hot: Hot<'s>,
     held: Held,
     spare_buffers: spare::SpareBuffers,
     check_due: Option<UnixMillis>,
-    /// Clients whose input is executed at the next [`Worker::timeout`], or answered during a busy script.
+    /// Clients whose buffered input runs at the next [`Worker::timeout`], or is answered during a busy script.
     resumed: VecDeque<usize>,
     turn_usage: pipeline::TurnUsage,
-    /// The time that was read when input arrived, until that input runs.
+    /// The time at which the current input arrived, kept until that input runs.
     arrival: Option<UnixMillis>,
     /// Input has arrived in this iteration, so the clock has been read.
     has_received: bool,
-    /// The same for the iteration whose output is being sent.
+    /// The value of `has_received` in the iteration whose output is being sent.
     is_time_recent: bool,
-    /// Memory of looks ahead.
+    /// Reused storage for the requests that are parsed ahead.
     ahead: Ahead,
-    /// Active expiry in the shards that the control thread has missed.
+    /// Runs active expiration in the shards that the control thread has missed.
     expiry: Sweep,
 }
 
 impl<'s> Worker<'s> {
-    /// The worker of I/O thread `index`.
+    /// Creates the worker of I/O thread `index`.
     pub fn new(server: &'s Server, controls: ControlTable, index: usize) -> Self {
         let executor = Box::new(Executor::new(server, controls, index));
         Worker {
@@ -133,17 +136,17 @@ impl<'s> Worker<'s> {
         }
     }
 
-    /// A client.
+    /// The client with this token. `None` if there is none, or if its command is running.
     pub fn client(&mut self, token: usize) -> Option<&mut Client> {
         self.clients.get_mut(token)?.as_deref_mut()
     }
 
-    /// A client, only to be looked at.
+    /// Like [`Worker::client`], but returns a shared reference.
     pub fn peek(&self, token: usize) -> Option<&Client> {
         self.clients.get(token)?.as_deref()
     }
 
-    /// The client's input was extended, or may be looked at again.
+    /// Processes a client's query buffer, after new input has arrived or paused input can continue.
     #[inline]
     pub fn received(&mut self, token: usize, turn: &mut dyn Turn<'s>) {
         self.with(token, |worker, client| {
@@ -167,14 +170,15 @@ impl<'s> Worker<'s> {
             } else if has_new_input {
                 worker.process_in_turn(client, turn);
             } else {
-                // A partial request has had its turn. Waiting for another would keep the rest of it from being read.
+                // An incomplete request has already had its turn. Making it wait for another would keep its remaining
+                // bytes from being read.
                 worker.process(client, Some(turn));
             }
             worker.arrival = None;
         });
     }
 
-    /// Counts what was appended to the input, and returns how many bytes that is.
+    /// Adds newly read input to the statistics, and returns its length in bytes.
     fn count_input(&self, client: &mut Client) -> u64 {
         let fresh = client.input.count_new() as u64;
         if fresh > 0 {
@@ -186,7 +190,7 @@ impl<'s> Worker<'s> {
         fresh
     }
 
-    /// Takes the tokens whose output or fate may have changed.
+    /// Moves the tokens of the clients that may have new output, or must be closed, to `into`.
     pub fn take_touched(&mut self, into: &mut Vec<usize>) {
         if self.executor.server.is_mute() {
             self.touched.clear();
@@ -195,19 +199,19 @@ impl<'s> Worker<'s> {
         into.append(&mut self.touched);
     }
 
-    /// The thread serves other workers' clients before this turn continues.
+    /// Releases all locks, because the thread runs other workers before this turn continues.
     pub fn pause(&mut self) {
         self.executor.pause_turn();
         self.executor.lease.release();
     }
 
-    /// The turn is over: nothing is held until the next.
+    /// Ends the turn: releases all locks, starts the AOF flush, and releases the replies that are durable.
     pub fn end_of_turn(&mut self) {
         self.end_turn(false);
     }
 
-    /// The same on a thread that serves deferred flush requests next. If it then [`Worker::awaits_flush`], it needs a
-    /// call of [`Worker::after_flush`] or another turn before its thread sleeps.
+    /// Like [`Worker::end_of_turn`], for a thread that performs requested flushes next. If [`Worker::awaits_flush`] is
+    /// then true, the thread must call [`Worker::after_flush`] or run another turn before it sleeps.
     pub fn end_of_turn_before_flush(&mut self) {
         self.end_turn(true);
     }
@@ -257,6 +261,7 @@ impl<'s> Worker<'s> {
         self.resumed.trim();
     }
 
+    /// Runs `f` on a client, then checks the client's buffer limits and queues its output for sending.
     #[inline]
     fn with(&mut self, token: usize, f: impl FnOnce(&mut Self, &mut Client)) {
         if let Some(mut client) = self.clients.get_mut(token).and_then(Option::take) {
@@ -277,7 +282,8 @@ impl<'s> Worker<'s> {
             let served = waited && client.is_ready();
             f(self, &mut client);
             if served && client.is_ready() && !client.input.is_empty() {
-                // Who came for something else has not looked at what stands behind the command that others have served.
+                // Another client's write has served the blocked command, and `f` has not run the input that follows it.
+                // Schedule that input.
                 self.resumed.push_back(token);
             }
             self.at_work.pop();
@@ -300,7 +306,7 @@ impl<'s> Worker<'s> {
                 client.info.args_bytes.store(0, Ordering::Relaxed);
             }
             self.executor.server.weigh(self.executor.counters, &mut client);
-            // A client with only held output is touched when its holds are checked.
+            // If all of a client's output is held, it is added to `touched` later, when its holds are checked.
             if !self.held.note(token, &client, &server.persistence.aof.requests.bystanders) || client.sendable_len() > 0
             {
                 self.touched.push(token);
@@ -316,7 +322,7 @@ impl<'s> Worker<'s> {
     }
 }
 
-/// Other threads must not write to the sockets of a thread that has ended.
+/// Stops other threads from writing to this worker's sockets.
 impl Drop for Worker<'_> {
     fn drop(&mut self) {
         self.clients.iter().flatten().for_each(|client| client.info.line.close());

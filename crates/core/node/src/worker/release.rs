@@ -1,10 +1,13 @@
-//! Releases held replies and pushes when the watermarks reach them, and ends `WAIT` and `WAITAOF`.
+//! Releases held replies and push messages once their writes are durable, and completes `WAIT` and `WAITAOF`.
 //!
-//! The work is proportional to the clients that wait. A thread registers once per level, for the lowest offset that it needs.
+//! A reply is *held* until the journal is durable up to the offset that it depends on. Each durability *level*
+//! (written, fsynced, committed by the replicas) has a *watermark*: the offset that it has reached. A thread registers
+//! one wakeup per level, for the lowest offset that it needs. The work is proportional to the number of waiting
+//! clients.
 //!
-//! A thread that flushes the AOF right after its iteration postpones that, and the check of the new holds, until
-//! [`Worker::after_flush`]. Mostly they are satisfied by then, so that a write needs no waiter, message or second
-//! iteration.
+//! A thread that flushes the AOF itself, right after its iteration, postpones the registration and the check of new
+//! holds until [`Worker::after_flush`]. They are usually satisfied by then, so a write needs no waiter, message or
+//! second iteration.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,39 +25,40 @@ use crate::run::admission::limits;
 use stats::add;
 use structures::hint::unlikely;
 
-/// What waits for the journal on one thread.
+/// The replies and push messages of one thread that wait for the journal.
 #[derive(Default)]
 pub(super) struct Held {
-    /// Tokens of clients that have had held output after running in this event loop iteration.
+    /// Tokens of the clients that ran in this event loop iteration and have held output.
     fresh: Vec<usize>,
-    /// How many of them a flush request has counted. A postponed flush spans several iterations.
+    /// How many of `fresh` a flush request has already counted. A postponed flush spans several iterations.
     requested: usize,
-    /// Tokens of clients whose output is held from earlier iterations.
+    /// Tokens of the clients with output held from earlier iterations.
     clients: BTreeSet<usize>,
-    /// How many of them the server's total includes.
+    /// How many of `clients` are included in the server-wide count of held clients.
     counted: usize,
-    /// Clients of any thread, by id, for which this thread has pushes that are not durable yet.
+    /// Clients of any thread, by ID, for which this thread has push messages that are not durable yet.
     deferred: BTreeMap<u64, Subscriber>,
-    /// The levels and the journal epoch at the last check.
+    /// The watermarks at the last check.
     progress: Progress,
+    /// The journal epoch at the last check. It changes when held writes may have been discarded, as by a full sync.
     epoch: u64,
-    /// The last finished pass of the disk thread then.
+    /// The last pass that the state file thread had completed at the last check.
     file_pass: u64,
-    /// How often the committed watermark had been lowered then.
+    /// How often the committed watermark had been lowered at the last check.
     resets: u64,
-    /// For each level, the lowest offset at which the thread will be woken.
+    /// For each level, the lowest offset for which a wakeup is registered.
     armed: [Option<u64>; Level::ALL.len()],
-    /// The last check was before a flush by this thread.
+    /// The last check preceded a flush by this thread.
     awaits_flush: bool,
-    /// It has left out a registration.
+    /// That check skipped registering a wakeup.
     is_unarmed: bool,
-    /// Ids of clients that wait for acknowledgements.
+    /// IDs of the clients that wait for acknowledgements, as in `WAIT` and `WAITAOF`.
     ack_waiters: BTreeSet<u64>,
     waits: ReplyWaits,
 }
 
 impl Held {
-    /// The client has run, and may have new holds. Returns whether it has any.
+    /// Records a client that has just run, and may have new holds. Returns whether it has held output.
     #[inline]
     pub(super) fn note(&mut self, token: usize, client: &Client, bystanders: &Bystanders) -> bool {
         let is_held = !client.replies.is_empty();
@@ -67,7 +71,7 @@ impl Held {
         is_held
     }
 
-    /// The commands of this iteration have run, and their held replies begin to wait.
+    /// Starts timing the held replies, after this iteration's commands have run.
     #[inline]
     pub(super) fn begin_waits(&mut self, executor: &Executor<'_>) {
         if !self.fresh.is_empty() {
@@ -75,7 +79,7 @@ impl Held {
         }
     }
 
-    /// The connection is closed.
+    /// Removes a client whose connection is closed.
     pub(super) fn forget(&mut self, token: usize, client: &Client) {
         self.clients.remove(&token);
         self.ack_waiters.remove(&client.id());
@@ -91,15 +95,16 @@ impl Held {
     }
 }
 
-/// Whether a client without held output has got a reply whose latency matters to an application.
+/// Whether a client without held output has a reply pending that an fsync on this thread would delay. Replicas and
+/// Sentinels do not count.
 #[cold]
 fn is_bystander(client: &Client) -> bool {
     !client.out.is_empty() && !client.info.is(Flag::Replica) && !crate::watched::is_sentinel(&client.info)
 }
 
 impl<'s> Worker<'s> {
-    /// Starts the flush that this iteration needs, and releases what is durable. `flushes_next`: this thread serves
-    /// deferred requests after the iteration.
+    /// Starts the flush that this iteration needs, and releases the output that is durable. `flushes_next` means that
+    /// this thread performs requested flushes after the iteration.
     pub(super) fn flush_and_release(&mut self, flushes_next: bool) {
         let (server, counters) = (self.executor.server, self.executor.counters);
         if unlikely(server.clients.owed(counters).has_any()) && server.engine.tells_all() {
@@ -108,7 +113,7 @@ impl<'s> Worker<'s> {
         let owed = server.clients.owed(counters).take();
         owed.iter().for_each(|who| self.executor.flush_up_to(who.line.newest()));
         if !self.held.is_idle() && server.is_over() {
-            // This thread flushes by itself then, for the last replies.
+            // During shutdown this thread flushes by itself, so that the last replies can be sent.
             self.executor.flush_up_to(server.journal.end().0);
         }
         let requested = std::mem::replace(&mut self.held.requested, self.held.fresh.len());
@@ -122,20 +127,21 @@ impl<'s> Worker<'s> {
         self.held.awaits_flush
     }
 
-    /// The deferred flush is done, or left to another thread: releases what is durable, and waits for the rest.
+    /// Called when the flush is done, or was passed to another thread. Releases the output that is durable, and
+    /// registers wakeups for the rest.
     pub fn after_flush(&mut self) {
         self.held.waits.flushed(self.executor.server.persistence.aof.requests.claim_ended_nanos());
         self.release(Vec::new(), false);
         self.touch_replicas();
         if self.executor.server.persistence.aof.is_failing() {
-            // A client that gets its reply now must find writes refused.
+            // After an AOF error, writes must already be rejected when a client gets its reply.
             self.executor.follow_aof_fault();
             self.executor.make_changes();
         }
     }
 
-    /// Delivers pushes and releases replies as far as they are durable. Pushes go first, so that a subscriber has a message before
-    /// its publisher has the reply. `owed` are the clients that have new pushes.
+    /// Delivers the push messages and releases the replies that are durable. Pushes go first, so that a subscriber gets
+    /// a message before its publisher gets the reply. `owed` lists the clients that have new pushes.
     #[inline]
     pub(super) fn release(&mut self, owed: Vec<Subscriber>, awaits_flush: bool) {
         self.held.awaits_flush = awaits_flush;
@@ -148,7 +154,7 @@ impl<'s> Worker<'s> {
     #[inline(never)]
     fn check_holds(&mut self, owed: Vec<Subscriber>) {
         let server = self.executor.server;
-        // In this order, so that the levels of a new epoch are never applied to an old one.
+        // Read the watermarks first, so that those of a new epoch are never applied to holds of an old one.
         let (progress, epoch) = (self.executor.progress(), server.journal.epoch());
         let resets = server.journal.committed.resets();
         let is_abandoned = std::mem::replace(&mut self.held.epoch, epoch) != epoch;
@@ -178,7 +184,7 @@ impl<'s> Worker<'s> {
             }
         }
         if !self.held.awaits_flush {
-            // The oldest has the lowest offset, so its registration covers the others.
+            // The oldest hold has the lowest offset, so its wakeup covers the others.
             for index in 0..self.held.fresh.len() {
                 let token = self.held.fresh[index];
                 self.release_client(token, began);
@@ -196,7 +202,7 @@ impl<'s> Worker<'s> {
         }
     }
 
-    /// Sends a client the pushes that are durable, or leaves them to its own thread.
+    /// Writes a client's durable push messages directly to its socket, or asks the client's own thread to send them.
     fn deliver(&mut self, who: Subscriber) {
         let (server, counters) = (self.executor.server, self.executor.counters);
         let progress = self.held.progress;
@@ -209,7 +215,7 @@ impl<'s> Worker<'s> {
         if !is_ours {
             return server.clients.mailboxes[who.thread].post(Message::Post { client: who.client });
         }
-        // A durable push that has arrived since is delivered by the thread that put it there.
+        // If a durable push has arrived in the meantime, the thread that queued it delivers it.
         if let Some(offset) = who.line.first_after(progress.of_all()) {
             Level::ALL
                 .into_iter()
@@ -219,12 +225,13 @@ impl<'s> Worker<'s> {
         }
     }
 
-    /// `began_nanos` is when a new hold of the client began.
+    /// Releases one client's durable replies. `began_nanos` is the start time of a hold that is new.
     fn release_client(&mut self, token: usize, began_nanos: u64) {
-        // A client that is running now is noted again afterwards.
+        // A client whose command is running is recorded again when that returns.
         let Some(client) = self.clients.get_mut(token).and_then(Option::as_deref_mut) else { return };
         if client.replies.epoch != self.held.epoch && client.replies.awaits_journal() {
-            // Its commands have run, so an error would be wrong too.
+            // A new epoch may have discarded its writes. They did run, so neither success nor an error is a correct
+            // reply.
             client.close_asap = true;
             return;
         }
@@ -243,12 +250,12 @@ impl<'s> Worker<'s> {
                 self.arm(level, offset);
             }
             None if client.replies.is_empty() => _ = self.held.clients.remove(&token),
-            // Every pass of the disk thread ends with a wakeup.
+            // Only a state file is awaited. Its thread wakes this one after every pass, so no registration is needed.
             None => _ = self.held.clients.insert(token),
         }
     }
 
-    /// Makes sure that the thread is woken no later than when `level` reaches `offset`.
+    /// Registers a wakeup of this thread for no later than when `level` reaches `offset`.
     fn arm(&mut self, level: Level, offset: u64) {
         let armed = &mut self.held.armed[level as usize];
         if armed.is_some_and(|at| at > self.held.progress.of(level) && at <= offset) {
@@ -264,7 +271,8 @@ impl<'s> Worker<'s> {
         let wait = server.journal.watermark(level).wait(ReplOffset(offset), mailbox.clone(), 0);
         let is_outdated =
             (server.journal.epoch(), server.journal.committed.resets()) != (self.held.epoch, self.held.resets);
-        // The control thread wakes every thread when it has sent an offset report. One may have been sent since the last check.
+        // The control thread wakes every thread after it has reported the offset to the Sentinels. It may have done so
+        // since the last check.
         let awaits_report = level == Level::Written && server.watched.reported() < offset && !server.is_over();
         if wait.is_none() && !awaits_report || is_outdated {
             mailbox.post(Message::Progress);
@@ -276,12 +284,12 @@ impl<'s> Worker<'s> {
         self.held.ack_waiters.insert(client.id());
         let mailbox = &self.executor.server.clients.mailboxes[self.executor.me];
         if !mailbox.expect_ack() {
-            // One may have arrived since the command looked.
+            // An acknowledgement may have arrived since the command checked.
             mailbox.post(Message::Acknowledged);
         }
     }
 
-    /// Answers the clients that have the acknowledgements they wait for.
+    /// Replies to the clients whose awaited acknowledgements have arrived.
     pub(super) fn check_acks(&mut self, turn: &mut dyn Turn<'s>) {
         if self.held.ack_waiters.is_empty() {
             return;

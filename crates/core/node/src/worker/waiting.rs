@@ -1,7 +1,8 @@
-//! How the wait of a suspended request is scheduled, and how it ends. `session::Wait` lists the reasons.
+//! Schedules and resumes suspended requests: timeouts, retries, `CLIENT UNBLOCK` and disconnects. `session::Wait` lists
+//! the reasons for a suspension.
 //!
-//! A request either runs again (`Worker::run_again`), or has blocked and only needs its reply. Then the client's
-//! further input runs.
+//! When its wait ends, a request either runs again from the start (`Worker::run_again`) or, if it was blocked, only
+//! gets its reply. The rest of the client's query buffer then runs.
 
 use std::cmp::Reverse;
 use std::sync::atomic::Ordering;
@@ -19,7 +20,7 @@ use crate::run::effects::subscriptions::{self, Served};
 use crate::run::{Executor, OwnTask};
 
 impl<'s> Worker<'s> {
-    /// Registers a client that may have been suspended with whatever will resume it.
+    /// If the client is suspended, registers it with the timer or queue that will resume it.
     #[inline]
     pub(super) fn note_wait(&mut self, client: &Client) {
         if let Some(wait) = client.wait() {
@@ -44,14 +45,14 @@ impl<'s> Worker<'s> {
         }
     }
 
-    /// Runs a parked request again. A wakeup may be late, so any other wait continues.
+    /// Retries a parked request. Does nothing for other kinds of wait, because the wakeup may be stale.
     pub(super) fn retry(&mut self, client: &mut Client, turn: &mut dyn Turn<'s>) {
         if client.is_parked() {
             self.run_again(client, turn);
         }
     }
 
-    /// Runs a suspended request again from the start, and then the input after it.
+    /// Runs a suspended request again from the start, and then the rest of the query buffer.
     pub(super) fn run_again(&mut self, client: &mut Client, turn: &mut dyn Turn<'s>) {
         if client.close_after_reply || client.info.is(Flag::CloseAsap) {
             return;
@@ -69,16 +70,16 @@ impl<'s> Worker<'s> {
         self.note_retry(client);
     }
 
-    /// The deadline of a wait has passed.
+    /// Handles a wait whose deadline has passed.
     pub(super) fn time_out(&mut self, client: &mut Client, now: UnixMillis, turn: &mut dyn Turn<'s>) {
         match client.wait() {
-            // An operation has claimed the client, but may find nothing for it.
+            // Another operation is trying to serve this client, but may find nothing for it. Check again in 1 ms.
             Some(Wait::Keys(entry)) if !entry.end(WaitState::TimedOut) => {
                 return self.timers.push(Reverse((UnixMillis(now.0 + 1), client.id())));
             }
             Some(Wait::Keys(entry)) if !entry.begins_again => answer_unserved(&mut self.executor, client, None),
             Some(Wait::Keys(_) | Wait::Parked(..)) => return self.run_again(client, turn),
-            // It cannot read what is held, so it has not shown that it ignores its replies.
+            // The client cannot read replies that are held, so it does not count as stalled.
             Some(Wait::Output(_)) if limits::holds_too_much(client) => {
                 client.suspend(Wait::Output(UnixMillis(now.0 + limits::PATIENCE_MS)));
             }
@@ -94,7 +95,7 @@ impl<'s> Worker<'s> {
         self.process(client, Some(turn));
     }
 
-    /// Ends a wait for acknowledgements if they have arrived, or if it has `timed_out`. Returns whether it has.
+    /// Ends a wait for acknowledgements if they have arrived, or if it has `timed_out`. Returns whether it ended.
     pub(super) fn end_wait_for_acks(&mut self, client: &mut Client, timed_out: bool, turn: &mut dyn Turn<'s>) -> bool {
         let start = client.out.len();
         let Some((wait, out)) = client.wait_and_output() else { return false };
@@ -114,7 +115,8 @@ impl<'s> Worker<'s> {
     pub(super) fn unblock(&mut self, client: &mut Client, error: Option<Error>, turn: &mut dyn Turn<'s>) {
         let is_replica_now = error == Some(error::client::UNBLOCKED_ROLE_CHANGE);
         match (client.wait(), error) {
-            // A cluster manager that has taken this node's last slot gets the command's own error, and stays connected.
+            // A cluster manager whose CLUSTER SETSLOT took this node's last slot gets that command's own error, and
+            // stays connected.
             (Some(Wait::Replicated { .. }), _) if is_replica_now => return self.run_again(client, turn),
             (Some(Wait::Keys(entry)), error) if entry.ended_by(WaitState::Unblocked) => {
                 answer_unserved(&mut self.executor, client, error);
@@ -135,7 +137,8 @@ impl<'s> Worker<'s> {
         self.process(client, Some(turn));
     }
 
-    /// Another thread has completed the client's command. Its reply waits for the journal to reach `offset`.
+    /// Replies to a command that another thread has completed, such as `SAVE`. The reply is held until the journal is
+    /// durable up to `offset`.
     pub(super) fn end_action(
         &mut self,
         client: &mut Client,
@@ -168,8 +171,8 @@ fn resume(executor: &mut Executor<'_>, client: &mut Client) -> Option<Wait> {
     Some(wait)
 }
 
-/// Cancels the blocked or paused command of a client whose peer has closed, so that no element is popped for it. Earlier
-/// replies are still sent.
+/// Cancels the blocked or paused command of a client that has disconnected, so that no element is popped for it.
+/// Earlier replies are still sent.
 pub(super) fn cancel(executor: &mut Executor<'_>, client: &mut Client) {
     client.close_after_reply |= client.waits_long();
     if let Some(Wait::Keys(entry)) = client.wait()
@@ -179,7 +182,7 @@ pub(super) fn cancel(executor: &mut Executor<'_>, client: &mut Client) {
     }
 }
 
-/// Answers a command that was blocked on keys with an error, or with the null of a timeout.
+/// Replies to a command that was blocked on keys: with `error`, or with the null reply of a timeout.
 fn answer_unserved(executor: &mut Executor<'_>, client: &mut Client, error: Option<Error>) {
     let (Some(Wait::Keys(entry)), start) = (resume(executor, client), client.out.len()) else { return };
     count_call(executor, client, false);
@@ -191,7 +194,7 @@ fn answer_unserved(executor: &mut Executor<'_>, client: &mut Client, error: Opti
     executor.charge_wait(&entry, client.out.len().saturating_sub(start));
 }
 
-/// Answers a blocked command with an error, and counts it as rejected.
+/// Replies to a blocked command with an error, and counts it in `rejected_calls`.
 fn reject(executor: &Executor<'_>, client: &mut Client, error: &Error) {
     let last = client.info.last_command.load(Ordering::Relaxed) as usize;
     if let Some(counters) = executor.counters.commands.get(last) {
@@ -201,7 +204,7 @@ fn reject(executor: &Executor<'_>, client: &mut Client, error: &Error) {
     client.out.error(error);
 }
 
-/// Counts a command whose wait for keys has ended.
+/// Updates the command statistics for a command that was blocked on keys.
 fn count_call(executor: &Executor<'_>, client: &Client, failed: bool) {
     let last = client.info.last_command.load(Ordering::Relaxed) as usize;
     if let Some(counters) = executor.counters.commands.get(last) {
@@ -213,7 +216,8 @@ fn count_call(executor: &Executor<'_>, client: &Client, failed: bool) {
     crate::clients::count(&client.info.commands, 1);
 }
 
-/// Moves what other threads have posted for a client into its output: messages, and the reply to a blocked command.
+/// Moves what other threads have queued for a client into its output buffer: push messages, and the reply to a blocked
+/// command.
 pub(crate) fn take_posts(executor: &mut Executor<'_>, client: &mut Client) {
     let mut served = subscriptions::hear_all(executor, client);
     while let Some(Served { reply, len, failed, offset, behind }) = served {
@@ -233,7 +237,8 @@ pub(crate) fn take_posts(executor: &mut Executor<'_>, client: &mut Client) {
     }
 }
 
-/// Removes what ended waits and ended watches have left in shards. Tries only: what is taken now is swept next time.
+/// Removes stale entries of blocked clients and of `WATCH` from their shards. Never waits for a lock: a locked shard is
+/// left for the next call.
 #[inline]
 pub fn sweep(executor: &mut Executor<'_>) {
     if !executor.pending.tombstones.is_empty() || !executor.pending.stale_watches.is_empty() {
@@ -275,7 +280,7 @@ fn sweep_shards(executor: &mut Executor<'_>) {
     executor.lease.release();
 }
 
-/// Removes a client that is being closed from everything that refers to it.
+/// Removes all references to a client that is being closed.
 pub fn forget(executor: &mut Executor<'_>, client: &mut Client) {
     if client.info.is(Flag::SlotImport) {
         executor.server.report_migration(::cluster::Report::Disconnected { client: client.id() });

@@ -1,5 +1,7 @@
-//! Admission: whether a command may run. The checks are in the order of Redis, so that a command with two faults gets
-//! the same error.
+//! Admission: the checks that decide whether a command may run, such as authentication, ACLs, cluster redirection,
+//! `maxmemory`, read-only replicas and `CLIENT PAUSE`.
+//!
+//! [`judge`] makes them in the same order as Redis, so that a command that fails several gets the same error.
 
 pub mod group_port;
 pub mod guest;
@@ -30,49 +32,50 @@ use crate::feature::ShadowOwner;
 use crate::server::Server;
 use crate::watched;
 
-/// What becomes of a command.
+/// The result of the admission checks.
 #[derive(Debug)]
 pub enum Admission {
-    /// It runs.
+    /// Run the command.
     Run,
-    /// It is a read, and runs. If its reply would wait for a commit, the client gets the error for this reason instead.
+    /// Run this read, but only on committed data. If its reply would have to wait for a commit, the client gets the
+    /// error for this reason instead.
     ReadCommitted(Reason),
-    /// It waits for the end of the pause.
+    /// Suspend the command until the pause ends.
     Pause,
-    /// The client gets this error; an open transaction is aborted.
+    /// Reject the command with this error, and abort an open transaction.
     Refuse(Error),
-    /// The same, because its user may not do this; that goes into the log of denials.
+    /// Reject the command because an ACL denies it, abort an open transaction, and add an entry to `ACL LOG`.
     Deny(Denied),
-    /// It belongs to another node, or nowhere for now; an open transaction is aborted.
+    /// Reply with this cluster error, such as `MOVED` or `CLUSTERDOWN`, and abort an open transaction.
     Redirect(Error),
 }
 
-/// Circumstances of one command that are not in the control value.
+/// The inputs of admission that are specific to one command, and so are not in [`Control`].
 #[derive(Clone, Copy, Default)]
 pub struct Circumstances {
-    /// Memory in use is above `maxmemory`.
+    /// Memory usage is above `maxmemory`.
     pub out_of_memory: bool,
-    /// The other nodes of the cluster may have replaced this one.
+    /// This cluster primary's lease has expired, so a failover may have replaced it.
     pub lease_has_expired: bool,
-    /// The command comes from EXEC: the pause was asked for the transaction as a whole.
+    /// `EXEC` is running the command. Pauses were already checked for the whole transaction.
     pub in_exec: bool,
-    /// What a script says of itself, in place of what the table says of its command.
+    /// The flags that a script declares, which replace those in the command table.
     pub flags: Option<Flags>,
 }
 
-/// Whether a client need not say who it is: it has done so, or everybody is let in.
+/// Whether the client is authenticated, or needs no password.
 pub fn may_enter(control: &Control, client: &Client) -> bool {
     if unlikely(!client.auth.is_valid()) { login::is_open_to(control, client) } else { true }
 }
 
-/// A command as its user's rights are looked at.
+/// Builds the input of an ACL check for a command.
 pub fn asked<'a>(control: &Control, client: &Client, id: RowId, row: &'static Row, args: Args<'a>) -> Asked<'a> {
     let db = client.multi.as_ref().map_or(client.db, |multi| multi.db);
     Asked { id, row, args, db: u32::from(db.0), databases: u32::from(control.env.databases) }
 }
 
-/// What a command may depend on, when that is less than for others: one that reads by patterns, of a user that may not read
-/// every key. Nothing for all the rest.
+/// A restricted environment for a command that reads keys by pattern, such as `SORT ... BY`, if the user's ACL does not
+/// allow reading all keys. `None` if no restriction is needed.
 pub fn narrowed(
     control: &Control,
     client: &Client,
@@ -94,7 +97,7 @@ pub fn narrowed(
     Some(Env { named_keys_only: true, readable, ..env.clone() })
 }
 
-/// Whether a client may use DEBUG with these arguments.
+/// Checks whether `enable-debug-command` allows this client to run this `DEBUG` subcommand.
 fn may_debug(control: &Control, client: &Client, args: &Args<'_>) -> Result<(), Error> {
     let local = client.info.is_local();
     let allowed = match control.config.security.enable_debug_command {
@@ -106,7 +109,7 @@ fn may_debug(control: &Control, client: &Client, args: &Args<'_>) -> Result<(), 
     if allowed { Ok(()) } else { Err(error::common::protected_command("DEBUG", "enable-debug-command")) }
 }
 
-/// Judges a command. Arity has been checked.
+/// Runs the admission checks for a command. The caller has checked its arity.
 #[inline]
 pub fn judge(
     server: &Server,
@@ -147,7 +150,7 @@ pub fn judge(
         return Admission::Redirect(error);
     }
     if how.in_exec {
-        // The rest was asked of EXEC, for all its commands at once.
+        // The remaining checks were made for EXEC, on behalf of all its commands.
         return Admission::Run;
     }
     if client.info.is(Flag::GroupPort)
@@ -156,11 +159,12 @@ pub fn judge(
         return admission;
     }
     let writes = flags.contains(Flags::WRITE);
-    // What EXEC may do in a state in which only some commands may: what the last of its commands may.
+    // In a restricted state, such as loading, EXEC is allowed only if all its queued commands are.
     let may_in = |flag: Flags| flags.contains(flag) && (!is_exec(row) || queue_all_have(client, flag));
     let has = |flag: Flags| flags.contains(flag) || is_exec(row) && queue_has(client, flag);
     let exec_writes = is_exec(row) && queue_has(client, Flags::WRITE);
-    // Who can go elsewhere is sent to the primary. While it is not certain who that is, it waits.
+    // Redirect a client with `CLIENT CAPA redirect` to the primary. During FAILOVER the primary is not known yet, so
+    // the client waits.
     if let Role::Replica { host, port, .. } = &control.role
         && client.info.is(Flag::CapaRedirect)
         && (has(Flags::WRITE) || has(Flags::READONLY) && !client.info.is(Flag::ReadOnly))
@@ -188,8 +192,8 @@ pub fn judge(
     };
     match verdict {
         Ok(()) | Err(Refusal::Held(_)) => {}
-        // A write that arrives while a coordinated failover is paused waits like the earlier ones: it will be redirected, or run
-        // if the failover is aborted.
+        // A write that arrives during the pause of a coordinated failover waits like the earlier ones. It is redirected
+        // afterwards, or runs if the failover is aborted.
         Err(Refusal::ReadOnlyReplica { .. }) if is_held(control, client) => {}
         Err(refusal) => return Refuse(refusal.for_command()),
     }
@@ -213,7 +217,7 @@ pub fn judge(
     {
         return Refuse(error::common::loading(PRODUCT));
     }
-    // A pause must not be got round by calling oneself a replica, whom it does not concern.
+    // Replicas are exempt from pauses, so a client must not bypass a pause by registering as a replica.
     if client.info.is(Flag::Replica) && (has(Flags::WRITE) || has(Flags::MAY_REPLICATE) || has(Flags::READONLY)) {
         return Refuse(error::replication::REPLICA_KEYSPACE);
     }
@@ -240,7 +244,7 @@ pub fn judge(
             Err(error) => return Admission::Redirect(error),
         }
     }
-    // After a failed cut or full sync, a durable replica would report every key as missing.
+    // After a failed log truncation or full sync, a durable replica has no data, and would report every key as missing.
     if let Role::Replica { online: false, .. } = control.role
         && server.durability.is_on()
         && !control.is_damaged
@@ -275,7 +279,7 @@ pub fn judge(
     }
 }
 
-/// The error with which a primary that wants to be replaced answers the `PING` of its Sentinels.
+/// The error that a primary returns to a Sentinel's `PING` in order to trigger a failover.
 fn asks_for_failover(control: &Control) -> Option<Error> {
     match control.authority.on_writes() {
         Verdict::Hold(Reason::StaleData) => Some(error::replication::STALE_PRIMARY),
@@ -284,6 +288,7 @@ fn asks_for_failover(control: &Control) -> Option<Error> {
     }
 }
 
+/// Lets active-active replication pause or reject a command.
 #[inline(never)]
 fn ask_shadow_owner(
     owner: &dyn ShadowOwner,
@@ -299,13 +304,14 @@ fn ask_shadow_owner(
     }
 }
 
-/// Whether a command would let the keyspace replace the files, or the data of other servers.
+/// Whether a command could overwrite the data files, or a replica's data, with this server's keyspace. It is rejected
+/// after a damaged file has prevented loading.
 fn needs_own_data(row: &Row) -> bool {
     matches!(row.fullname, "save" | "bgsave" | "bgrewriteaof" | "sync" | "psync" | "durability|force")
         || row.fullname.starts_with("debug")
 }
 
-/// Whether this request has no effect but its reply.
+/// Whether this request is read-only, and propagates nothing.
 fn only_reads(client: &Client, row: &Row, flags: Flags) -> bool {
     let has_effects = |flags: Flags| flags.intersects(Flags::WRITE.union(Flags::MAY_REPLICATE));
     match &client.multi {
@@ -314,7 +320,7 @@ fn only_reads(client: &Client, row: &Row, flags: Flags) -> bool {
     }
 }
 
-/// Whether a command can read or change data. What a resharding tool decides by counts too.
+/// Whether a command can read or change data. This includes the `CLUSTER` subcommands that resharding tools rely on.
 pub(crate) fn reveals_data(row: &Row) -> bool {
     row.has(Flags::READONLY)
         || row.has(Flags::WRITE)
@@ -323,10 +329,10 @@ pub(crate) fn reveals_data(row: &Row) -> bool {
         || matches!(row.fullname, "cluster|setslot" | "cluster|countkeysinslot" | "cluster|getkeysinslot")
 }
 
-/// Whether this request does so now, as opposed to being queued in a transaction.
+/// Whether this request reads or changes data now, as opposed to being queued in a transaction.
 pub(crate) fn is_on_data(server: &Server, client: &Client, row: &Row) -> bool {
     match &client.multi {
-        // Any transaction reveals whether its watched keys have changed.
+        // Even an empty transaction reveals whether its watched keys have changed.
         Some(multi) if is_exec(row) => client.watch.is_some() || multi.reveals_data,
         Some(_) => false,
         None if row.fullname.starts_with("function|") && is_copying_functions(server, row) => false,
@@ -334,8 +340,9 @@ pub(crate) fn is_on_data(server: &Server, client: &Client, row: &Row) -> bool {
     }
 }
 
-/// `add-node` copies the functions to a node before it joins, and so before it can have witnesses. It reads them from a cluster that
-/// may be too small to have had any.
+/// Whether a `FUNCTION` command may come from `redis-cli --cluster add-node`, and so must run without a quorum. That
+/// tool copies functions to a node before it joins, when it has no witnesses (nodes that vote on its failover). It
+/// reads them from a cluster that may be too small to have had any.
 fn is_copying_functions(server: &Server, row: &Row) -> bool {
     match server.cluster.as_ref().map(|it| it.view().nodes().len()) {
         Some(1) => true,
@@ -344,7 +351,8 @@ fn is_copying_functions(server: &Server, row: &Row) -> bool {
     }
 }
 
-/// Whether a command with these flags can change data. A script without a shebang can, although it is not flagged as a write.
+/// Whether a command with these flags can change data. A script without a shebang can, although it is not flagged as a
+/// write.
 pub(crate) fn may_write(row: &Row, flags: Flags) -> bool {
     flags.contains(Flags::WRITE) || row.is(Traits::RUNS_SCRIPT) && flags.contains(Flags::MAY_REPLICATE)
 }
@@ -357,7 +365,7 @@ fn starts_to_write(client: &Client, row: &Row, flags: Flags) -> bool {
     }
 }
 
-/// Whether the writes of a client wait for the end of a pause.
+/// Whether a pause is active that suspends this client's writes.
 fn is_held(control: &Control, client: &Client) -> bool {
     control.pause != Pause::None && !client.info.is(Flag::Replica)
 }

@@ -1,8 +1,12 @@
-//! Dispatch: takes one request of a client through the stages, and refuses or suspends it.
+//! Dispatch: takes one request through command lookup, admission, locking and execution, like Redis's `processCommand`.
+//! Any stage can reject or suspend the request.
 //!
-//! Every check stands between entering the gate and leaving it, so what it found still holds when the command runs
-//! (`engine::gate`, invariant 2). A request that cannot run yet is parked: its arguments are copied out of the query
-//! buffer, and it starts again from here when it is resumed.
+//! Admission and execution happen inside the *gate*, a barrier that the global lock closes. Role, ACLs and
+//! configuration change only under the global lock, so the checks still hold when the command runs (`engine::gate`,
+//! invariant 2).
+//!
+//! A request that cannot run yet is *parked*: its arguments are copied out of the query buffer, and it is dispatched
+//! again from the start when it is resumed.
 
 pub(crate) mod busy;
 mod scan;
@@ -36,7 +40,8 @@ use stats::add;
 use structures::hint::{cold_path, unlikely};
 
 impl Executor<'_> {
-    /// Executes the request at the cursor, and its followers. The replies are in the client's output, unless the last one waits.
+    /// Executes the request at the cursor, and the pipelined requests that share its locks (its *followers*). The
+    /// replies are appended to the client's output buffer, unless the last request is suspended.
     #[inline]
     pub(crate) fn execute(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn OtherClients) {
         if unlikely(client.debugs || client.fieldsets.is_some()) {
@@ -96,7 +101,8 @@ impl Executor<'_> {
         }
     }
 
-    /// A replica has caused a reply. Its link may carry only the replication stream, so it is closed.
+    /// Closes a replica's connection after one of its commands has produced a reply. That connection may carry only the
+    /// replication stream.
     #[cold]
     fn close_replica(&mut self, client: &mut Client, start: usize, args: &Args<'_>) {
         let name = match self.server.registry.lookup(args) {
@@ -135,7 +141,7 @@ impl Executor<'_> {
         }
     }
 
-    /// Takes a request through its stages once: the gate, admission, its shards, execution.
+    /// Makes one attempt to run a request: enters the gate, checks admission, locks the shards and executes.
     #[inline(always)]
     fn try_request<'c>(
         &mut self,
@@ -155,7 +161,7 @@ impl Executor<'_> {
             () if runs_queue || row.is(Traits::RUNS_SCRIPT) => Class::Keys,
             () => commands::class_of(ready.bound.class(), &args),
         };
-        // Opening a transaction and queueing its commands take no time, and so do not end a batch.
+        // MULTI and queueing a command are cheap, so they keep the global lock if a batch already holds it.
         let stays = unlikely(self.lease.has_open_batch()) && (queues || row.fullname == "multi");
         let taken = if !unlikely(class == Class::Global || stays) {
             self.lease.enter(&mut client.request.attempt)
@@ -188,18 +194,20 @@ impl Executor<'_> {
         }
     }
 
-    /// Returns whether a request is on data. It then waits for the writes that this replica had acknowledged at its arrival.
+    /// Returns whether a request accesses data. If so, it is parked until this replica has applied all writes that it
+    /// had acknowledged when the request arrived.
     #[inline]
     fn await_fresh_data(&self, client: &mut Client, row: &Row) -> Result<bool, Outcome> {
         let (is_on_data, offset) = (is_on_data(self.server, client, row), client.input.unapplied_offset);
-        // A whole transaction can follow its `MULTI` without being dispatched.
+        // MULTI waits too, because a pipelined transaction can run with it without being dispatched again.
         if (offset != 0 || client.request.attempt.waits_for_lag()) && (is_on_data || row.fullname == "multi") {
             Outcome::unless_taken(self.lease.await_applied(offset, &mut client.request.attempt), client)?;
         }
         Ok(is_on_data)
     }
 
-    /// The command of a request. Refuses an unknown one, a wrong arity, and a client that may not run any yet.
+    /// Looks up a request's command. Rejects unknown commands, unauthenticated clients, a wrong arity, and application
+    /// commands from a client that was accepted beyond `maxclients`.
     fn identify(&mut self, client: &mut Client, row: Option<RowId>, args: &Args<'_>) -> Result<RowId, Outcome> {
         let id = match row.map_or_else(|| self.find(args), Ok) {
             Ok(id) => id,
@@ -208,7 +216,7 @@ impl Executor<'_> {
                 client.close_asap = true;
                 return Err(Outcome::Done);
             }
-            // An unauthenticated client does not learn which commands exist.
+            // Do not reveal to an unauthenticated client which commands exist.
             Err(_) if !may_enter(&self.control(), client) => {
                 return Err(self.refuse(client, None, error::common::NOAUTH));
             }
@@ -231,7 +239,7 @@ impl Executor<'_> {
         Ok(id)
     }
 
-    /// Decides whether a command may run now. The lease has entered the gate.
+    /// Evicts keys if necessary, and decides whether a command may run now. The caller must have entered the gate.
     fn admit(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>) -> Result<(), Outcome> {
         let Ready { id, row, args, .. } = *ready;
         let room = self.make_room(control);
@@ -244,10 +252,10 @@ impl Executor<'_> {
         };
         self.op.lacks_memory = how.out_of_memory;
         if unlikely(client.tracks.is_some()) && self.server.clients.owed(self.counters).has_any() {
-            // The invalidation of an evicted key precedes the reply to this command.
+            // Send the tracking invalidations for evicted keys before this command's reply.
             crate::run::effects::subscriptions::hear_last(self, client);
         }
-        // A request that was parked before gives up its place in the queue of a lock.
+        // A request that was parked earlier gives up its place in the lock queue.
         let postpone = |client: &mut Client, obstacle| {
             client.request.attempt.reset();
             Err(Outcome::Park(obstacle))
@@ -268,7 +276,7 @@ impl Executor<'_> {
                 Ok(())
             }
             Admission::Refuse(e) => Err(self.refuse(client, Some(id), e)),
-            // A change of the shared users checks the caller's rights itself, and may have just removed them.
+            // A change of the shared ACL users checks the caller's permissions itself, and may have just revoked them.
             Admission::Deny(_) if task::is_changing_config(client, row) => Ok(()),
             Admission::Deny(denied) => {
                 let e = denials::note(self, client, row, &args, denied);
@@ -278,7 +286,7 @@ impl Executor<'_> {
         }
     }
 
-    /// Runs a command as an operation of its own, once it has the shards that it names.
+    /// Locks a single command's shards, and runs it as one atomic operation.
     pub(super) fn run_alone<'c>(
         &mut self,
         client: &mut Client,
@@ -305,11 +313,11 @@ impl Executor<'_> {
         self.op.interruption.take().map_or(Ok(()), Err)
     }
 
-    /// The request was rolled back. It starts again at once, or waits for the conflict in its `Rerun`.
+    /// Handles a request that was rolled back. It is retried at once, or parked until the conflict in its `Rerun` ends.
     #[cold]
     fn restart(&mut self, client: &mut Client) -> Outcome {
         self.lease.release();
-        // Other clients may use its keys before it has them again, and at a later time.
+        // Other clients may use its keys before it locks them again, so it needs a new timestamp.
         self.lease.renew_now();
         self.turn.last_end = None;
         let rerun = client.request.progress_mut().rerun.as_mut();
@@ -318,7 +326,7 @@ impl Executor<'_> {
         Outcome::Park(Obstacle::Lock)
     }
 
-    /// Takes the shards of a command that is an operation of its own.
+    /// Locks the shards of a single command. In a slot that is being migrated, it then checks for `ASK` and `TRYAGAIN`.
     #[inline(always)]
     fn take_shards(
         &mut self,
@@ -340,10 +348,10 @@ impl Executor<'_> {
             && let Err(e) =
                 route::open_slot(&mut self.lease, control, client, &commands, &mut self.pending.rests_on_nodes)
         {
-            // ASK and TRYAGAIN reveal that a key is gone.
+            // ASK and TRYAGAIN reveal that a key is gone, so the reply waits until the journal is durable.
             self.hold(self.server.journal.end().0);
             if e == error::common::BUSYKEY {
-                // The sender then deletes its outdated copy.
+                // An interrupted MIGRATE has left the key on both nodes. OK makes the sender delete its outdated copy.
                 client.out.ok();
                 return Err(Outcome::Done);
             }
@@ -352,6 +360,7 @@ impl Executor<'_> {
         Ok(())
     }
 
+    /// Rejects a command with an error, counts the rejection, and aborts an open transaction.
     #[cold]
     pub(crate) fn refuse(&mut self, client: &mut Client, id: Option<RowId>, mut e: Error) -> Outcome {
         if let Some(id) = id {
@@ -366,7 +375,7 @@ impl Executor<'_> {
         let is_exec = id.is_some_and(|id| self.server.registry.row(id).is(Traits::RUNS_QUEUE));
         self.note_error(if is_exec && e.code() != b"REDIRECT" { &b"EXECABORT"[..] } else { e.code() });
         if is_exec {
-            // EXEC itself was refused: the transaction is over, and its error says why.
+            // EXEC itself was rejected: discard the transaction, and give the reason in the error.
             transaction::discard(self, client);
             if e.code() == b"REDIRECT" {
                 client.out.error(&e);
@@ -382,7 +391,7 @@ impl Executor<'_> {
         Outcome::Done
     }
 
-    /// Answers with a redirection of the cluster, which ends or aborts an open transaction.
+    /// Replies with a cluster redirection. An open transaction is discarded at `EXEC`, and otherwise marked as aborted.
     #[cold]
     pub(crate) fn redirect(&mut self, client: &mut Client, id: RowId, e: &Error) -> Outcome {
         add(&self.counters.commands[id.index()].rejected, 1);
@@ -397,7 +406,7 @@ impl Executor<'_> {
     }
 }
 
-/// Whether a request can neither start a snapshot nor change the role.
+/// Whether a request only accesses data: it can neither start a snapshot nor change the role.
 fn uses_only_data(client: &Client, row: &Row) -> bool {
     match &client.multi {
         Some(multi) if row.is(Traits::RUNS_QUEUE) => !multi.flags.intersects(Flags::ADMIN.union(Flags::WRITE)),
@@ -405,12 +414,12 @@ fn uses_only_data(client: &Client, row: &Row) -> bool {
     }
 }
 
-/// Whether this is an HTTP request. A web page must not reach the server through its reader's browser.
+/// Whether this is an HTTP request. Closing it prevents cross-protocol scripting from a web page.
 fn is_browser(name: &[u8]) -> bool {
     name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
 }
 
-/// Commands that are executed although a transaction is open.
+/// Whether a command runs at once inside `MULTI`, instead of being queued.
 fn runs_in_multi(row: &Row) -> bool {
     matches!(row.fullname, "exec" | "discard" | "multi" | "watch" | "quit" | "reset")
 }

@@ -1,8 +1,9 @@
-//! Locking: which shards a command needs, and how it takes them.
+//! Locking: finds the keyspace shards that a command needs, and locks them.
 //!
-//! The key specifications name the keys, the keys their shards. If clients wait for one of the keys that the command may
-//! write, serving them may need the shards of their other keys: the command is *widened* by those before it runs
-//! (`reach.rs`). What stays taken parks the command (`engine::lease`).
+//! The command's key specifications give its keys, and each key's hash gives its shard. A write also serves the clients
+//! that are blocked on its keys, which may need the shards of their other keys (`BLMOVE`). Those are added to the lock
+//! set before the command runs, which is called *widening* (`reach.rs`). If a shard stays locked by another operation,
+//! the command is parked and retried later (`engine::lease`).
 
 pub(crate) mod conflicts;
 mod links;
@@ -26,7 +27,7 @@ pub(crate) use self::reach::Widened;
 use crate::run::{Executor, Shards};
 use crate::server::Server;
 
-/// These shards in order, each once.
+/// Sorts shard IDs and removes duplicates.
 pub(super) fn ascending(ids: impl Iterator<Item = ShardId>) -> Shards {
     let (mut words, mut used) = ([0u64; ShardMap::MOST / 64], 0);
     for id in ids {
@@ -44,7 +45,7 @@ pub(super) fn ascending(ids: impl Iterator<Item = ShardId>) -> Shards {
     shards
 }
 
-/// Whether a command needs the global lock when it is one of several in an atomic operation.
+/// Whether a command needs the global lock when it is part of a larger atomic operation, such as a transaction.
 pub(super) fn needs_global_lock(server: &Server, id: RowId, args: Args<'_>) -> bool {
     let (class, row) = (server.handlers.bound[id.index()].class(), server.registry.row(id));
     matches!(commands::class_of(class, &args), Class::Global | Class::Cursor | Class::Slot)
@@ -52,14 +53,14 @@ pub(super) fn needs_global_lock(server: &Server, id: RowId, args: Args<'_>) -> b
 }
 
 impl Executor<'_> {
-    /// The shards of one of several commands in an atomic operation; `None` if it needs the global lock.
+    /// The shards of a command that is part of a larger atomic operation. `None` if it needs the global lock.
     #[inline]
     pub(crate) fn plan_part(&self, id: RowId, args: Args<'_>) -> Option<Shards> {
         let (class, row) = (self.server.handlers.bound[id.index()].class(), self.server.registry.row(id));
         (!needs_global_lock(self.server, id, args)).then(|| self.plan(row, class, args))
     }
 
-    /// The shards of a command, ascending.
+    /// The shards that a command must lock, in ascending order.
     #[inline(always)]
     pub(crate) fn plan(&self, row: &Row, class: Class, args: Args<'_>) -> Shards {
         let map = self.server.engine.map;
@@ -72,7 +73,7 @@ impl Executor<'_> {
         Shards::inline([only])
     }
 
-    /// The same from its hashed `keys`, unless there are none.
+    /// Like [`Executor::plan`], but reuses the hashes in `keys` unless that is empty.
     #[inline(always)]
     pub(crate) fn plan_hashed(&self, row: &Row, class: Class, args: Args<'_>, keys: &[Key<'_>]) -> Shards {
         let map = self.server.engine.map;
@@ -98,22 +99,22 @@ impl Executor<'_> {
             Class::Keys | Class::Patterns | Class::Cursor => match &row.keys_of(&args) {
                 Ok(keys) if keys.len() == 1 => shards.push(map.of_key(args.at(keys[0].index as usize))),
                 Ok(keys) => return ascending(keys.iter().map(|at| map.of_key(args.at(at.index as usize)))),
-                // A script takes what it touches.
+                // A script locks shards as it accesses their keys.
                 Err(_) if row.is(Traits::RUNS_SCRIPT) => {}
-                // Its arguments make no sense; what is wrong with them the command itself says best.
+                // The keys cannot be extracted. Lock all shards, and let the handler report the exact error.
                 Err(_) => return self.every_shard(),
             },
         }
         shards
     }
 
-    /// All shards, ascending.
+    /// All shards, in ascending order.
     pub(crate) fn every_shard(&self) -> Shards {
         (0..self.server.engine.map.shards() as u16).map(ShardId).collect()
     }
 
-    /// Takes the shards, and those of every blocked client that the commands may serve: when the operation has run, whoever can
-    /// be served must be servable under the locks held, or a third client could steal the element in between.
+    /// Locks `shards`, and the shards of every blocked client that the commands may serve. Those clients must be served
+    /// under the same locks as the write, or another client could take the element in between.
     #[inline(always)]
     pub fn take(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
         let taken = self.lease.take(shards, &mut client.request.attempt);
@@ -147,7 +148,8 @@ impl Executor<'_> {
         }
     }
 
-    /// The shards are held, and somebody may wait for one of the keys, move it, or keep it.
+    /// The slow path of [`Executor::take`], with `shards` already locked. Adds the shards of blocked clients and linked
+    /// keys, and parks the request if `MIGRATE` or a long script holds one of its keys.
     #[inline(never)]
     fn mind_others(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
         let taken = self.take_wide(client, shards, commands);
@@ -166,8 +168,8 @@ impl Executor<'_> {
         taken
     }
 
-    /// Whether an operation has to wait because a key that it names, or that a client whom it may serve names, is on its way. The
-    /// operation has its shards.
+    /// Whether an operation must wait because `MIGRATE` is sending one of its keys, or a key of a blocked client that
+    /// it may serve. The operation's shards must be locked.
     fn meets_frozen(&self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> bool {
         let server = self.server;
         if server.frozen.is_empty() || self.obeys() {
@@ -195,6 +197,8 @@ impl Executor<'_> {
             })
     }
 
+    /// Also locks the shards of blocked clients and of linked keys (`links.rs`). If that set keeps growing, locks all
+    /// shards.
     fn take_wide(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
         for round in 0.. {
             let has_links = follows_links(commands) && self.widen_by_links(client.db, shards, commands);
@@ -206,13 +210,13 @@ impl Executor<'_> {
                 *shards = self.every_shard();
             }
             if self.lease.try_widen(shards, &mut client.request.attempt) {
-                // No shard was unlocked, so what was found in them still holds.
+                // No shard was unlocked in between, so the computed set is still valid.
                 if widened == Widened::Fully {
                     break;
                 }
                 continue;
             }
-            // The gate is not left: the command has been judged behind it.
+            // Stay inside the gate, so that the admission checks remain valid.
             self.lease.drop_shards();
             match self.lease.take(shards, &mut client.request.attempt) {
                 Taken::Yes => {}
