@@ -1,14 +1,17 @@
-//! The reply queue of a connection: which part of its output waits for the journal to become durable.
+//! A connection's reply queue: tracks which part of its output buffer must wait until the journal is durable.
 //!
 //! ```text
 //!   output   │ may be sent │ offset 120, written │ offset 180, fsynced      │
 //!            ▲ sent        ▲ the first hold      ▲ the second               ▲ end
 //! ```
 //!
-//! Replies stay in the output buffer, where they count against its limits. A hold marks a position that sending must not pass
-//! until its levels have reached its offset. Replies from one event loop iteration share a hold, as they share an AOF write.
+//! Replies stay in the output buffer, where they count towards its limits. A *hold* marks a buffer position that
+//! sending must not pass until the journal has reached the hold's offset at each of its durability *levels*: written,
+//! fsynced, or committed by the replicas. Replies from one event loop iteration share a hold, as they share an AOF
+//! write.
 //!
-//! A reply can also wait for a state file, such as `nodes.conf`. If that cannot be written, an error takes its place.
+//! A reply can also wait until the disk thread has written a state file, such as `nodes.conf`. If that write fails, an
+//! error replaces the reply.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -22,10 +25,10 @@ use structures::hint::unlikely_some;
 /// Set by the disk thread if the file that a reply waits for cannot be written.
 pub type SaveFailure = Arc<OnceLock<Error>>;
 
-/// A reply that waits for a pass of the disk thread.
+/// A reply that waits until the disk thread has completed a pass over its pending writes.
 #[derive(Debug)]
 struct FileHold {
-    /// Counted like [`ReplyQueue::sent`].
+    /// The reply's byte range, counted from the start of the connection like [`ReplyQueue::sent`].
     reply: Range<u64>,
     pass: u64,
     failure: Option<SaveFailure>,
@@ -33,11 +36,11 @@ struct FileHold {
 
 #[derive(Clone, Copy, Debug)]
 struct Hold {
-    /// The position of its first byte, counted like [`ReplyQueue::sent`].
+    /// The position of the first held byte, counted from the start of the connection like [`ReplyQueue::sent`].
     start: u64,
     offset: u64,
     levels: Levels,
-    /// When its wait began. [`ReplyQueue::release`] sets it, so that a write does not have to.
+    /// When the wait began. [`ReplyQueue::release`] sets it, so that a write command need not read the clock.
     since_nanos: u64,
 }
 
@@ -45,19 +48,20 @@ struct Hold {
 #[derive(Default, Debug)]
 pub struct ReplyQueue {
     holds: VecDeque<Hold>,
-    /// Ordered by position.
+    /// Holds for state files, ordered by position.
     files: VecDeque<FileHold>,
     /// Bytes sent from the output buffer so far.
     sent: u64,
-    /// The last hold is from the current event loop iteration, and later replies join it.
+    /// The last hold is from the current event loop iteration, so later replies are merged into it.
     is_open: bool,
     /// The journal offset from which [`ReplyQueue::lag`] counts.
     base: u64,
-    /// The highest offset of a hold since the queue was empty. A read can wait for less than the write before it.
+    /// The highest offset of any hold since the queue was empty. A read can wait for a lower offset than the write
+    /// before it.
     highest: u64,
-    /// Levels that this client does not wait for.
+    /// Durability levels that this client does not wait for.
     pub exempt: Levels,
-    /// The journal epoch that the offsets belong to.
+    /// The journal epoch that the offsets belong to. A new epoch, as after a full sync, invalidates them.
     pub epoch: u64,
 }
 
@@ -80,14 +84,15 @@ impl ReplyQueue {
         self.files.insert(index, FileHold { reply, pass, failure });
     }
 
-    /// Removes the holds on passes up to `done`. Replies whose file has failed are replaced in `out`, and reported to `failed`.
+    /// Removes the holds for passes up to `done`. If a file could not be written, its reply in `out` is replaced with
+    /// the error, which is also passed to `failed`.
     pub fn release_files(&mut self, done: u64, out: &mut Reply, mut failed: impl FnMut(&Error)) {
         while let Some(FileHold { reply, failure, .. }) = self.files.pop_front_if(|hold| hold.pass <= done) {
             let Some(error) = failure.as_deref().and_then(OnceLock::get) else { continue };
             failed(error);
             let [start, end] = [reply.start, reply.end].map(|at| (at - self.sent) as usize);
             if end > out.len() {
-                // The output was cut at its limit, and the connection is closing.
+                // The output buffer was truncated at its limit, and the connection is closing.
                 continue;
             }
             let later = out.bytes.copy_from(end);
@@ -119,7 +124,8 @@ impl ReplyQueue {
         self.holds.push_back(new);
     }
 
-    /// The output from buffer position `start` on was rewritten. Holds inside that part now cover all of it.
+    /// Called after the output from buffer position `start` on was rewritten. Holds inside that part are extended to
+    /// cover all of it.
     pub fn rewind(&mut self, start: usize) {
         let start = self.sent + start as u64;
         self.holds.iter_mut().rev().take_while(|hold| hold.start > start).for_each(|hold| hold.start = start);
@@ -128,8 +134,11 @@ impl ReplyQueue {
         }
     }
 
-    /// Removes the holds that `progress` satisfies. Returns the level and offset that the first remaining one waits for.
-    /// A hold that is new since the last call has waited since `began_nanos`. `released` gets that time of each removed hold.
+    /// Removes the holds that `progress` satisfies. Returns the level and offset that the first remaining one waits
+    /// for.
+    ///
+    /// `began_nanos` becomes the start time of a hold that was added since the last call. `released` is called with the
+    /// start time of each removed hold.
     #[inline]
     pub fn release(
         &mut self,
@@ -162,7 +171,7 @@ impl ReplyQueue {
         unlikely_some(self.holds.front()).map_or(len, |hold| len.min(hold.start.saturating_sub(self.sent) as usize))
     }
 
-    /// `n` bytes were sent and removed from the output buffer.
+    /// Records that `n` bytes were sent and removed from the output buffer.
     #[inline]
     pub fn advance(&mut self, n: usize) {
         self.sent += n as u64;

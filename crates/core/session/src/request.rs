@@ -1,17 +1,17 @@
-//! The request in progress of one client, and what it waits for.
+//! The state of a client's current request, and the reasons why it can be suspended.
 //!
 //! ```text
 //!                  ┌─ Client::suspend(wait) ─► suspended ─ Client::resume ─┐
 //!   parsed ─► running ◄────────────────────────────────────────────────────┘
-//!                  └─ Client::end_request ─► its place in a queue and its progress are dropped
+//!                  └─ Client::end_request ─► its lock queue entry and its progress are dropped
 //! ```
 //!
 //! | [`Wait`] | The request | Resumed by |
 //! |---|---|---|
-//! | `Parked` | has not run, and starts again with its checks | see [`Obstacle`] |
-//! | `Replicated` | runs when the replicas have it | `Message::Acknowledged`, its deadline, a role change |
+//! | `Parked` | has not run, and is retried from admission on | see [`Obstacle`] |
+//! | `Replicated` | runs once the replicas have caught up | `Message::Acknowledged`, its deadline, a role change |
 //! | `Keys` | is blocked, as `BLPOP` | a write to one of its keys, its deadline, `Message::Unblock` |
-//! | `Replicas`, `Durable`, `Condition` | is blocked, as `WAIT` | an acknowledgement, its deadline, `Message::Unblock` |
+//! | `Replicas`, `Durable`, `Condition` | is blocked, as `WAIT` | an ack, its deadline, `Message::Unblock` |
 //! | `Action` | continues on another thread, as `SAVE` | `Message::Answered` |
 //! | `Output` | has not been parsed | the client reading its replies, or its deadline |
 //! | `HotLock` | has not been parsed | its thread getting the hot lock |
@@ -27,53 +27,56 @@ use keyspace::{ShardId, UnixMillis, WaitEntry};
 use resp::args::OwnedArgs;
 use structures::hint::unlikely_some;
 
-/// Why a request is suspended. The client's further input is not executed meanwhile.
+/// Why a request is suspended. The client's later requests do not run meanwhile.
 #[derive(Debug)]
 pub enum Wait {
-    /// It cannot run yet.
+    /// The request cannot run yet. It is retried later with these arguments.
     Parked(Obstacle, OwnedArgs),
-    /// It runs again when `wanted` replicas have reached `offset` (`CLUSTER SETSLOT`, `PSYNC FAILOVER`).
+    /// The request runs again when `wanted` replicas have reached `offset` (`CLUSTER SETSLOT`, `PSYNC FAILOVER`).
     Replicated { args: OwnedArgs, wanted: i64, offset: u64, deadline: Option<UnixMillis> },
-    /// It is blocked on keys.
+    /// The request is blocked on keys (`BLPOP`, `XREAD BLOCK`).
     Keys(Arc<WaitEntry>),
     /// `WAIT`: until `wanted` replicas have acknowledged `offset`.
     Replicas { wanted: i64, offset: u64, deadline: Option<UnixMillis> },
-    /// `WAITAOF`: until `offset` is on the local disk, if `local` is 1, and on that of so many replicas.
+    /// `WAITAOF`: until `offset` is fsynced on `replicas` replicas, and locally if `local` is 1.
     Durable { local: i64, replicas: i64, offset: u64, deadline: Option<UnixMillis> },
-    /// Until a condition holds. `poll` has a type of the crate that runs commands.
+    /// Until a condition holds. `poll` is type-erased, because the crate that runs commands defines its type.
     Condition { poll: Box<dyn Any + Send>, deadline: Option<UnixMillis> },
-    /// Another thread completes it (`SAVE`, `SHUTDOWN`, `MIGRATE`) and posts the reply.
+    /// Another thread completes the request (`SAVE`, `SHUTDOWN`, `MIGRATE`) and posts the reply.
     Action,
-    /// Too much output is unsent. A client that reads none until this time may be one that sends everything first.
+    /// Backpressure: too much output is unsent. If the client reads nothing by this time, it is resumed, because it may
+    /// be sending its whole pipeline before it reads.
     Output(UnixMillis),
-    /// The client is hot, and another thread has the hot lock.
+    /// The client often contends for the same keys as others, and another thread has the *hot lock*, under which such
+    /// clients take turns.
     HotLock,
-    /// The client has used up its turn.
+    /// The client has used up its share of this event loop iteration.
     Turn,
 }
 
 /// What keeps a parked request from running.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Obstacle {
-    /// A shard, the gate, the global lock or a long script. Its [`Attempt`] is queued there, and gets `Message::Wake`.
+    /// A shard lock, the global lock or its gate, or a long script. The request's [`Attempt`] is queued there, and gets
+    /// `Message::Wake`.
     Lock,
-    /// Admission holds it back, as during `CLIENT PAUSE`. Retried at `Message::Recheck`.
+    /// Admission has paused the request, as during `CLIENT PAUSE`. Retried at `Message::Recheck`.
     Pause,
     /// `MIGRATE` is sending one of its keys. Retried at `Message::Recheck`.
     Migration,
-    /// Another thread reads a file or decodes a payload for it, and then posts `Message::Wake`. Or it conflicts with
-    /// a running `SAVE`, and is retried at `Message::Recheck`.
+    /// Another thread is reading a file or decoding a payload for the request, and then posts `Message::Wake`. Or the
+    /// request conflicts with a running `SAVE`, and is retried at `Message::Recheck`.
     Preparation,
     /// Eviction has not freed enough memory. Retried at this time, or when the wait queue wakes it.
     Memory(UnixMillis),
-    /// A replica or an index lags. Retried at this time.
+    /// The request is throttled because a replica or a search index lags. Retried at this time.
     Throttle(UnixMillis),
-    /// It runs in steps, and is between two. Retried at this time, or at `Message::Wake`.
+    /// The command runs in several steps, and is between two of them. Retried at this time, or at `Message::Wake`.
     Step(UnixMillis),
 }
 
 impl Wait {
-    /// When it ends by itself, or is retried.
+    /// When the wait times out, or the request is retried.
     pub fn deadline(&self) -> Option<UnixMillis> {
         match self {
             Wait::Parked(Obstacle::Memory(at) | Obstacle::Throttle(at) | Obstacle::Step(at), _) | Wait::Output(at) => {
@@ -88,12 +91,12 @@ impl Wait {
         }
     }
 
-    /// Whether an acknowledgement of a replica or of the AOF may end it.
+    /// Whether an acknowledgement from a replica, or an AOF fsync, may end the wait.
     pub fn needs_acks(&self) -> bool {
         matches!(self, Wait::Replicated { .. } | Wait::Replicas { .. } | Wait::Durable { .. } | Wait::Condition { .. })
     }
 
-    /// Whether the client counts as paused: it is parked without a place in a queue or a timer.
+    /// Whether the client counts as paused: it is parked, with neither a lock queue entry nor a timer.
     pub fn is_pause(&self) -> bool {
         matches!(self, Wait::Parked(Obstacle::Pause | Obstacle::Migration | Obstacle::Preparation, _))
     }
@@ -104,26 +107,26 @@ impl Wait {
     }
 }
 
-/// Everything that belongs to a client's current request, and must not reach the next one.
+/// The state of a client's current request. None of it carries over to the next request.
 pub struct Request {
-    /// Its place in the queue of a lock.
+    /// The request's place in a lock queue.
     pub attempt: Attempt,
     progress: Option<Box<Progress>>,
     pub(crate) wait: Option<Wait>,
 }
 
-/// What a request keeps from one try to the next.
+/// The state that a request keeps between retries.
 #[derive(Default)]
 pub struct Progress {
-    /// What it needed when it was rolled back.
+    /// What the request needs in order to run again after a rollback.
     pub rerun: Option<Rerun>,
-    /// The value that another thread decodes for it.
+    /// The `RESTORE` payload that another thread decodes for the request.
     pub unpacked: Option<Unpacked>,
-    /// Its state, if it runs in steps.
+    /// The state of a command that runs in several steps.
     pub task: Option<Box<dyn Any + Send>>,
-    /// What the disk thread reads for it.
+    /// The file that the disk thread reads for the request.
     pub file_input: Option<Arc<FileRead>>,
-    /// Its [`Wait::Replicated`] is over.
+    /// The request's [`Wait::Replicated`] has ended.
     pub is_replicated: bool,
 }
 
@@ -132,35 +135,35 @@ impl Request {
         Request { attempt: Attempt::new(client), progress: None, wait: None }
     }
 
-    /// What earlier tries have left, if anything.
+    /// The state saved by earlier attempts, if any.
     #[inline(always)]
     pub fn progress(&self) -> Option<&Progress> {
         unlikely_some(self.progress.as_deref())
     }
 
-    /// The same, for a change.
+    /// The saved state, which is created if there is none.
     pub fn progress_mut(&mut self) -> &mut Progress {
         self.progress.get_or_insert_default()
     }
 
-    /// Takes a part out of the progress, if there is any.
+    /// Takes one field out of the saved state, if it is set.
     #[inline]
     pub fn take<T>(&mut self, part: impl FnOnce(&mut Progress) -> &mut Option<T>) -> Option<T> {
         part(self.progress.as_mut()?).take()
     }
 
-    /// What it needed when it was rolled back.
+    /// What the request needs in order to run again, if it was rolled back.
     #[inline]
     pub fn rerun(&self) -> Option<&Rerun> {
         self.progress()?.rerun.as_ref()
     }
 
-    /// Whether it has waited for its replicas already.
+    /// Whether the request has already waited for the replicas.
     pub fn is_replicated(&self) -> bool {
         self.progress().is_some_and(|progress| progress.is_replicated)
     }
 
-    /// It will not be tried again.
+    /// Ends the request: leaves the lock queue, and drops the saved state.
     #[inline]
     pub fn finish(&mut self) {
         self.attempt.reset();
@@ -168,31 +171,32 @@ impl Request {
     }
 }
 
-/// What a script or a transaction that was rolled back needs when it starts again.
+/// What a script or a transaction needs in order to run again after a rollback.
 #[derive(Clone, Debug, Default)]
 pub struct Rerun {
-    /// The shards of the keys that it touched.
+    /// The shards of the keys that it accessed, which the next attempt locks up front.
     pub shards: Vec<ShardId>,
-    /// It needs the global lock.
+    /// The next attempt needs the global lock.
     pub alone: bool,
-    /// How often it has started.
+    /// How many times it has started.
     pub times: u32,
-    /// How many lines it has logged, which are not logged again.
+    /// How many log lines it has written. The next attempt does not repeat them.
     pub lines: usize,
-    /// It runs for long, and records its keys from the start.
+    /// It is a long script, so it records its keys from the start. It can then hold only those, and unlock their
+    /// shards.
     pub keeps: bool,
-    /// What it waits for before it starts.
+    /// The conflict that must end before it starts again.
     pub conflict: Option<Conflict>,
-    /// How often it has been rolled back at a key that another operation held or had claimed.
+    /// How many times it was rolled back because another operation held or had claimed a key.
     pub conflicts: u32,
 }
 
 /// The content of a file, or the text of an error.
 pub type FileInput = Result<Vec<u8>, Vec<u8>>;
 
-/// A request to the disk thread for a parked command.
+/// A file read that the disk thread performs for a parked command.
 pub struct FileRead {
-    /// How many writes of the file were requested before it.
+    /// How many writes of the file were requested before this read.
     pub version: u64,
     /// Set by the disk thread.
     pub result: OnceLock<FileInput>,
