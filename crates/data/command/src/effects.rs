@@ -1,17 +1,19 @@
-//! What an operation did, as data.
+//! The effects of a command: what it changed, what to propagate, and which keyspace notifications to send.
 //!
-//! Journal, AOF, replicas, WATCH, keyspace notifications and blocked clients all read this one record, so they cannot
-//! disagree. A handler says three things: *that* it changed something ([`Context::changed`](crate::context::Context::changed)),
-//! *what to propagate* when that is not the command as it was typed, and nothing else; the rest follows.
+//! The journal, the AOF, replicas, `WATCH`, keyspace notifications and blocked clients are all driven by this one
+//! record, so they cannot disagree. A handler reports only two things: that it changed a key
+//! ([`Context::changed`](crate::context::Context::changed)), and what to propagate if that differs from the command as
+//! received. The propagated commands are, in order:
 //!
 //! ```text
-//!   before: DEL of keys that had expired      (the keyspace notes them, the engine puts them first)
-//!   main:   the command verbatim | rewritten as one or more commands | nothing
+//!   first: DEL for each key found expired     (recorded by the keyspace, moved to the front by the engine)
+//!   then:  the command verbatim | rewritten as one or more commands | nothing
 //! ```
 //!
-//! An operation without a change propagates nothing, unless it is forced to (`FLUSHALL` of an empty server).
+//! A command that changes nothing propagates nothing, unless propagation is forced (`FLUSHALL` on an empty server).
 //!
-//! What is propagated is written straight into the operation's log ([`journal::Operation`]), which the journal takes as it is.
+//! Propagated commands are encoded directly into the operation's buffer ([`journal::Operation`]), which is appended to
+//! the journal unchanged.
 
 use bytes::Bytes;
 use journal::{Kind, Operation};
@@ -24,93 +26,94 @@ use crate::row::Row;
 
 mod channels;
 
-/// Classes of keyspace events, with the bits of `notify-keyspace-events`.
+/// Keyspace notification classes: the flags of `notify-keyspace-events`.
 pub mod class {
-    /// `K`: events go to `__keyspace@<db>__` channels.
+    /// `K`: publish to `__keyspace@<db>__` channels.
     pub const KEYSPACE: u32 = 1 << 0;
-    /// `E`: events go to `__keyevent@<db>__` channels.
+    /// `E`: publish to `__keyevent@<db>__` channels.
     pub const KEYEVENT: u32 = 1 << 1;
-    /// `g`: DEL, EXPIRE, RENAME and the like.
+    /// `g`: generic commands, such as `DEL`, `EXPIRE` and `RENAME`.
     pub const GENERIC: u32 = 1 << 2;
-    /// `$`
+    /// `$`: string commands.
     pub const STRING: u32 = 1 << 3;
-    /// `l`
+    /// `l`: list commands.
     pub const LIST: u32 = 1 << 4;
-    /// `s`
+    /// `s`: set commands.
     pub const SET: u32 = 1 << 5;
-    /// `h`
+    /// `h`: hash commands.
     pub const HASH: u32 = 1 << 6;
-    /// `z`
+    /// `z`: sorted set commands.
     pub const ZSET: u32 = 1 << 7;
-    /// `x`
+    /// `x`: a key has expired.
     pub const EXPIRED: u32 = 1 << 8;
-    /// `e`
+    /// `e`: a key was evicted.
     pub const EVICTED: u32 = 1 << 9;
-    /// `t`
+    /// `t`: stream commands.
     pub const STREAM: u32 = 1 << 10;
-    /// `a`
+    /// `a`: array commands.
     pub const ARRAY: u32 = 1 << 23;
-    /// `m`
+    /// `m`: a read found no key.
     pub const KEY_MISS: u32 = 1 << 11;
-    /// `d`
+    /// `d`: commands of module types.
     pub const MODULE: u32 = 1 << 12;
-    /// `n`
+    /// `n`: a key was created.
     pub const NEW: u32 = 1 << 13;
-    /// `o`: a value took the place of another.
+    /// `o`: a key's value was overwritten.
     pub const OVERWRITTEN: u32 = 1 << 16;
-    /// `c`: one of another type did.
+    /// `c`: a key's value was replaced with one of another type.
     pub const TYPE_CHANGED: u32 = 1 << 17;
-    /// `S`: fields are told on the key's channel.
+    /// `S`: publish the affected hash fields to `__subkeyspace@<db>__`, with one channel per key.
     pub const SUBKEYSPACE: u32 = 1 << 18;
-    /// `T`: on the event's.
+    /// `T`: publish them to `__subkeyevent@<db>__`, with one channel per event.
     pub const SUBKEYEVENT: u32 = 1 << 19;
-    /// `I`: on a channel for each field.
+    /// `I`: publish to `__subkeyspaceitem@<db>__`, with one channel per field.
     pub const SUBKEYSPACE_ITEM: u32 = 1 << 20;
-    /// `V`: on that of event and key.
+    /// `V`: publish the fields to `__subkeyspaceevent@<db>__`, with one channel per event and key.
     pub const SUBKEYSPACE_EVENT: u32 = 1 << 21;
-    /// All channels that name fields.
+    /// All flags for field-level notifications.
     pub const SUBKEYS: u32 = SUBKEYSPACE | SUBKEYEVENT | SUBKEYSPACE_ITEM | SUBKEYSPACE_EVENT;
 }
 
-/// What takes the command's place in the journal.
+/// What is propagated to the AOF and the replicas for a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Propagate {
-    /// The command as it was typed, if anything changed.
+    /// The command as received, if it changed anything.
     #[default]
     Verbatim,
     /// The commands given to [`Effects::rewrite`].
     Rewritten,
-    /// Nothing, whatever changed.
+    /// Nothing, even if the command changed data.
     Nothing,
 }
 
-/// A keyspace event to be published.
+/// A keyspace notification to be published.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Event {
     /// One of [`class`].
     pub class: u32,
-    /// Its name, e.g. `lpush`.
+    /// The event name, such as `lpush`.
     pub name: &'static str,
     /// The database of the key.
     pub db: DbIndex,
-    /// The key.
+    /// The affected key.
     pub key: Box<[u8]>,
-    /// The fields of a hash that it is about, if they are wanted.
+    /// The affected hash fields, if field-level notifications are enabled.
     pub fields: Vec<Vec<u8>>,
 }
 
 impl Event {
-    /// An event about a whole key.
+    /// Creates an event without fields.
     pub fn new(class: u32, name: &'static str, db: DbIndex, key: Box<[u8]>) -> Self {
         Event { class, name, db, key, fields: Vec::new() }
     }
 }
 
-/// A reply that is worked out when the operation has given its shards back: by a command that reads, and has taken along what it needs.
+/// A deferred reply, which is computed after the shards are unlocked. An expensive read (`VSIM`) captures the data that
+/// it needs in the closure.
 pub struct Later(Box<dyn FnOnce(&mut Reply) + Send>);
 
 impl Later {
-    /// Works the reply out.
+    /// Computes the reply, and writes it to `reply`.
     pub fn answer(self, reply: &mut Reply) {
         (self.0)(reply);
     }
@@ -122,35 +125,36 @@ impl std::fmt::Debug for Later {
     }
 }
 
-/// The record of one command's effects, behind those that its operation has logged before. Reused from command to command.
+/// The effects of the current command, and the propagated commands of its whole atomic operation. Reused for each
+/// command.
 #[derive(Default, Debug)]
 pub struct Effects {
-    /// How many changes there were: what `rdb_changes_since_last_save` counts.
+    /// The number of changes, for `rdb_changes_since_last_save`.
     pub dirty: u64,
-    /// What to journal in the place of the command.
+    /// What to propagate for the command.
     pub propagate: Propagate,
-    /// Whether to journal even though nothing changed.
+    /// Whether to propagate even if nothing changed.
     pub forced: bool,
-    /// Keyspace events in the order in which they happened.
+    /// Keyspace notifications, in order.
     pub events: Vec<Event>,
-    /// Keys for which a blocked client waits and that have changed, in order.
+    /// Changed keys that clients are blocked on, in order.
     pub ready: Vec<(DbIndex, Box<[u8]>)>,
-    /// Lines for the log, of commands that have failed too.
+    /// Lines for the server log. They are written even if the command fails.
     pub log: Vec<String>,
-    /// The reply, if it is not there yet.
+    /// The deferred reply, if any.
     pub later: Option<Later>,
-    /// What the operation logs: its commands write into it, one after the other.
+    /// The commands to propagate for the whole atomic operation. Each command appends its own.
     pub operation: Operation,
-    /// Where the records of the command in progress begin.
+    /// The index in `operation` of the current command's first record.
     first: usize,
-    /// Nobody reads the journal: nothing is written.
+    /// The journal has no readers, such as an AOF or a replica, so nothing is encoded.
     asleep: bool,
-    /// The memory of the command's arguments, if they are long.
+    /// The buffer that holds the command's arguments if they are large, so that the journal can share it.
     memory: Option<Bytes>,
 }
 
 impl Effects {
-    /// A command begins, with these arguments; `awake` is whether anybody reads the journal.
+    /// Starts recording a command. `awake` is whether the journal has readers.
     #[inline(always)]
     pub fn begin(&mut self, args: &Args<'_>, awake: bool) {
         self.first = self.operation.len();
@@ -160,7 +164,7 @@ impl Effects {
         }
     }
 
-    /// Forgets everything but what the operation logs, keeping the memory.
+    /// Resets the per-command state. Keeps `operation` and the allocated capacity.
     #[inline(always)]
     pub fn clear(&mut self) {
         self.dirty = 0;
@@ -171,7 +175,7 @@ impl Effects {
         self.memory = None;
     }
 
-    /// Whether the command left no trace, not even a wish that would befall the next one.
+    /// Whether nothing was recorded, not even a propagation mode that would leak into the next command.
     #[inline(always)]
     pub fn is_empty(&self) -> bool {
         self.dirty == 0
@@ -182,23 +186,23 @@ impl Effects {
             && self.memory.is_none()
     }
 
-    /// Leaves the reply for later; the handler has written none.
+    /// Defers the reply until the shards are unlocked. The handler must not have written one.
     pub fn reply_later(&mut self, answer: impl FnOnce(&mut Reply) + Send + 'static) {
         self.later = Some(Later(Box::new(answer)));
     }
 
-    /// Whether anybody reads the journal. Who has to make words for [`Effects::rewrite`] asks first.
+    /// Whether the journal has readers. Check this before building costly arguments for [`Effects::rewrite`].
     pub fn is_logged(&self) -> bool {
         !self.asleep
     }
 
-    /// Puts a command in the place of the typed one. Called again, it adds a further one behind.
+    /// Propagates this command instead of the received one. Each further call appends another command.
     pub fn rewrite(&mut self, db: DbIndex, args: &[&[u8]]) {
         self.propagate = Propagate::Rewritten;
         self.record(db, args, false);
     }
 
-    /// Adds a command that only replicas get, not the AOF (PUBLISH).
+    /// Propagates a command to the replicas only, not to the AOF (`PUBLISH`).
     pub fn replicate(&mut self, db: DbIndex, args: &[&[u8]]) {
         self.propagate = Propagate::Rewritten;
         self.forced = true;
@@ -210,7 +214,8 @@ impl Effects {
         self.propagate = Propagate::Nothing;
     }
 
-    /// The command has ended: the operation's log has what it propagates. Answers where that begins.
+    /// Finishes the command: updates `operation` according to `propagate`. Returns the index of the command's first
+    /// record.
     #[inline(always)]
     pub fn settle(&mut self, db: DbIndex, row: &Row, args: &Args<'_>) -> usize {
         match self.propagate {
@@ -232,7 +237,7 @@ impl Effects {
         if is_called(row.fullname) || row.parent().is_some_and(is_called) {
             return self.operation.request(db, args);
         }
-        // It was renamed here, which a replica, and the next start, may not know.
+        // Propagate the original name: a replica, or this server after a restart, may lack the `rename-command`.
         let name = row.parent().unwrap_or(row.fullname).as_bytes();
         let words: Vec<&[u8]> = std::iter::once(name).chain(args.from(1).iter()).collect();
         self.operation.command(db, Kind::Command, &words, self.memory.as_ref());
