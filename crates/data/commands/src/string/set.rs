@@ -1,12 +1,11 @@
-//! SET and the commands that it has absorbed: SETNX, SETEX, PSETEX, GETSET.
+//! `SET`, and its older variants `SETNX`, `SETEX`, `PSETEX` and `GETSET`.
 //!
-//! SET replaces whatever is under the key, of any type, and forgets its expiry unless told to keep it. Three things are
-//! easily overlooked:
+//! `SET` overwrites a value of any type, and clears the TTL unless `KEEPTTL` is given. Three details are easy to miss:
 //!
-//! - A time that has passed already (EXAT, PXAT) deletes the key instead of storing a value that nobody can read.
-//! - GET answers the former value, and so wants a string there; with NX it still answers the value that was in the way.
-//! - In the journal a time is always absolute: `SET k v EX 10` becomes `SET k v PXAT <ms>`. GET is left out, and so is
-//!   a comparison (IFEQ and its kin), which has been decided, and which older servers do not know: `SET k v`.
+//! - An expiry time in the past (`EXAT`, `PXAT`) deletes the key instead of storing the value.
+//! - The `GET` option returns the old value, which must be a string. It does so even if `NX` prevents the write.
+//! - Expiry times are propagated as absolute times: `SET k v EX 10` becomes `SET k v PXAT <ms>`. `GET` is not
+//!   propagated. Nor is a comparison such as `IFEQ`, which is already decided, and which older servers do not support.
 
 use command::context::{Context, Done};
 use command::effects::class;
@@ -62,7 +61,8 @@ pub(super) fn getset(ctx: &mut Context<'_, '_>) -> Done {
     Ok(())
 }
 
-/// Stores `value` under the conditions; false when one of them does not hold. With GET the answer is the former value.
+/// Stores `value` if the condition in `options` holds, and returns false otherwise. With `GET`, also replies with the
+/// old value.
 #[inline(always)]
 fn store(ctx: &mut Context<'_, '_>, value: &[u8], options: &Options<'_>) -> Result<bool, Error> {
     let key = ctx.key(1);
@@ -110,7 +110,7 @@ fn propagate(ctx: &mut Context<'_, '_>, value: &[u8], options: &Options<'_>, exp
         if matches!(options.lifetime, Lifetime::Until(time, _) if time.unit == TimeUnit::PxAt) && !compares {
             return;
         }
-        // The name stays as it was typed when nothing but the time has to be replaced.
+        // Keep the command name as received if only the expiry time is rewritten.
         let name = if ctx.row.name() == "set" && ctx.args.len() == 5 { ctx.logged_name() } else { b"SET" };
         ctx.effects.rewrite(db, &[name, key, value, b"PXAT", &number::int(at)]);
     } else if options.get || compares {
