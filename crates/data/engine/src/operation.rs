@@ -1,17 +1,17 @@
-//! An operation of execution: what runs atomically.
+//! An atomic operation: one command, one `EXEC`, one script, or serving one blocked client.
 //!
-//! One command, one EXEC, one script or one served blocked client. An operation has its shards, one `now`, and one log;
-//! it runs its commands, then commits: one append to the journal, the events to their subscribers, and the clients that
-//! it has made ready. Each of those is an operation of its own, run under the same locks and journalled right behind,
-//! never inside the frame of the operation that woke it.
+//! An operation has a set of locked shards, a fixed time (`now`), and a buffer of commands to propagate. It runs its
+//! commands and then commits: it appends the buffer to the journal, publishes keyspace notifications, and serves the
+//! clients that are blocked on the keys it changed. Serving each of them is a separate operation under the same locks.
+//! It is journalled right afterwards, never inside the `MULTI`/`EXEC` of the operation that unblocked the client.
 //!
 //! ```text
 //!   locks held ─┬─ call ─┬─ call ─┬─ … ─┬─ commit: journal append ─┬─ events ─┬─ serve waiter ─┬─ … ─┬─ locks released
 //!               │ expired DELs, then the command's own records     │          │  (its own append)
 //! ```
 //!
-//! The commands of a pipelined group share one [`Operation`] and one append ([`Operation::end_command`]). For the
-//! journal's readers and for subscribers each is an operation of its own.
+//! Pipelined commands that are locked together (a *group*) share one [`Operation`] and one append
+//! ([`Operation::end_command`]). Journal readers and subscribers still see each as a separate operation.
 
 mod blocked;
 mod footprint;
@@ -36,8 +36,8 @@ use self::footprint::Footprint;
 pub use self::messages::Published;
 pub use self::part::{Failure, Part, RunningPart};
 
-/// What an operation gathers until it commits. An executor lends it to its operations, one after the other; between the
-/// commands of an EXEC it stays open.
+/// The effects that an operation accumulates until it commits. An executor reuses one `Scratch` for all its operations.
+/// It keeps its contents between the commands of an `EXEC`.
 #[derive(Default, Debug)]
 pub struct Scratch {
     effects: Effects,
@@ -46,23 +46,23 @@ pub struct Scratch {
     ready: Vec<(DbIndex, Box<[u8]>)>,
     dirty: u64,
     footprint: Footprint,
-    /// Bytes that this operation has appended.
+    /// Bytes that this operation has appended to the journal.
     logged: u64,
-    /// The end of what earlier commands of the group have appended.
+    /// The journal offset after what earlier commands of the pipelined group have appended.
     appended: Option<u64>,
-    /// The reply of the last command, if it is not there yet.
+    /// The last command's deferred reply, if any.
     later: Option<Later>,
-    /// What is needed to take back what the operation has done since `mark`, if that may be asked for.
+    /// The undo log for the changes since `mark`, if the operation can be rolled back.
     undo: Option<Box<Undo>>,
     mark: undo::Mark,
-    /// Serves the next operation.
+    /// An undo log allocation, kept for the next operation.
     spare_undo: Option<Box<Undo>>,
-    /// What clients who keep copies have to hear.
+    /// Pending invalidations for client-side caching (`CLIENT TRACKING`).
     changes: Option<Box<Changes>>,
 }
 
 impl Scratch {
-    /// Begins an operation.
+    /// Resets the state for a new operation.
     #[inline(always)]
     pub fn begin(&mut self) {
         self.effects.operation.clear();
@@ -82,7 +82,7 @@ impl Scratch {
         self.later = None;
     }
 
-    /// Releases the memory that large operations have needed. No operation is in progress.
+    /// Releases the excess capacity that large operations have left. Call it only between operations.
     #[inline]
     pub fn trim(&mut self) {
         self.events.trim();
@@ -93,7 +93,7 @@ impl Scratch {
         self.effects.operation.clear();
     }
 
-    /// What is left of the last command's reply. It needs no shard.
+    /// Takes the last command's deferred reply, which can be computed without locks.
     #[inline]
     pub fn take_later(&mut self) -> Option<Later> {
         self.later.take()
@@ -109,29 +109,30 @@ impl Scratch {
             && self.changes.is_none()
     }
 
-    /// Adds a command that no handler has run (PUBLISH, SWAPDB). The caller has asked whether the log is read.
+    /// Propagates a command that has no data handler (`PUBLISH`, `SWAPDB`). The caller must check that the journal has
+    /// readers.
     pub fn log(&mut self, db: DbIndex, args: &[&[u8]], stream_only: bool) {
         let kind = if stream_only { Kind::StreamOnly } else { Kind::Command };
         self.effects.operation.command(db, kind, args, None);
         self.cover_shards();
     }
 
-    /// The operation may read or write any key of its shards, not only those that its commands name.
+    /// Declares that the operation may access any key of its shards, not only those that its commands name.
     pub fn cover_shards(&mut self) {
         self.footprint.cover_shards();
     }
 
-    /// How many records the operation has so far.
+    /// How many records the operation has buffered for the journal.
     pub fn records(&self) -> usize {
         self.effects.operation.len()
     }
 
-    /// Nobody gets what was logged after so many records.
+    /// Discards all but the first `records` buffered records, so that they are not propagated.
     pub fn withhold(&mut self, records: usize) {
         self.effects.operation.truncate(records);
     }
 
-    /// Counts changes that no handler has counted.
+    /// Adds changes made outside a handler to the dirty counter.
     pub fn count_dirty(&mut self, by: u64) {
         self.dirty += by;
     }
@@ -141,19 +142,19 @@ impl Scratch {
         self.ready.iter().map(|(db, key)| (*db, &**key))
     }
 
-    /// The commit serves the clients that are blocked on this key, though no command has changed it.
+    /// Makes the commit serve the clients that are blocked on this key, although no command has changed it.
     pub fn mark_ready(&mut self, db: DbIndex, key: &[u8]) {
         self.ready.push((db, key.into()));
     }
 }
 
-/// Where an operation's log goes. The journal implements it; so does a test that wants to look.
+/// The destination of propagated commands: the journal, or a recorder in tests.
 pub trait Sink {
-    /// Whether anybody reads the log; if not, nothing is encoded.
+    /// Whether the log has readers. If not, nothing is encoded.
     fn is_awake(&self) -> bool;
-    /// Appends what one operation logs and returns the offset of its end.
+    /// Appends one operation's records, and returns the offset after them.
     fn append(&self, operation: &journal::Operation) -> u64;
-    /// The offset of the end of the newest operation.
+    /// The offset after the newest operation.
     fn end(&self) -> u64;
 }
 
@@ -171,101 +172,102 @@ impl Sink for Journal {
     }
 }
 
-/// What an operation needs from its surroundings when it commits.
+/// The callbacks through which an operation reaches the rest of the server when it commits.
 pub trait Hooks {
-    /// The time of this moment, for those who are served.
+    /// The current time, for the commands of blocked clients.
     fn now(&mut self) -> UnixMillis;
-    /// Publishes keyspace events.
+    /// Publishes keyspace notifications.
     fn publish(&mut self, events: &[Event], offset: u64);
-    /// Delivers a message that the operation has published.
+    /// Delivers a Pub/Sub message that the operation has published.
     fn deliver(&mut self, _message: &Published, _offset: u64) {}
-    /// The latest time, in microseconds, that any client has been given.
+    /// The latest time, in microseconds, that any client has seen.
     fn latest_micros(&self) -> i64 {
         0
     }
-    /// Counts changes (`rdb_changes_since_last_save`).
+    /// Adds to the dirty counter (`rdb_changes_since_last_save`).
     fn dirty(&mut self, changes: u64);
-    /// Whether the command of a blocked client may run now, and how. `None`: it goes on waiting.
+    /// Checks whether a blocked client's command may run now, and returns its handler. With `None` it stays blocked.
     fn admit(&mut self, waiter: &WaitEntry) -> Option<Admitted>;
-    /// Whether a blocked client has closed its connection, although its thread has not noticed yet.
+    /// Whether a blocked client has disconnected, although its thread has not noticed yet.
     fn has_hung_up(&self, _waiter: &WaitEntry) -> bool {
         false
     }
     /// The environment in which the commands of blocked clients run.
     fn env(&self) -> &Env;
-    /// A blocked client could be served, but not now: its command is to be run again from the start.
+    /// Makes a blocked client retry its command from the start, because this operation cannot serve it.
     fn put_off(&mut self, _waiter: &WaitEntry) {}
     /// Whether a missing key of a blocked client may have been migrated to another node.
     fn may_have_migrated(&self, _key: &[u8]) -> bool {
         false
     }
-    /// A blocked client has its reply.
+    /// Delivers the reply to a blocked client that was served.
     fn served(&mut self, waiter: &Arc<WaitEntry>, reply: Reply, offset: u64);
-    /// A blocked client has read keys.
+    /// Records the keys that a blocked client's command has read, for `CLIENT TRACKING`.
     fn has_read(&mut self, _waiter: &WaitEntry, _space: &mut Space<'_>) {}
-    /// Tells clients who keep copies what has changed. `by`: the blocked client that was served; without one it was the
-    /// operation itself.
+    /// Sends invalidations for client-side caching. `by` is the blocked client whose command made the changes, or
+    /// `None` if the operation itself did.
     fn changed(&mut self, _changes: Changes, _offset: u64, _by: Option<&WaitEntry>) {}
-    /// Frees values in the background.
+    /// Frees values in the background (lazy free).
     fn free(&mut self, garbage: Vec<Value>);
-    /// Frees emptied databases in the background.
+    /// Frees flushed databases in the background.
     fn free_dbs(&mut self, detached: Vec<Db>);
-    /// Writes a line to the log.
+    /// Writes a line to the server log.
     fn log(&mut self, _line: &str) {}
-    /// Adds an operation's lookups to the thread's counters.
+    /// Adds an operation's hits, misses and expirations to the thread's counters.
     fn count(&mut self, stats: SpaceStats);
 }
 
-/// The command of a blocked client, ready to be run again.
+/// The command of a blocked client that may run again.
 pub struct Admitted {
-    /// Its row.
+    /// The command's entry in the command table.
     pub row: &'static Row,
-    /// Its handler.
+    /// The function that implements the command.
     pub handler: Handler,
 }
 
-/// How one command is to be run.
+/// One command invocation.
 pub struct Call<'c> {
-    /// Its row.
+    /// The command's entry in the command table.
     pub row: &'static Row,
-    /// Its handler.
+    /// The function that implements the command.
     pub handler: Handler,
-    /// Its arguments.
+    /// The arguments, starting with the command name.
     pub args: Args<'c>,
-    /// Its surroundings.
+    /// The settings that the handler runs with.
     pub env: &'c Env,
 }
 
-/// What a committed operation leaves behind.
+/// The result of a commit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Committed {
-    /// Replies to what this operation has read or written may leave when the journal has reached this offset.
+    /// Replies that depend on this operation's reads or writes are held until the journal is durable up to this offset.
     pub hold: u64,
-    /// The end of the operation's own records; `None` when it appended nothing.
+    /// The journal offset after the operation's own records. `None` if it appended nothing.
     pub end: Option<u64>,
-    /// Bytes of the log, of those who were served too; a SELECT that the journal puts before them is not counted.
+    /// Bytes appended to the journal, including those for served blocked clients, but not a `SELECT` that the journal
+    /// inserts.
     pub logged: u64,
 }
 
-/// An operation at work.
+/// A running atomic operation.
 pub struct Operation<'u> {
-    /// The keyspace as it sees it.
+    /// The operation's view of the keyspace: its locked shards.
     pub space: Space<'u>,
     sink: &'u dyn Sink,
-    /// What `sink` said of itself; that changes only between operations.
+    /// The cached result of `sink.is_awake()`, which changes only between operations.
     is_logged: bool,
     scratch: &'u mut Scratch,
     random: &'u mut Random,
 }
 
 impl<'u> Operation<'u> {
-    /// Begins an operation over the shards of `space`.
+    /// Begins an operation on the shards of `space`.
     pub fn begin(space: Space<'u>, sink: &'u dyn Sink, scratch: &'u mut Scratch, random: &'u mut Random) -> Self {
         scratch.begin();
         Self::resume(space, sink, scratch, random)
     }
 
-    /// Goes on with the operation that `scratch` holds.
+    /// Continues the operation whose state is in `scratch`.
     #[inline(always)]
     pub fn resume(mut space: Space<'u>, sink: &'u dyn Sink, scratch: &'u mut Scratch, random: &'u mut Random) -> Self {
         // The result is built last, because changing it afterwards would copy it.
@@ -278,7 +280,7 @@ impl<'u> Operation<'u> {
         Operation { is_logged: sink.is_awake(), space, sink, scratch, random }
     }
 
-    /// Interrupts the operation: what it has gathered stays in its scratch.
+    /// Suspends the operation. Its accumulated effects stay in its [`Scratch`].
     #[inline(always)]
     pub fn suspend(&mut self, hooks: &mut dyn Hooks) {
         if let Some(changes) = self.space.changes.take() {
@@ -287,13 +289,13 @@ impl<'u> Operation<'u> {
         self.tidy(hooks);
     }
 
-    /// Runs one command. A command that fails leaves its error in the reply; one that has to wait says so.
+    /// Runs one command. A command error is written to `reply`. `Err` means that the command blocks.
     #[inline(always)]
     pub fn call(&mut self, call: &Call<'_>, reply: &mut Reply) -> Result<(), Block> {
         self.call_with(call, &[], reply)
     }
 
-    /// The same with the keys that the command names, hashed already.
+    /// Like [`Operation::call`], with the command's keys already hashed.
     #[inline(always)]
     pub fn call_with(&mut self, call: &Call<'_>, keys: &'u [Key<'u>], reply: &mut Reply) -> Result<(), Block> {
         let Scratch { effects, events, ready, dirty, later, footprint, .. } = &mut *self.scratch;
@@ -318,7 +320,7 @@ impl<'u> Operation<'u> {
         context.gather_notes();
         let first = effects.settle(self.space.db, call.row, &call.args);
         if unlikely(!self.space.expired.is_empty()) {
-            // Keys whose time had come: their end comes before what the command has done.
+            // Propagate the deletion of expired keys before the command's own records.
             let own = effects.operation.len();
             note_expired(&mut self.space, &mut effects.operation, events, ready, call.env, self.is_logged);
             effects.operation.bring_forward(own, first);
@@ -360,9 +362,9 @@ impl<'u> Operation<'u> {
         result
     }
 
-    /// Ends the last command as an atomic operation, so that another one can follow under the same locks. Its records
-    /// wait for the commit, unless subscribers, client-side caches or indexes must learn of it first. Returns false,
-    /// and changes nothing, if it has blocked clients to serve or a reply to finish.
+    /// Ends the last command as a separate atomic operation, so that the next pipelined command can run under the same
+    /// locks. Its records are appended at the commit, or now if subscribers, client-side caches or search indexes must
+    /// be notified. Returns false, and changes nothing, if there are blocked clients to serve or a deferred reply.
     #[inline(always)]
     pub fn end_command(&mut self, writes: bool, hooks: &mut dyn Hooks) -> bool {
         if !self.scratch.ready.is_empty() || self.scratch.later.is_some() {
@@ -393,25 +395,25 @@ impl<'u> Operation<'u> {
         self.scratch.appended = end.or(self.scratch.appended);
     }
 
-    /// The journal offset that the replies so far reveal; `None` if that is only known at the commit.
+    /// The journal offset that the replies so far depend on. `None` if that is known only at the commit.
     #[inline(always)]
     pub fn revealed(&self) -> Option<u64> {
         let has_logged = !self.scratch.effects.operation.is_empty() || self.scratch.appended.is_some();
         self.scratch.footprint.read().filter(|_| !has_logged)
     }
 
-    /// What is left of the last command's reply.
+    /// Takes the last command's deferred reply.
     #[inline]
     pub fn take_later(&mut self) -> Option<Later> {
         self.scratch.take_later()
     }
 
-    /// The log is a run of independent commands, not a transaction.
+    /// Propagates the records as independent commands, without `MULTI` and `EXEC` around them.
     pub fn unframed(&mut self) {
         self.scratch.effects.operation.unframed = true;
     }
 
-    /// Deletes the key if its time has come (the active expiry cycle).
+    /// Deletes the key if it has expired, for active expiration. Returns whether the key is gone.
     pub fn expire(&mut self, key: &Key<'_>, env: &Env) -> bool {
         let gone = !self.space.exists(key);
         if !self.space.expired.is_empty() {
@@ -424,9 +426,9 @@ impl<'u> Operation<'u> {
         gone
     }
 
-    /// Removes fields of a hash whose time has come, at most `left`, which gets less by them, and the key with the last
-    /// one (the active expiry cycle). Replicas are told which fields; for them, too, the key goes with the last. True
-    /// if more may be due.
+    /// Removes up to `left` expired fields of a hash, for active expiration, and subtracts their number from `left`.
+    /// They are propagated as `HDEL`. Removing the last field deletes the key, on replicas too. Returns true if more
+    /// fields may have expired.
     pub fn expire_fields(&mut self, key: &Key<'_>, env: &Env, left: &mut usize) -> bool {
         if self.expire(key, env) {
             return false;
@@ -454,13 +456,13 @@ impl<'u> Operation<'u> {
         *left == 0
     }
 
-    /// Removes a key because memory is short; false when there is none. Its deletion is propagated, but no change of
-    /// the data set is counted.
+    /// Evicts a key for `maxmemory`. Returns false if it does not exist. The deletion is propagated, but does not count
+    /// as dirty.
     pub fn evict(&mut self, key: &Key<'_>, env: &Env, lazy: bool) -> bool {
         self.drop_key(key, env, lazy, (class::EVICTED, "evicted"))
     }
 
-    /// Deletes a key as DEL would, because its slot is no longer served.
+    /// Deletes a key as `DEL` would, because this node no longer serves its slot.
     pub fn delete(&mut self, key: &Key<'_>, env: &Env) {
         if self.drop_key(key, env, env.lazy_server_del, (class::GENERIC, "del")) {
             self.scratch.dirty += 1;
@@ -492,7 +494,8 @@ impl<'u> Operation<'u> {
         removed
     }
 
-    /// Registers a client that has to wait with each of its keys, under the locks under which it found nothing.
+    /// Blocks a client on each of its keys. This happens under the same locks as the read that found nothing, so no
+    /// write is missed.
     pub fn wait(&mut self, entry: &Arc<WaitEntry>) {
         for key in entry.awaited() {
             if let Some(waiting) = self.waiting(&key) {
@@ -501,13 +504,13 @@ impl<'u> Operation<'u> {
         }
     }
 
-    /// Ends the operation: one append, its events, and those who waited for what it has made ready.
+    /// Commits the operation: appends to the journal, sends notifications, and serves blocked clients.
     #[inline]
     pub fn commit(mut self, hooks: &mut dyn Hooks) -> Committed {
         self.commit_in_place(hooks)
     }
 
-    /// The same for an operation that is not to be moved; what it holds goes with it.
+    /// Like [`Operation::commit`], but avoids moving the operation. Its resources are released when it is dropped.
     #[inline(always)]
     pub fn commit_in_place(&mut self, hooks: &mut dyn Hooks) -> Committed {
         if unlikely(self.space.undo.is_some()) {
@@ -526,7 +529,7 @@ impl<'u> Operation<'u> {
         let mut has_changes = false;
         for (_, shard) in self.space.shards_mut() {
             last = last.max(shard.last_offset);
-            // Reads leave the cache line shared between cores.
+            // Write only on a change, so that reads keep the cache line shared between cores.
             if shard.last_time != time {
                 shard.last_time = time;
             }
@@ -540,7 +543,7 @@ impl<'u> Operation<'u> {
         Committed { hold, end, logged: self.scratch.logged }
     }
 
-    /// Tells what has changed since the last time.
+    /// Sends the client-side caching invalidations that have accumulated since the last call.
     #[inline(always)]
     fn tell_changes(&mut self, hooks: &mut dyn Hooks, end: Option<u64>, by: Option<&WaitEntry>) {
         if self.space.changes.is_some() || self.scratch.changes.is_some() {
@@ -557,7 +560,8 @@ impl<'u> Operation<'u> {
         hooks.changed(*changes, end.unwrap_or_else(|| self.sink.end()), by);
     }
 
-    /// Gives away what the operation's view of the keyspace has gathered.
+    /// Passes on what `space` has accumulated: the undo log, values to free and statistics. Also writes pending log
+    /// lines.
     #[inline(always)]
     fn tidy(&mut self, hooks: &mut dyn Hooks) {
         if self.space.undo.is_some() {
@@ -598,7 +602,7 @@ impl<'u> Operation<'u> {
         end
     }
 
-    /// Sends the events and messages of what has been appended up to `end`.
+    /// Sends the keyspace notifications and Pub/Sub messages for the records appended up to `end`.
     #[inline(always)]
     fn notify(&mut self, hooks: &mut dyn Hooks, end: Option<u64>) {
         if unlikely(self.scratch.has_notifications()) {
@@ -607,8 +611,9 @@ impl<'u> Operation<'u> {
     }
 }
 
-/// Puts the deletion of keys that had expired in front of what the command itself records. Who waits in a group of such
-/// a stream is told that it is gone.
+/// Records a `DEL` or `UNLINK` and an `expired` event for each lazily expired key. A caller moves them before the
+/// command's own records. The keys are also marked as ready, so that a client blocked in `XREADGROUP` learns that its
+/// stream is gone.
 #[cold]
 fn note_expired(
     space: &mut Space<'_>,
@@ -636,7 +641,7 @@ fn note_expired(
     space.expired = expired;
 }
 
-/// The policy for expired keys of an operation with these surroundings.
+/// How an operation treats expired keys, given the command's origin, the server's role and any pause.
 #[inline]
 pub fn expiry_policy(env: &Env, replica: bool, paused: bool) -> OnExpired {
     if env.obey {
