@@ -1,8 +1,8 @@
-//! The one API through which entries change.
+//! The mutation API: every change to a key goes through these methods of [`Space`].
 //!
-//! Whatever changes an entry comes through here: it shows the old state to the snapshots under way, keeps the count of
-//! keys with an expiry, and raises the flags of those who watch the key when it is told that the key has changed. What
-//! to journal and which events to fire is not decided here but by the command, in its effects.
+//! Before an entry changes, they pass its old state to any running snapshot and to the undo log. They also maintain the
+//! count of keys with a TTL. When a command reports a change ([`Space::touch`]), they invalidate `WATCH` and
+//! client-side caches. What to propagate, and which notifications to send, is decided by the command in its effects.
 
 use std::ops::Range;
 
@@ -27,44 +27,44 @@ use crate::{
     AccessClock, Among, Changed, DbIndex, Expiry, Key, Lookup, Note, OnExpired, Shard, Space, Typed, UnixMillis,
 };
 
-/// Strings up to this many bytes live inside their entry's allocation.
+/// Strings up to this many bytes are embedded in their entry's allocation.
 pub(crate) const EMBED_MAX: usize = 512;
 
-/// How often RANDOMKEY draws before it answers a key that has expired.
+/// How many keys `RANDOMKEY` samples before it returns an expired one, if it may not delete them.
 const RANDOM_ATTEMPTS: u32 = 100;
 
-/// A value that was freed here or is to be freed elsewhere takes at least this much work to be worth the trip.
+/// A value is freed in the background only if its free effort exceeds this, like Redis's `LAZYFREE_THRESHOLD`.
 const LAZY_FREE_EFFORT: usize = 64;
 
-/// How the memory of a removed value is given back.
+/// How a removed value is freed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Deletion {
-    /// On this thread, at once.
+    /// Immediately, on this thread.
     Sync,
-    /// In the background when the value is big.
+    /// In the background if the value is large (lazy free).
     #[default]
     Lazy,
 }
 
-/// A value taken out of the keyspace, with its expiry.
+/// A value and its expiry time, detached from the keyspace, as for `RENAME`, `MOVE` or `COPY`.
 pub struct Removed {
     entry: Entry<Value>,
-    /// It was taken from under its key, and its changes may be taken back.
+    /// The value is recording its changes for the undo log, which must therefore track its new key.
     notes: bool,
 }
 
 impl Removed {
-    /// An entry that has not been in the keyspace.
+    /// Wraps an entry that was never in the keyspace.
     pub(crate) fn new(entry: Entry<Value>) -> Self {
         Removed { entry, notes: false }
     }
 
-    /// When it would have expired.
+    /// The expiry time that the key had.
     pub fn expire(&self) -> Option<UnixMillis> {
         self.entry.expire().map(UnixMillis)
     }
 
-    /// Drops the value's links to other keys, which do not come with it.
+    /// Drops the value's links to other keys, which do not move with it.
     pub fn unlink(&mut self) {
         if let PayloadMut::Value(Value::Extension(value)) = self.entry.payload_mut() {
             value.unlink();
@@ -73,18 +73,19 @@ impl Removed {
 }
 
 impl Space<'_> {
-    /// Changes a collection in place; absent keys stay absent. One probe of the table, two where keys expire.
+    /// Returns a collection for modification in place, or `None` if the key does not exist. Costs one hash table
+    /// lookup, or two if the table has keys with a TTL.
     pub fn edit<T: Typed>(&mut self, key: &Key<'_>) -> Result<Option<&mut T>, Error> {
         self.edit_as(key, ChangeKind::Value)
     }
 
-    /// Changes a collection in place, or a new empty one. The command must leave something in it, or call
-    /// [`Space::remove_if_empty`]. One probe of the table, two where keys expire.
+    /// Like [`Space::edit`], but creates an empty collection if the key does not exist. The command must leave it
+    /// non-empty, or call [`Space::remove_if_empty`].
     pub fn edit_or_create<T: Typed + Default>(&mut self, key: &Key<'_>) -> Result<&mut T, Error> {
         if self.drop_expired(key).is_none() || self.wanted.new && !self.alive(key) {
             self.insert_value(key, T::default().wrap(), Expiry::None);
         }
-        // A key of another type must not change the version of files.
+        // A command that fails with WRONGTYPE must not raise the RDB version that snapshots need.
         let (db, features) = (self.db.index(), RdbFeatures::of_new::<T>());
         if features != RdbFeatures::NONE && !self.shard(key).dbs[db].features.has(features) && !self.alive(key) {
             self.note_features(key, features);
@@ -109,7 +110,7 @@ impl Space<'_> {
         }
     }
 
-    /// Remembers what comes into the key's database: who is sent a copy of it must know it.
+    /// Records the RDB features that the key's database now uses. A replica must support them to load its snapshot.
     pub fn note_features(&mut self, key: &Key<'_>, features: RdbFeatures) {
         let db = self.db;
         if features != RdbFeatures::NONE
@@ -134,8 +135,8 @@ impl Space<'_> {
         }
     }
 
-    /// Stores a string: canonical integers as integers, short strings inside the entry, long ones beside it.
-    /// Whatever was under the key is gone.
+    /// Stores a string, overwriting any value. A canonical integer is stored as an integer, a short string is embedded
+    /// in the entry, and a long one gets its own allocation.
     pub fn set_string(&mut self, key: &Key<'_>, bytes: &[u8], expiry: Expiry) {
         let new = match number::parse_i64(bytes) {
             Some(n) => New::Int(n),
@@ -150,12 +151,12 @@ impl Space<'_> {
         self.replace(key, New::Value(Value::Raw(RawString::from_bytes(bytes))), expiry);
     }
 
-    /// Stores a long string without copying it; whoever else refers to its bytes goes on seeing them.
+    /// Stores a long string without copying it. Other references to `bytes` stay valid and unchanged.
     pub fn set_shared(&mut self, key: &Key<'_>, bytes: Bytes, expiry: Expiry) {
         self.replace(key, New::Value(Value::Raw(RawString::from_shared(bytes))), expiry);
     }
 
-    /// Stores a grown string, reported as `raw` (APPEND, SETRANGE, SETBIT).
+    /// Stores a modified string, whose encoding is reported as `raw` (`APPEND`, `SETRANGE`, `SETBIT`).
     pub fn set_raw(&mut self, key: &Key<'_>, raw: RawString, expiry: Expiry) {
         if raw.len() <= EMBED_MAX {
             self.replace(key, New::Bytes(&raw.bytes(), true), expiry);
@@ -164,19 +165,19 @@ impl Space<'_> {
         }
     }
 
-    /// Stores an integer.
+    /// Stores a string with the `int` encoding.
     pub fn set_int(&mut self, key: &Key<'_>, n: i64, expiry: Expiry) {
         self.replace(key, New::Int(n), expiry);
     }
 
-    /// Stores any value; whatever was under the key is gone.
+    /// Stores a value of any type, overwriting any existing one.
     pub fn insert_value(&mut self, key: &Key<'_>, mut value: Value, expiry: Expiry) {
         self.share_names_of(key, &mut value);
         self.replace(key, New::Value(value), expiry);
     }
 
-    /// Changes a string's bytes. The closure gets the present bytes as a growable buffer; the result is stored as `raw`.
-    /// `O(length)` for strings inside the entry, `O(change)` for grown ones. An absent key is made.
+    /// Modifies a string, and creates the key if it does not exist. `f` gets the current bytes as a growable buffer,
+    /// and the result is stored as `raw`. Takes `O(length)` for an embedded string, and otherwise `O(change)`.
     ///
     /// `parts` must cover every existing byte that the closure overwrites: the undo log saves those.
     pub fn edit_string<R>(
@@ -225,8 +226,9 @@ impl Space<'_> {
         Ok(result)
     }
 
-    /// Changes a string that lies beside its entry in place, with one probe of the table; `None`, and nothing has happened, when
-    /// there is none under the key that `fits`, or it has expired (which the caller's next look at it settles).
+    /// Modifies a non-embedded string in place, with one hash table lookup. Returns `None`, and changes nothing, if the
+    /// key has no such string, `fits` rejects it, or the key has expired. The caller's next lookup handles the
+    /// expiration.
     ///
     /// `parts` must cover every existing byte that the closure overwrites: the undo log saves those.
     pub fn edit_long<R>(
@@ -257,14 +259,14 @@ impl Space<'_> {
         }
     }
 
-    /// The integer under a key, changed in place with one probe of the table; `None` when the key is absent, has expired
-    /// (which the caller's next look at it settles), or its encoding is not `int`.
+    /// Modifies an integer in place, with one hash table lookup. Returns `None` if the key does not exist, has expired,
+    /// or is not encoded as `int`.
     pub fn edit_int(&mut self, key: &Key<'_>, f: impl FnOnce(i64) -> Result<i64, Error>) -> Option<Result<i64, Error>> {
         let (now, policy, access) = (self.now, self.on_expired, self.access(key));
         let (table, mut observers) = self.change(key);
         let mut found = table.find_mut(key.hash, key.bytes, &mut observers)?;
         if policy != OnExpired::Obey && found.flag() && found.get().expire().is_some_and(|at| now.is_past(at)) {
-            // It is not there any more; what comes next under this name tells its end.
+            // The key has expired. The caller's next lookup deletes it and propagates that.
             return None;
         }
         let Payload::Int(n) = found.get().payload() else { return None };
@@ -276,7 +278,7 @@ impl Space<'_> {
         Some(result)
     }
 
-    /// Sets or clears the expiry of a key that is there. False when there is no such key.
+    /// Sets or clears a key's expiry time. Returns false if the key does not exist.
     pub fn set_expire(&mut self, key: &Key<'_>, expire: Option<UnixMillis>) -> bool {
         if self.drop_expired(key).is_none() {
             return false;
@@ -291,7 +293,8 @@ impl Space<'_> {
         true
     }
 
-    /// Sets what is known of a key's accesses, as [`AccessClock`](crate::AccessClock) has it. False when there is no such key.
+    /// Sets a key's LRU or LFU data, in the format of [`AccessClock`](crate::AccessClock). Returns false if the key
+    /// does not exist.
     pub fn set_access(&mut self, key: &Key<'_>, word: u32) -> bool {
         let db = self.db;
         let (table, mut observers) = self.shard(key).parts(db, key.hash);
@@ -301,7 +304,8 @@ impl Space<'_> {
         true
     }
 
-    /// Removes a key. False when there is none, or it has expired (then it is gone as well).
+    /// Removes a key. Returns false if it does not exist, or has expired; [`OnExpired`] then decides whether it is
+    /// deleted.
     pub fn remove(&mut self, key: &Key<'_>, deletion: Deletion) -> bool {
         if self.drop_expired(key).is_none() {
             return false;
@@ -315,7 +319,7 @@ impl Space<'_> {
         }
     }
 
-    /// Removes a key and gives its value away, to be stored under another name or in another database.
+    /// Removes a key and returns its value, to be stored under another name or in another database.
     pub fn take(&mut self, key: &Key<'_>) -> Option<Removed> {
         self.drop_expired(key)?;
         if self.undo.is_some() {
@@ -332,7 +336,7 @@ impl Space<'_> {
         Some(Removed { entry, notes })
     }
 
-    /// Takes an entry out, with its value.
+    /// Removes an entry and returns it with its value.
     pub(crate) fn lift(&mut self, key: &Key<'_>) -> Option<Entry<Value>> {
         let mut entry = self.take_entry(key)?;
         let db = self.db;
@@ -344,7 +348,7 @@ impl Space<'_> {
         if shard.is_walked(at_cut, key.bytes)
             && let Payload::Value(value) = entry.payload()
         {
-            // A snapshot goes on with the value itself; the key's new name gets a copy.
+            // A snapshot is still serializing this value, so it keeps the original, and the new key gets a copy.
             let copy = value.clone();
             if let Some(mut value) = entry.set_value(copy) {
                 if let PayloadMut::Value(copy) = entry.payload_mut() {
@@ -356,7 +360,7 @@ impl Space<'_> {
         Some(entry)
     }
 
-    /// A copy of a value with its expiry, to be stored under the name `to`, here or in another database.
+    /// Copies a value and its expiry time, to be stored under the name `to` in any database.
     pub fn duplicate(&mut self, key: &Key<'_>, to: &[u8]) -> Option<Removed> {
         let view = self.peek(key)?;
         let expire = view.expire().map(|at| at.0);
@@ -368,7 +372,7 @@ impl Space<'_> {
         Some(Removed { entry, notes: false })
     }
 
-    /// Stores a value that was taken or copied, as a new key; whatever was under the key is gone. The expiry comes with it.
+    /// Stores a removed or copied value with its expiry time, as a new key. Overwrites any existing value.
     pub fn put(&mut self, key: &Key<'_>, removed: Removed) {
         let Removed { mut entry, notes } = removed;
         let expire = entry.expire();
@@ -402,7 +406,7 @@ impl Space<'_> {
         }
     }
 
-    /// Removes the key when its collection has become empty; true if it did.
+    /// Removes the key if its collection is empty. Returns whether it did.
     pub fn remove_if_empty<T: Typed>(&mut self, key: &Key<'_>) -> bool {
         let empty = match self.peek(key).map(|view| view.payload()) {
             Some(Payload::Value(v)) => T::of(v).is_some() && v.is_empty(),
@@ -411,7 +415,7 @@ impl Space<'_> {
         empty && self.remove(key, Deletion::Sync)
     }
 
-    /// Says that a key has changed: whoever watches it will know, and whoever keeps a copy of it.
+    /// Reports that a key was modified, like Redis's `signalModifiedKey`: invalidates `WATCH` and client-side caches.
     #[inline]
     pub fn touch(&mut self, key: &Key<'_>) {
         self.date_change(key);
@@ -425,7 +429,7 @@ impl Space<'_> {
         !(watched.is_empty() && watched.tracked.is_empty() && waiting.is_empty()) || self.tells_all || self.clock.lrm
     }
 
-    /// Notes the time of a change where the policy of eviction asks for it.
+    /// Records the time of a modification, if the eviction policy is LRM (least recently modified).
     #[inline]
     pub fn date_change(&mut self, key: &Key<'_>) {
         if self.clock.lrm {
@@ -433,7 +437,8 @@ impl Space<'_> {
         }
     }
 
-    /// The same; `by_itself`: nobody has done it.
+    /// Invalidates `WATCH` and client-side caches for a key. `by_itself` means that no client made the change, as with
+    /// expiration.
     #[inline]
     fn has_changed(&mut self, key: &Key<'_>, by_itself: bool) {
         let watched = &self.shard(key).watched;
@@ -442,6 +447,7 @@ impl Space<'_> {
         }
     }
 
+    /// Invalidates now, or later if the change can still be rolled back.
     #[inline(never)]
     fn tell_or_defer(&mut self, key: &Key<'_>, by_itself: bool) {
         let db = self.db;
@@ -451,7 +457,7 @@ impl Space<'_> {
         }
     }
 
-    /// Tells those who watch a key, and those who keep a copy of it.
+    /// Marks the clients that watch a key as dirty, and queues invalidations for those that track it.
     pub(crate) fn tell_changed(&mut self, key: &Key<'_>, exists: bool, by_itself: bool) {
         let (db, tells_all) = (self.db, self.tells_all);
         let shard = self.shard(key);
@@ -466,13 +472,13 @@ impl Space<'_> {
         }
     }
 
-    /// Every copy of a key that a client keeps is of no use any more. The operation must hold every shard.
+    /// Invalidates all client-side caches. The operation must hold every shard.
     pub fn all_changed(&mut self) {
         self.shards.iter_mut().for_each(|(_, shard)| shard.watched.tracked.clear());
         self.changes.get_or_insert_default().all = true;
     }
 
-    /// Whether a blocked client waits for this key.
+    /// Whether a client is blocked on this key.
     #[inline]
     pub fn awaited(&mut self, key: &Key<'_>) -> bool {
         let db = self.db;
@@ -480,7 +486,7 @@ impl Space<'_> {
         !shard.waiting.is_empty() && shard.waiting.has(db, key)
     }
 
-    /// Deletes a key whose time has come.
+    /// Deletes an expired key, and records the deletion for propagation.
     pub(crate) fn expire_now(&mut self, key: &Key<'_>) {
         if let Some(entry) = self.take_entry(key) {
             self.discard(key, entry, Deletion::Lazy);
@@ -495,8 +501,8 @@ impl Space<'_> {
         table.remove(key.hash, key.bytes, &mut observers)
     }
 
-    /// Overwrites or makes the entry of a key with one probe of the table. A key whose time had come is replaced as one
-    /// that is not there: it leaves no expiry behind, and its end is told first.
+    /// Overwrites or creates an entry, with one hash table lookup. An expired key is treated as missing: its TTL is not
+    /// kept, and its deletion is propagated first.
     fn replace(&mut self, key: &Key<'_>, new: New<'_>, expiry: Expiry) {
         let (db, now, policy, access) = (self.db, self.now, self.on_expired, self.access(key));
         let mut over = false;
@@ -554,15 +560,15 @@ impl Space<'_> {
         }
     }
 
-    /// What a change by this operation leaves in the access word of an entry.
+    /// How this write updates the key's LRU or LFU data.
     #[inline]
     fn access(&mut self, key: &Key<'_>) -> Access {
         let again = self.clock.lfu && self.counted.contains(&key.hash);
         Access { clock: self.clock, coin: self.toss(), moves: self.lookup == Lookup::Touch && !again }
     }
 
-    /// The table in which a key is about to change; what snapshots still need of it has been shown to them, and what is needed to
-    /// take the change back is noted.
+    /// Prepares a key for modification, and returns its hash table. Running snapshots, the undo log and the change feed
+    /// are notified first.
     #[inline(always)]
     pub(crate) fn change(&mut self, key: &Key<'_>) -> (&mut KeyTable, Observers<'_>) {
         self.change_as(key, ChangeKind::Value, Extent::Part)
@@ -612,8 +618,8 @@ impl Space<'_> {
         }
     }
 
-    /// Moves all that is in a database elsewhere to be freed, and raises the flags of those who watched any of it.
-    /// The operation must hold every shard.
+    /// Empties a database, invalidates `WATCH` for its keys, and returns their number. Its tables are detached, to be
+    /// freed later. The operation must hold every shard.
     pub fn flush(&mut self, db: DbIndex) -> usize {
         self.all_changed();
         let mut removed = 0;
@@ -638,8 +644,8 @@ impl Space<'_> {
         removed
     }
 
-    /// Exchanges two databases, and raises the flags of those who watched a key that is in either. The operation must hold
-    /// every shard.
+    /// Swaps two databases, and invalidates `WATCH` for the keys that exist in either. The operation must hold every
+    /// shard.
     pub fn swap_dbs(&mut self, a: DbIndex, b: DbIndex) {
         self.all_changed();
         let (map, now) = (self.map, self.now);
@@ -661,14 +667,14 @@ impl Space<'_> {
         }
     }
 
-    /// The keys of a database for which clients wait. After SWAPDB and FLUSHALL they may have come, or gone.
+    /// The keys of a database that clients are blocked on. `SWAPDB` and `FLUSHALL` may create or delete them.
     pub fn awaited_keys(&self, db: DbIndex) -> Vec<Box<[u8]>> {
         let of = |(at, key): (DbIndex, &[u8])| (at == db).then(|| key.into());
         self.shards.iter().flat_map(|(_, shard)| shard.waiting.keys().filter_map(of)).collect()
     }
 
-    /// A key of the selected database, every one with the same probability; expired ones are deleted on the way. Where they
-    /// may not be deleted, one of them is the answer if there seems to be nothing else. The operation must hold every shard.
+    /// Picks a key of the selected database uniformly at random, and deletes the expired keys that it samples. If it
+    /// may not delete them and finds no live key, it returns an expired one. The operation must hold every shard.
     pub fn random_key(&mut self, coin: &mut impl FnMut() -> u64) -> Option<Box<[u8]>> {
         let (db, now) = (self.db, self.now);
         for attempt in 1.. {
@@ -699,7 +705,7 @@ impl Space<'_> {
     }
 }
 
-/// One access by a command that writes.
+/// The update of a key's LRU or LFU data by one write.
 #[derive(Clone, Copy)]
 struct Access {
     clock: AccessClock,
@@ -708,7 +714,7 @@ struct Access {
 }
 
 impl Access {
-    /// Moves the access clock of an entry that was there.
+    /// Records an access to an existing entry.
     #[inline(always)]
     fn note(self, found: &mut FoundMut<'_, Entry<Value>>) {
         if self.moves {
@@ -717,7 +723,7 @@ impl Access {
         }
     }
 
-    /// Starts the access clock of a new entry.
+    /// Initializes the LRU or LFU data of a new entry.
     fn begin(self, found: &mut FoundMut<'_, Entry<Value>>) {
         Self::write(found, self.clock.fresh());
     }
@@ -732,13 +738,14 @@ impl Access {
     }
 }
 
-/// What is put under a key.
+/// The new value of a key.
 enum New<'n> {
     Int(i64),
     Bytes(&'n [u8], bool),
     Value(Value),
 }
 
+/// A key's expiry time after a write, given its `present` one.
 fn after(expiry: Expiry, present: Option<i64>) -> Option<i64> {
     match expiry {
         Expiry::None => None,

@@ -1,9 +1,11 @@
-//! The keyspace as one operation of execution sees it: the shards it holds, at one time, under one policy.
+//! [`Space`]: one atomic operation's view of the keyspace, and key lookups.
 //!
-//! An operation names its keys, the engine takes their shards, and the operation gets a [`Space`] over them. `now` is fixed for the
-//! whole operation (an EXEC and a script included), so that a key cannot expire between two commands that see each other; the
-//! clients that an operation serves when it is over have a time of their own. A key that has expired is deleted when an operation meets
-//! it, in front of the operation's own effects; on a replica it is only hidden, because the primary's DEL will come.
+//! The engine locks the shards of an operation's keys, and gives it a [`Space`] over them. `now` is fixed for the whole
+//! operation, including an `EXEC` or a script, so that a key cannot expire between two of its commands. Blocked clients
+//! that the operation serves afterwards get a new time.
+//!
+//! Lookups expire keys lazily. A primary deletes an expired key, and propagates that before the operation's own
+//! effects. A replica only hides the key, and waits for the primary's `DEL`.
 
 use std::cell::Cell;
 
@@ -17,37 +19,39 @@ use value::{StringRef, Typed, Value};
 
 use crate::{Changes, DbIndex, Deletion, Key, Shard, ShardId, ShardMap, UnixMillis};
 
-/// What happens to a key that is met after its time.
+/// How a lookup treats an expired key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum OnExpired {
-    /// It is deleted, and the deletion is propagated (a primary).
+    /// Delete it, and propagate the deletion. Used on a primary.
     #[default]
     Delete,
-    /// It is treated as absent but stays (a replica's clients, a pause, import mode's clients).
+    /// Treat it as missing, but keep it. Used for clients of a replica, during a pause, and in import mode.
     Hide,
-    /// It is treated as alive (the primary's stream on a replica, the AOF while loading).
+    /// Treat it as live. Used for commands from the primary, and while loading the AOF.
     Obey,
 }
 
-/// What a command that writes a value says about the key's expiry.
+/// What a write does to the key's TTL.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Expiry {
-    /// The key has none afterwards.
+    /// Remove the TTL.
     None,
-    /// The key keeps the one that it has.
+    /// Keep the current TTL (`KEEPTTL`).
     Keep,
-    /// The key expires then.
+    /// Expire the key at this time.
     At(UnixMillis),
 }
 
-/// How accesses are counted: the 24 bits that every entry keeps for eviction and OBJECT.
+/// The LRU or LFU clock. It interprets and updates the *access word*: the 24 bits that every entry keeps for eviction,
+/// `OBJECT IDLETIME` and `OBJECT FREQ`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AccessClock {
-    /// Under an LFU policy a logarithmic counter and the minute of its last decay, else the second of the last access.
+    /// Whether the policy is LFU. The word then has a logarithmic counter and the minute of its last decay. Otherwise
+    /// it has the second of the last access.
     pub lfu: bool,
-    /// Under an LRM policy the second is that of the last change, and other accesses leave it.
+    /// Whether the policy is LRM (least recently modified). Only writes then update the word.
     pub lrm: bool,
-    /// The operation's second (LRU) or minute (LFU), cut to its field's width.
+    /// The operation's time in seconds (LRU) or minutes (LFU), truncated to the width of its field.
     pub tick: u32,
     /// `lfu-log-factor`.
     pub log_factor: u32,
@@ -55,14 +59,14 @@ pub struct AccessClock {
     pub decay_minutes: u32,
 }
 
-/// The count with which a new key starts under an LFU policy, so that it is not evicted at once.
+/// The initial LFU counter of a new key, so that it is not evicted at once.
 pub const LFU_INITIAL: u32 = 5;
 
-/// An access that is ahead of a clock by up to this many seconds has just happened. A snapshot or a long script keeps
-/// the clock of its start while other clients go on using keys, and the system clock may be set back.
+/// An access time up to this many seconds in the future counts as now. A snapshot or a long script keeps the clock from
+/// its start while other clients access keys, and the system clock can be set back.
 const MOST_AHEAD_SECONDS: u32 = 24 * 3600;
 
-/// The greatest ages that a word can stand for. Older ones wrap, as in Redis.
+/// The longest idle times that an access word can represent. Longer ones wrap around, as in Redis.
 const MOST_IDLE_SECONDS: u32 = 0xff_ffff - MOST_AHEAD_SECONDS;
 const MOST_IDLE_MINUTES: u32 = 0xffff - MOST_AHEAD_SECONDS / 60;
 
@@ -75,12 +79,12 @@ impl AccessClock {
         AccessClock { lfu, lrm: false, tick, log_factor, decay_minutes }
     }
 
-    /// The word of a new entry.
+    /// The access word of a new entry.
     pub fn fresh(&self) -> u32 {
         if self.lfu { self.tick << 8 | LFU_INITIAL } else { self.tick }
     }
 
-    /// The word after one more access. `random` decides whether an LFU counter steps up.
+    /// The access word after one more access. `random` decides whether an LFU counter is incremented.
     #[inline(always)]
     pub fn touched(&self, word: u32, random: u32) -> u32 {
         if !self.lfu {
@@ -88,13 +92,13 @@ impl AccessClock {
         }
         let count = self.frequency(word);
         let base = count.saturating_sub(LFU_INITIAL);
-        // One in base * factor + 1 accesses steps the counter: 255 stands for about a million hits at factor 10.
+        // Increment with probability 1 / (base * factor + 1). With factor 10, about a million hits reach 255.
         let steps = u64::from(random) * (u64::from(base) * u64::from(self.log_factor) + 1) <= u64::from(u32::MAX);
         let count = if count < 255 && steps { count + 1 } else { count };
         self.tick << 8 | count
     }
 
-    /// The LFU counter of a word, decayed to the present.
+    /// The LFU counter in an access word, after decay.
     pub fn frequency(&self, word: u32) -> u32 {
         let count = word & 0xff;
         if self.decay_minutes == 0 {
@@ -104,61 +108,61 @@ impl AccessClock {
         if minutes > MOST_IDLE_MINUTES { count } else { count.saturating_sub(minutes / self.decay_minutes) }
     }
 
-    /// The word of a key that was last accessed so many seconds ago, under an LRU policy.
+    /// The access word of a key that has been idle for `seconds`, under an LRU policy.
     pub fn idle_since(&self, seconds: u64) -> u32 {
         self.tick.wrapping_sub(seconds.min(MOST_IDLE_SECONDS.into()) as u32) & 0xff_ffff
     }
 
-    /// The word of a key with this counter, under an LFU policy.
+    /// The access word of a key with this counter, under an LFU policy.
     pub fn counted(&self, frequency: u8) -> u32 {
         self.tick << 8 | u32::from(frequency)
     }
 
-    /// Seconds since the last access of a word written under an LRU policy.
+    /// The idle time in seconds of an access word written under an LRU policy.
     pub fn idle_seconds(&self, word: u32) -> u32 {
         let seconds = self.tick.wrapping_sub(word) & 0xff_ffff;
         if seconds > MOST_IDLE_SECONDS { 0 } else { seconds }
     }
 }
 
-/// Whether lookups leave traces in the keys.
+/// Whether lookups update a key's LRU or LFU data.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Lookup {
-    /// An access moves the access clock.
+    /// Update it.
     #[default]
     Touch,
-    /// It does not (CLIENT NO-TOUCH).
+    /// Leave it unchanged (`CLIENT NO-TOUCH`).
     Peek,
 }
 
-/// Which notes an operation takes.
+/// Which kinds of [`Note`] an operation records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Wanted {
-    /// [`Note::New`].
+    /// Record [`Note::New`].
     pub new: bool,
-    /// [`Note::Miss`].
+    /// Record [`Note::Miss`].
     pub misses: bool,
 }
 
-/// Something that happened to a key on the way, which commands do not tell of themselves.
+/// A keyspace notification that the keyspace detects itself, because command handlers do not report it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Note {
-    /// A key came into being.
+    /// A key was created (`new`).
     New,
-    /// A key that a client wanted to read is not there.
+    /// A read found no key (`keymiss`).
     Miss,
 }
 
-/// What an operation has counted; summed into the thread's counters when it is over.
+/// An operation's statistics, which are added to the thread's counters when it ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SpaceStats {
-    /// Lookups that found a key.
+    /// Lookups that found a key (`keyspace_hits`).
     pub hits: u64,
-    /// Lookups that found none.
+    /// Lookups that found no key (`keyspace_misses`).
     pub misses: u64,
-    /// Keys deleted because their time had come.
+    /// Keys deleted because they had expired (`expired_keys`).
     pub expired: u64,
-    /// Fields of hashes removed or overwritten because their time had come.
+    /// Hash fields removed or overwritten because they had expired.
     pub expired_fields: u64,
 }
 
@@ -171,38 +175,38 @@ impl std::ops::AddAssign for SpaceStats {
     }
 }
 
-/// An entry that was found: its key, its value, its expiry and its access word.
+/// A read-only view of an entry: its key, value, expiry time and LRU or LFU data.
 pub struct View<'s>(pub(crate) Found<'s, Entry<Value>>);
 
 impl<'s> View<'s> {
-    /// The key.
+    /// The key's name.
     pub fn key(&self) -> &'s [u8] {
         self.0.key()
     }
 
-    /// Whether the key's time has come, for an operation that runs at `now`.
+    /// Whether the key has expired at `now`.
     #[inline(always)]
     pub fn is_expired(&self, now: UnixMillis) -> bool {
         self.0.flag() && self.0.expire().is_some_and(|at| now.is_past(at))
     }
 
-    /// The value.
+    /// The value in its stored representation.
     #[inline(always)]
     pub fn payload(&self) -> Payload<'s, Value> {
         self.0.payload()
     }
 
-    /// When the key expires.
+    /// The expiry time, if the key has a TTL.
     pub fn expire(&self) -> Option<UnixMillis> {
         self.0.expire().map(UnixMillis)
     }
 
-    /// The 24-bit access word (see [`AccessClock`]).
+    /// The 24 bits of LRU or LFU data (see [`AccessClock`]).
     pub fn access(&self) -> u32 {
         word_of(&self.0)
     }
 
-    /// The type's name, as TYPE answers it.
+    /// The type's name, as `TYPE` reports it.
     pub fn type_name(&self) -> &'static str {
         match self.payload() {
             Payload::Int(_) | Payload::Bytes { .. } => "string",
@@ -221,13 +225,13 @@ impl<'s> View<'s> {
         }
     }
 
-    /// The value as a string, or WRONGTYPE.
+    /// The value as a string, or a `WRONGTYPE` error.
     #[inline(always)]
     pub fn string(&self) -> Result<StringRef<'s>, Error> {
         string_of(self.payload())
     }
 
-    /// The bytes of a long string, to be shared with a reply.
+    /// The buffer of a long string, which a reply can share instead of copying it.
     pub fn shared_string(&self) -> Option<&'s Bytes> {
         match self.payload() {
             Payload::Value(Value::Raw(raw)) => raw.shared(),
@@ -235,7 +239,7 @@ impl<'s> View<'s> {
         }
     }
 
-    /// The value as a collection, or WRONGTYPE.
+    /// The value as a collection of type `T`, or a `WRONGTYPE` error.
     pub fn collection<T: Typed + 's>(&self) -> Result<&'s T, Error> {
         match self.payload() {
             Payload::Value(v) => T::of(v).ok_or(error::common::WRONGTYPE),
@@ -243,21 +247,21 @@ impl<'s> View<'s> {
         }
     }
 
-    /// The bytes of the entry's own allocation.
+    /// The size in bytes of the entry's own allocation.
     pub fn allocation_size(&self) -> usize {
         self.0.allocation_size()
     }
 }
 
-/// Moves the access word of an entry that is only looked at. Returns the former word if an LFU counter has changed: a script that
-/// is rolled back and runs again must not count twice.
+/// Updates the LRU or LFU data of an entry that is read. Returns the old access word if an LFU counter has changed, so
+/// that a script that is rolled back and retried does not count the access twice.
 #[inline(always)]
 fn note_use(found: &Found<'_, Entry<Value>>, clock: AccessClock, coin: u32) -> Option<u32> {
     let former = word_of(found);
     let word = clock.touched(former, coin);
     found.set_access(word as u16);
     let high = (word >> 16) as u8;
-    // The high byte stands in the entry; it moves about every 18 hours (LRU) or 4 hours (LFU).
+    // The high byte is stored in the entry. It changes only about every 18 hours (LRU) or 4 hours (LFU).
     if found.mark() != high {
         found.touch_mark(high);
     }
@@ -283,53 +287,55 @@ fn not_named(key: &Key<'_>) -> ! {
     panic!("a command touched \"{}\", which its key specification does not name", key.bytes.escape_ascii())
 }
 
-/// The shards that an operation holds.
+/// One atomic operation's view of the keyspace: its locked shards, its time and its lookup settings.
 pub struct Space<'a> {
     pub(crate) shards: SmallVec<(ShardId, &'a mut Shard), 4>,
-    /// The position of each shard in `shards`, by its number. Entries of shards that are not there are missing or wrong.
+    /// Maps a shard ID to its index in `shards`. For a shard that is not locked, the entry is missing or stale.
     pub(crate) places: &'a [u16],
-    /// The keys of the command in progress, if their hashes are known, and which of them it is likely to name next.
+    /// The current command's keys, if they are already hashed.
     known: &'a [Key<'a>],
+    /// The index in `known` of the key that the command will probably use next.
     next_known: Cell<usize>,
     pub(crate) map: ShardMap,
-    /// The selected database: every key below is looked up in it.
+    /// The selected database, in which all keys are looked up.
     pub db: DbIndex,
-    /// The operation's time.
+    /// The operation's fixed time.
     pub now: UnixMillis,
-    /// What happens to expired keys.
+    /// How lookups treat expired keys.
     pub on_expired: OnExpired,
-    /// Whether this server decides when a key ends (a primary that imports nothing): an expiry in the past then deletes at
-    /// once; elsewhere it is written like any other, and the deletion comes as a command.
+    /// Whether this server expires keys itself: it is a primary, and not in import mode. Setting an expiry time in the
+    /// past then deletes the key at once. Otherwise the time is stored, and the deletion arrives as a command.
     pub ends_keys: bool,
-    /// How a value is freed that is overwritten (`lazyfree-lazy-server-del`).
+    /// How an overwritten value is freed (`lazyfree-lazy-server-del`).
     pub overwriting: Deletion,
-    /// Whether lookups leave traces; CLIENT NO-TOUCH turns it off.
+    /// Whether lookups update LRU or LFU data. `CLIENT NO-TOUCH` turns that off.
     pub lookup: Lookup,
-    /// How accesses are counted.
+    /// The LRU or LFU clock.
     pub clock: AccessClock,
-    /// Where the LFU counter's coins come from: drawn anew for each operation, else equal operations would have equal luck.
+    /// The random state for LFU increments. It is seeded for each operation, or identical operations would always get
+    /// the same outcome.
     pub coin: u32,
-    /// The keys whose use has been counted before the command changed them; see [`Space::find_to_write`].
+    /// Hashes of the last two keys whose access was counted before a write. See [`Space::find_to_write`].
     pub(crate) counted: [u64; 2],
-    /// What was counted.
+    /// Hits, misses and expirations so far.
     pub stats: SpaceStats,
-    /// Keys that were met after their time and deleted, in order; the engine propagates them in front of the operation.
+    /// Keys that were lazily expired, in order. The engine propagates their deletion before the command.
     pub expired: Vec<(DbIndex, Box<[u8]>)>,
-    /// Which notes are wanted: none, unless somebody listens to these events.
+    /// Which notes to record. None, unless their keyspace notifications are enabled.
     pub wanted: Wanted,
-    /// The notes of the command in progress, in order.
+    /// The `new` and `keymiss` events of the current command, in order.
     pub notes: Vec<(Note, DbIndex, Box<[u8]>)>,
-    /// Whether somebody wants to know of every key that changes, and not only of those that it has read.
+    /// Whether every changed key must be reported, not only tracked ones (`CLIENT TRACKING ... BCAST`).
     pub tells_all: bool,
-    /// What has changed of that of which clients keep copies.
+    /// Pending invalidations for client-side caching.
     pub changes: Option<Box<Changes>>,
-    /// Removed values that are too big to be freed here.
+    /// Removed values that are large enough to be freed in the background.
     pub garbage: Vec<Value>,
-    /// Whole databases that were emptied.
+    /// Flushed databases that are still to be freed.
     pub detached: Vec<crate::Db>,
-    /// What is needed to take this operation's changes back, if that may be asked for.
+    /// The undo log, if the operation can be rolled back.
     pub undo: Option<Box<crate::Undo>>,
-    /// The bytes of compressed strings that this operation's edits have left plain.
+    /// The size in bytes of the compressed strings that this operation's edits have left uncompressed.
     pub(crate) expanded: u64,
 }
 
@@ -343,14 +349,15 @@ impl Drop for Space<'_> {
 }
 
 impl<'a> Space<'a> {
-    /// A view of the given shards, which must be in ascending order.
+    /// Creates a view of the given shards, which must be in ascending order.
     #[inline(always)]
     pub fn new(map: ShardMap, shards: SmallVec<(ShardId, &'a mut Shard), 4>, db: DbIndex, now: UnixMillis) -> Self {
         debug_assert!(shards.is_sorted_by(|a, b| a.0 < b.0), "shards are held in ascending order");
         Self::indexed(map, shards, &[], db, now)
     }
 
-    /// The same with the position of each shard by its number. Only commands that visit every shard need them in order.
+    /// Like [`Space::new`], with `places` mapping each shard ID to its index. The shards must be in order only for
+    /// commands that visit all of them.
     #[inline(always)]
     pub fn indexed(
         map: ShardMap,
@@ -387,29 +394,30 @@ impl<'a> Space<'a> {
         }
     }
 
-    /// A command begins: what it changes counts as a use again. `keys` are all that it names, or none if they are not hashed yet.
+    /// Starts a command, whose writes count as new accesses. `keys` are all its keys, or empty if they are not hashed
+    /// yet.
     #[inline]
     pub fn begin_command(&mut self, keys: &'a [Key<'a>]) {
         (self.counted, self.known, self.next_known) = ([0; 2], keys, Cell::new(0));
     }
 
-    /// The keys with which the command in progress began.
+    /// The keys that were passed to [`Space::begin_command`].
     #[inline]
     pub fn known_keys(&self) -> &'a [Key<'a>] {
         self.known
     }
 
-    /// Selects another database and returns the former one.
+    /// Selects a database, and returns the previous one.
     pub fn select(&mut self, db: DbIndex) -> DbIndex {
         std::mem::replace(&mut self.db, db)
     }
 
-    /// How many databases there are.
+    /// The number of databases.
     pub fn databases(&self) -> usize {
         self.shards.first().map_or(0, |(_, s)| s.databases())
     }
 
-    /// Names a key. A command that goes through its known keys in order hashes none of them again.
+    /// Pairs a key name with its hash. A command that uses its known keys in order reuses their hashes.
     #[inline(always)]
     pub fn key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
         let next = self.next_known.get();
@@ -427,7 +435,7 @@ impl<'a> Space<'a> {
         self.map.hash(bytes)
     }
 
-    /// The memory that the server's keyspace has declared.
+    /// The keyspace's memory usage in bytes, as counted for `maxmemory`.
     pub fn declared_memory(&self) -> u64 {
         let ledger = self.shards.first().and_then(|(_, shard)| shard.counts.ledger.as_ref());
         ledger.map_or(0, |ledger| ledger.bytes(crate::Account::Keyspace))
@@ -454,7 +462,7 @@ impl<'a> Space<'a> {
         if self.shards.len() == self.map.shards() {
             return Some(id.index());
         }
-        // Shards are spread evenly, so each stands near the place that its number suggests.
+        // Locked shards are spread evenly, so start searching at the interpolated position.
         let held = &self.shards[..];
         let mut at = (id.index() * held.len()) >> self.map.bits();
         while held.get(at)?.0 < id {
@@ -463,8 +471,8 @@ impl<'a> Space<'a> {
         held[..=at].iter().rposition(|(held, _)| *held == id)
     }
 
-    /// The place of a key's shard among those held. An operation that touches a key outside the shards it planned for has a
-    /// wrong key specification: that is our fault, and going on could corrupt what another thread is changing.
+    /// The index in `shards` of a key's shard. Panics if that shard is not locked: the command's key specification is
+    /// then wrong, and continuing could corrupt data that another thread is changing.
     #[inline(always)]
     fn position_of(&self, key: &Key<'_>) -> usize {
         self.position(self.map.of(key.hash)).unwrap_or_else(|| not_named(key))
@@ -476,33 +484,33 @@ impl<'a> Space<'a> {
         self.shards[at].1
     }
 
-    /// Every shard held, for commands that work on the whole keyspace.
+    /// All locked shards, for commands that work on the whole keyspace.
     #[inline]
     pub fn shards_mut(&mut self) -> impl Iterator<Item = (ShardId, &mut Shard)> {
         self.shards.iter_mut().map(|(id, shard)| (*id, &mut **shard))
     }
 
-    /// The numbers of the shards held.
+    /// The IDs of the locked shards.
     pub fn shard_ids(&self) -> impl Iterator<Item = ShardId> {
         self.shards.iter().map(|(id, _)| *id)
     }
 
-    /// One shard held, to be looked at.
+    /// The shard with this ID, if the operation has locked it.
     #[inline]
     pub fn shard_ref(&self, id: ShardId) -> Option<&Shard> {
         let at = self.position(id)?;
         Some(&*self.shards[at].1)
     }
 
-    /// One shard held.
+    /// Like [`Space::shard_ref`], but returns a mutable reference.
     #[inline]
     pub fn shard_mut(&mut self, id: ShardId) -> Option<&mut Shard> {
         let at = self.position(id)?;
         Some(self.shards[at].1)
     }
 
-    /// Looks a key up for a client that reads it. An expired key is absent (see [`OnExpired`]); a hit moves the access
-    /// clock, a miss is noted.
+    /// Looks up a key for a read, like Redis's `lookupKeyRead`. Counts a hit or a miss, and updates the LRU or LFU
+    /// data. An expired key is treated as missing (see [`OnExpired`]).
     #[inline]
     pub fn find(&mut self, key: &Key<'_>) -> Option<View<'_>> {
         self.look_up(key, self.lookup == Lookup::Touch)
@@ -521,57 +529,57 @@ impl<'a> Space<'a> {
         }
     }
 
-    /// Looks a key up for a client that reads it, but not its value (EXISTS, TTL, TYPE): counted, yet no access.
+    /// Like [`Space::find`], but leaves the LRU or LFU data unchanged (`EXISTS`, `TTL`, `TYPE`).
     pub fn find_untouched(&mut self, key: &Key<'_>) -> Option<View<'_>> {
         self.look_up(key, false)
     }
 
-    /// Looks a key up for a command that may change it: a use, whether or not it does, but neither a hit nor a miss. The
-    /// change that follows is the same use.
+    /// Looks up a key for a write, like Redis's `lookupKeyWrite`. Updates the LRU or LFU data, but counts neither a hit
+    /// nor a miss. A write that follows is not counted as a second access.
     pub fn find_to_write(&mut self, key: &Key<'_>) -> Option<View<'_>> {
         self.has_counted(key);
         self.find_alive(key, self.lookup == Lookup::Touch, 0).ok()
     }
 
-    /// This key's use is counted: the command's change of it is the same use.
+    /// Records that this key's access was counted, so that the command's write does not count it again.
     pub(crate) fn has_counted(&mut self, key: &Key<'_>) {
         self.counted = [key.hash, self.counted[0]];
     }
 
-    /// The string under a key as it is before a change: a use, like [`Space::find_to_write`].
+    /// Reads a string before a write, with the side effects of [`Space::find_to_write`].
     pub fn string_to_write(&mut self, key: &Key<'_>) -> Result<Option<StringRef<'_>>, Error> {
         self.find_to_write(key).map(|view| view.string()).transpose()
     }
 
-    /// Looks a key up without a trace: no statistics, no access clock. An expired key is absent.
+    /// Looks up a key without updating hits, misses, or LRU or LFU data. An expired key is treated as missing.
     pub fn peek(&mut self, key: &Key<'_>) -> Option<View<'_>> {
         self.find_alive(key, false, 0).ok()
     }
 
-    /// Looks a key up without a trace and without deleting anything, so that several values can be borrowed at once.
+    /// Like [`Space::peek`], but never deletes an expired key, so that several values can be borrowed at once.
     pub fn glance(&self, key: &Key<'_>) -> Option<View<'_>> {
         let at = self.position_of(key);
         let view = View(self.shards[at].1.dbs[self.db.index()].tables.of(key.hash).find(key.hash, key.bytes)?);
         (self.on_expired == OnExpired::Obey || !view.is_expired(self.now)).then_some(view)
     }
 
-    /// Whether the key is there and its time has not come. No trace.
+    /// Whether the key exists and has not expired. Like [`Space::peek`], it does not count as an access.
     pub fn exists(&mut self, key: &Key<'_>) -> bool {
         self.alive(key)
     }
 
-    /// Reads a string.
+    /// Looks up a string for a read. Fails with `WRONGTYPE` for another type.
     pub fn read_string(&mut self, key: &Key<'_>) -> Result<Option<StringRef<'_>>, Error> {
         self.find(key).map(|view| view.string()).transpose()
     }
 
-    /// Reads a collection.
+    /// Looks up a collection for a read. Fails with `WRONGTYPE` for another type.
     pub fn read<T: Typed>(&mut self, key: &Key<'_>) -> Result<Option<&T>, Error> {
         self.find(key).map(|view| view.collection::<T>()).transpose()
     }
 
-    /// A collection that this operation has found under this key already. It needs no change of the keyspace, so that several can
-    /// be borrowed at once; what became of an expired key was settled when it was found to be absent.
+    /// Returns a collection that this operation has already looked up. It takes `&self`, so that several can be
+    /// borrowed at once. It does not check the TTL, because the first lookup has handled expiration.
     pub fn read_again<T: Typed>(&self, key: &Key<'_>) -> Option<&T> {
         let at = self.position_of(key);
         match self.shards[at].1.dbs[self.db.index()].tables.of(key.hash).find(key.hash, key.bytes)?.payload() {
@@ -580,18 +588,18 @@ impl<'a> Space<'a> {
         }
     }
 
-    /// When a key expires; `None` for a key without expiry or no key.
+    /// A key's expiry time. `None` if it has no TTL or does not exist.
     pub fn expire_of(&mut self, key: &Key<'_>) -> Option<UnixMillis> {
         self.peek(key)?.expire()
     }
 
-    /// Whether the key can be seen; deletes it when its time has come and the policy says so.
+    /// Whether the key is live. Deletes an expired key if `on_expired` says so.
     pub(crate) fn alive(&mut self, key: &Key<'_>) -> bool {
         self.peek(key).is_some()
     }
 
-    /// The entry of a key if it can be seen, which counts as so many `hits` and, with `touch`, as an access. An expired key is
-    /// deleted if the policy says so.
+    /// Looks up a live key. On success, adds `hits` to the statistics and, with `touch`, updates the LRU or LFU data.
+    /// Deletes an expired key if `on_expired` says so.
     #[inline(always)]
     fn find_alive(&mut self, key: &Key<'_>, touch: bool, hits: u64) -> Result<View<'_>, &mut Self> {
         let coin = if touch { self.toss() } else { 0 };
@@ -622,11 +630,12 @@ impl<'a> Space<'a> {
         })
     }
 
-    /// `None`: the key's time has come, and it is absent for this operation; then it is deleted if the policy says so.
+    /// Returns `None` if the key has expired for this operation, and then deletes it if `on_expired` says so. Like
+    /// Redis's `expireIfNeeded`.
     #[inline(always)]
     pub(crate) fn drop_expired(&mut self, key: &Key<'_>) -> Option<()> {
         let (db, at) = (self.db, self.position_of(key));
-        // Only a table with expiring keys pays for a look of its own; the second one then hits the cache.
+        // Only a table with TTLs needs this extra lookup. The caller's own lookup then hits the CPU cache.
         if self.shards[at].1.dbs[db.index()].tables.of(key.hash).flagged() == 0 || self.on_expired == OnExpired::Obey {
             return Some(());
         }
@@ -647,20 +656,20 @@ impl<'a> Space<'a> {
         None
     }
 
-    /// Whether the key is there but its time has come. Changes nothing.
+    /// Whether the key is stored but has expired. Changes nothing.
     pub fn is_expired(&mut self, key: &Key<'_>) -> bool {
         let (db, now) = (self.db, self.now);
         let found = self.shard(key).dbs[db.index()].tables.of(key.hash).find(key.hash, key.bytes);
         found.is_some_and(|found| found.flag() && found.expire().is_some_and(|at| now.is_past(at)))
     }
 
-    /// A coin for one access; nobody asks for its value under an LRU policy.
+    /// A random number for one LFU increment. Returns 0 under other policies, which do not use it.
     #[inline]
     pub(crate) fn toss(&mut self) -> u32 {
         if !self.clock.lfu {
             return 0;
         }
-        // xorshift32: only the LFU counter's coin, no one can gain from guessing it. It has no way out of zero.
+        // xorshift32 suffices, because predicting it gains nothing. Its state must not be zero, or it would stay zero.
         let mut x = self.coin.max(1);
         x ^= x << 13;
         x ^= x >> 17;
