@@ -1,19 +1,23 @@
-//! What a replica is sent.
+//! The primary's side of a replication link: sends a replica its snapshot and the replication stream.
+//!
+//! Each replica has a *feed*, which goes through these states:
 //!
 //! ```text
-//!   PSYNC ─┬─ partial resynchronization ─► Replay, if only the AOF reaches back ──────► Stream
+//!   PSYNC ─┬─ partial resync ─► Replay, if the offset is only in the AOF ─────────────────────► Stream
 //!          └─ Waits ─► a snapshot starts ─► Announced ─┬─ file complete ─► Snapshot ─────────► Stream
 //!                                                      └─ diskless ──────► Snapshot ─► Acks ─► Stream
 //! ```
 //!
-//! A feed belongs to the thread of its client, and gives it one piece at a time, when the socket has taken the one before. So a slow
-//! replica costs a position in the snapshot or in the journal, and no buffer. No step waits for the disk's backlog or an fsync.
+//! A feed belongs to the thread of the replica's connection. It queues one chunk at a time, after the socket has
+//! accepted the previous one. So a slow replica needs only a position in the snapshot or the journal, not a growing
+//! output buffer. No step blocks on reading the on-disk backlog, or on an fsync.
 //!
-//! After a diskless snapshot the stream starts with the first acknowledgement, because Redis and Valkey look for the end mark at the
-//! end of what they have read.
+//! After a diskless sync, the stream starts only at the first `REPLCONF ACK`, because Redis and Valkey replicas look
+//! for the EOF mark at the end of what they have read.
 //!
-//! A replica that [is ending](Replica::is_ending) is still sent the rest of its stream, from disk or after the AOF has it. Then the
-//! feed closes the connection, without waiting for an acknowledgement. It also does before a write that the replica cannot store.
+//! A replica that [is being disconnected](Replica::is_ending) is still sent the rest of its stream, even if that must
+//! be read from disk or first written to the AOF. The feed then closes the connection, without waiting for an
+//! acknowledgement. It also closes it before a write of a module type that the replica does not support.
 
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
@@ -33,17 +37,17 @@ use session::{Client, Flag, Mailbox, Message};
 
 use crate::{Replica, Replication, Resync, Screen};
 
-/// The parts of a server from which its replicas are fed.
+/// The parts of the server that the feeds use.
 pub struct Source<'a> {
     /// The replication state.
     pub replication: &'a Replication,
-    /// The stream.
+    /// The source of the replication stream.
     pub journal: &'a Arc<Journal>,
     /// The snapshots and the AOF.
     pub persistence: &'a Persistence,
-    /// The log.
+    /// Logging and background threads.
     pub host: &'a dyn Host,
-    /// The time.
+    /// The clock, for timeouts and statistics.
     pub clock: &'a dyn Clock,
     /// The current configuration.
     pub config: &'a Arc<Config>,
@@ -54,7 +58,7 @@ impl Source<'_> {
         self.replication.with(|state| state.replica(client).map(read))
     }
 
-    /// A replica has received its whole snapshot, or has disconnected.
+    /// Removes a replica from its full sync, after it has received the whole snapshot or has disconnected.
     fn leave_transfer(&self, client: u64, was_served: bool) {
         self.persistence.leave_transfer(client, was_served, self.config, |other| self.replica(other, |_| ()).is_some());
     }
@@ -69,35 +73,42 @@ impl Reached for Wakeup {
     }
 }
 
-/// The position of one replica in what it is sent.
+/// One replica's progress through its full sync and the replication stream.
 struct Feed {
-    /// The replica as it was when it sent `PSYNC`.
+    /// The replica's state when it sent `PSYNC`.
     replica: Replica,
     at: At,
-    /// `None` until its snapshot has started, or if it wants no stream.
+    /// The position in the journal. `None` until the snapshot has started, or if the replica wants only the RDB file.
     tail: Option<Tail>,
-    /// `None` if it has all modules.
+    /// Finds writes of module types that the replica lacks. `None` if it supports all of them.
     screen: Option<Screen>,
     wakeup: Arc<dyn Reached>,
     /// The offset at which the AOF writer will wake the thread.
     awaits_written: ReplOffset,
-    /// The read from the snapshot file or the AOF that another thread is making.
+    /// The result of a pending background read from the snapshot file or the AOF.
     reading: Option<Arc<OnceLock<Option<Bytes>>>>,
 }
 
+/// The state of a feed.
 enum At {
+    /// Waiting for a snapshot to start.
     Waits,
+    /// `+FULLRESYNC` is sent. Waiting until the snapshot can be transferred.
     Announced(Arc<Transfer>),
+    /// Sending the snapshot, from this byte position on.
     Snapshot(Arc<Transfer>, u64),
+    /// Waiting for the first `REPLCONF ACK` after a diskless sync.
     Acks,
-    /// These offsets are yet to come from the AOF. The backlog thread holds the lock while `reading` is pending.
+    /// Sending this range of offsets from the AOF. The backlog thread holds the lock while `reading` is pending.
     Replay(Arc<Mutex<Replay>>, Range<u64>),
+    /// Sending the replication stream from the journal.
     Stream,
-    /// The next write is of a type that it lacks.
+    /// Stopped before a write of a type that the replica does not support.
     Withheld,
 }
 
-/// Starts reading a piece, or returns it if it has been read. `wakeup` is called in between.
+/// Starts a background read of a chunk, or returns the chunk if that read has finished. `wakeup` is called when it
+/// finishes.
 fn read_in_background(
     reading: &mut Option<Arc<OnceLock<Option<Bytes>>>>,
     read: impl FnOnce() -> Option<Bytes> + Send + 'static,
@@ -134,7 +145,8 @@ impl Feed {
         }
     }
 
-    /// Gives the client its next piece. Returns whether there was one, or `None` if the connection must be closed.
+    /// Queues the next chunk for the replica. Returns whether there was one, or `None` if the connection must be
+    /// closed.
     fn pump(&mut self, source: &Source<'_>, client: &mut Client) -> Option<bool> {
         let id = client.id();
         let progressed = |is_starved| {
@@ -196,7 +208,7 @@ impl Feed {
                 let (reader, start) = (replay.clone(), ReplOffset(unsent.start));
                 let part =
                     read_in_background(&mut self.reading, move || reader.lock().read(), source.host, &self.wakeup);
-                // After the read, because the files of a journal that has restarted may have other bytes.
+                // Check this after the read: if the journal has restarted, the files may contain different bytes.
                 self.tail.as_ref()?.kept_from()?;
                 if let Part::Piece(piece) = &part {
                     unsent.start += piece.len() as u64;
@@ -211,7 +223,7 @@ impl Feed {
                         self.send(source, client, start, [piece]);
                     }
                     Part::Broken => {
-                        // The data in memory are intact, and a restart would find the damage.
+                        // The data in memory are intact, so rewrite the AOF before a restart finds it corrupt.
                         if replay.lock().report_damage() {
                             source.persistence.schedule_rewrite();
                         }
@@ -241,7 +253,8 @@ impl Feed {
         Some(true)
     }
 
-    /// Gives the client the stream after `sent`, up to a write that it cannot store. Returns the offset reached.
+    /// Queues the stream after offset `sent`, stopping at a write that the replica does not support. Returns the offset
+    /// reached.
     fn send(
         &mut self,
         source: &Source<'_>,
@@ -265,7 +278,8 @@ impl Feed {
         sent
     }
 
-    /// How much of the journal up to `to` may be sent now: no replica gets ahead of the AOF or the recovery log. If not all, a wakeup follows.
+    /// The highest offset up to `to` that may be sent now: a replica must not get ahead of the AOF or the recovery log.
+    /// If that is below `to`, a wakeup is registered.
     fn written(&mut self, source: &Source<'_>, to: ReplOffset) -> ReplOffset {
         let written = source.persistence.sendable(to);
         if written == to {
@@ -304,7 +318,7 @@ impl Feed {
 #[derive(Default)]
 pub struct Feeds {
     list: Vec<Feed>,
-    /// The journal will wake the thread when it grows.
+    /// A wakeup is registered for the next append to the journal.
     is_watching: bool,
 }
 
@@ -314,7 +328,8 @@ impl Feeds {
         self.list.is_empty()
     }
 
-    /// Feeds a replica of the thread with this mailbox: by a partial resynchronization, or else from a snapshot on.
+    /// Adds the feed of a replica on the thread that owns `mailbox`. It starts with a partial resync if `resync` is
+    /// set, and otherwise with a full sync.
     pub fn add(&mut self, replica: Replica, resync: Option<Resync>, mailbox: Arc<Mailbox>) {
         let (at, tail) = match resync {
             None => (At::Waits, None),
@@ -335,7 +350,7 @@ impl Feeds {
         });
     }
 
-    /// A client of the thread has disconnected, and may have been a replica.
+    /// Removes the feed of a disconnected client, if it was a replica.
     pub fn remove(&mut self, source: &Source<'_>, client: u64) {
         let feed = self.list.iter().position(|feed| feed.replica.id() == client).map(|at| self.list.remove(at));
         let (tail, now) = (feed.and_then(|feed| feed.tail), source.clock.unix_millis());
@@ -346,17 +361,18 @@ impl Feeds {
         }
     }
 
-    /// The thread has been woken for its feeds.
+    /// Records that the wakeup has fired, so that the next check registers a new one.
     pub fn woken(&mut self) {
         self.is_watching = false;
     }
 
-    /// The thread ends an event loop iteration. `is_parked`: a request of this client waits for a lock.
+    /// Records at the end of an event loop iteration that the replicas' input was processed. Skips those for which
+    /// `is_parked` is true, because a request of theirs waits for a lock.
     pub fn note_served(&self, is_parked: impl Fn(u64) -> bool) {
         self.list.iter().filter(|feed| !is_parked(feed.replica.id())).for_each(|feed| feed.replica.note_served());
     }
 
-    /// Reports the clients for which there is something to send, and asks for a wakeup when the journal grows.
+    /// Calls `report` for each replica with data to send, and registers a wakeup for the next append to the journal.
     pub fn due(&mut self, source: &Source<'_>, mut report: impl FnMut(u64)) {
         let Some(first) = self.list.first() else { return };
         let mut end = source.journal.end();
@@ -368,7 +384,7 @@ impl Feeds {
         self.list.iter().filter(|feed| feed.is_due(source, end)).for_each(|feed| report(feed.replica.id()));
     }
 
-    /// Gives a client its next piece. Returns false if there is none for now.
+    /// Queues the next chunk for a replica. Returns false if there is none for now.
     pub fn pump(&mut self, source: &Source<'_>, client: &mut Client) -> bool {
         let feed = self.list.iter_mut().find(|feed| feed.replica.id() == client.id());
         let Some(feed) = feed.filter(|_| !client.info.is(Flag::CloseAsap) && !client.close_asap) else { return false };
@@ -377,7 +393,7 @@ impl Feeds {
         has_piece == Some(true)
     }
 
-    /// The clients that wait for the first byte of their snapshot, and need keepalives.
+    /// The replicas that wait for the first byte of their snapshot, and so need keepalives.
     pub fn waiting(&self) -> impl Iterator<Item = u64> {
         let waiting = self.list.iter().filter(|feed| matches!(feed.at, At::Waits | At::Announced(_)));
         waiting.map(|feed| feed.replica.id())
