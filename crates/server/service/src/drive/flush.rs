@@ -1,4 +1,7 @@
-//! Writes the AOF or the recovery log for the event loops, which must not wait for the disk: between their iterations, or on the flush thread.
+//! Flushes the journal to the AOF or the recovery log.
+//!
+//! Event loops must not block on the disk, so they only request a flush. An I/O thread performs it between loop
+//! iterations if it is likely to be quick. Otherwise the flush thread does.
 
 use std::time::Duration;
 
@@ -8,7 +11,7 @@ use node::run::effects::durability::flush_aof;
 use node::server::Server;
 use platform::event_loop::{self, Exemption};
 
-/// Serves flush requests until [`stop`] is called.
+/// The main loop of the flush thread. Serves flush requests until [`stop`] is called.
 pub fn run(server: &Server) {
     let (requests, clock) = (&server.persistence.aof.requests, server.engine.clock());
     while requests.wait() {
@@ -20,20 +23,22 @@ pub fn run(server: &Server) {
     }
 }
 
-/// Whether an I/O thread should make another iteration before [`between_iterations`], so that more writes share the fsync.
+/// Whether an I/O thread should run another iteration before [`between_iterations`], so that more writes share the
+/// fsync (group commit).
 pub fn postpone(server: &Server) -> bool {
     server.persistence.aof.requests.postpone(|| server.engine.clock().nanos())
 }
 
-/// Serves a deferred request on an I/O thread that runs no event loop now. What may be slow goes to the flush thread.
+/// Performs a requested flush on an I/O thread, between event loop iterations. A flush that may be slow is passed to
+/// the flush thread.
 pub fn between_iterations(server: &Server) {
     if !claim(server, &server.control.load().config, || _ = step(server)) {
         server.persistence.aof.requests.hand_over();
     }
 }
 
-/// Makes the write of a deferred request ahead of its fsync, if replicas wait for it. They can then apply and sync it
-/// during this server's fsync. Returns whether it has.
+/// Writes the AOF ahead of the requested fsync if replicas are connected. They can then receive, apply and fsync the
+/// data during this server's fsync. Returns whether it has written.
 pub fn write_for_replicas(server: &Server) -> bool {
     if server.replication.replica_count() == 0 || server.is_mute() {
         return false;
@@ -42,7 +47,7 @@ pub fn write_for_replicas(server: &Server) -> bool {
     needs_fsync(server, config) && claim(server, config, || server.persistence.aof.write_ahead(config))
 }
 
-/// Runs `flush` on this I/O thread, if it will probably be quick. Returns whether it has.
+/// Runs `flush` on this I/O thread if it is likely to be quick. Returns whether it ran.
 fn claim(server: &Server, config: &Config, flush: impl FnOnce()) -> bool {
     let (aof, recovery) = (&server.persistence.aof, &server.persistence.recovery);
     let _blocking = event_loop::exempt(Exemption::BetweenIterations);
@@ -54,12 +59,12 @@ fn needs_fsync(server: &Server, config: &Config) -> bool {
     config.aof.appendfsync == AppendFsync::Always && server.persistence.aof.is_on()
 }
 
-/// Ends [`run`].
+/// Makes [`run`] return.
 pub fn stop(server: &Server) {
     server.persistence.aof.requests.close();
 }
 
-/// Flushes the whole journal, if a flush was requested. Returns for how many clients.
+/// Flushes the whole journal if a flush was requested. Returns the number of clients that waited for it.
 pub fn step(server: &Server) -> usize {
     let aof = &server.persistence.aof;
     let Some(clients) = aof.requests.take().filter(|_| !server.is_mute()) else { return 0 };
@@ -73,7 +78,7 @@ pub fn step(server: &Server) -> usize {
     }
     let config = server.control.load().config.clone();
     match flush_aof(server, server.journal.end().0, &config) {
-        // No watermark has moved, so nothing else wakes the threads that hold replies.
+        // No watermark has advanced, so nothing else would wake the threads that hold replies.
         Err(_) => server.recheck(),
         Ok(()) => server.clients.acknowledged(),
     }

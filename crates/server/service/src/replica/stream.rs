@@ -1,13 +1,13 @@
-//! Applies the primary's command stream, and decides what a failed command means (`propagation-error-behavior`).
+//! Applies the replication stream on a replica, and handles commands that fail (`propagation-error-behavior`).
 //!
 //! ```text
 //!   SET a │ MULTI INCR b INCR c EXEC │ HSET d │ PUBLISH … │ SET e │ SET f
 //!   └───────────────── one run ────────────┘   alone      └─ one run ─┘
 //! ```
 //!
-//! A *run* of plain data commands takes its shards once, prefetches its keys, and has one journal append and one commit. Operations are
-//! applied alone where a run could be noticed or would get in the way: while clients are blocked on keys of its shards, which must be
-//! served after each operation, and while its shards are contended.
+//! An *operation* is one command or one transaction. A *run* is a sequence of operations with only plain data commands.
+//! It locks its shards once, prefetches its keys, and has one journal append and one commit. Operations are applied one
+//! at a time instead if the shards are contended, or have blocked clients, which must be served after each operation.
 
 use ::cluster::Slot;
 use command::registry::RowId;
@@ -31,14 +31,14 @@ use stats::add;
 use super::Applier;
 use super::intake::is;
 
-/// The most operations in a run.
+/// The maximum number of operations in a run.
 pub(super) const RUN: usize = 32;
 
-/// After a run could not be used, this many operations are applied alone.
+/// After a run could not be locked, this many operations are applied one at a time.
 const UNITS_ALONE: usize = 256;
 
 impl Applier<'_> {
-    /// Returns whether the primary asks for an acknowledgement.
+    /// Applies operations from `batch`. Returns whether the primary has sent `REPLCONF GETACK`.
     pub(super) fn apply_batch(&mut self, batch: &mut Batch) -> Result<bool, LinkError> {
         let (mut asks, was_lagging, mut left) = (false, self.is_lagging(), batch.size());
         while batch.size() > 0
@@ -112,8 +112,8 @@ impl Applier<'_> {
         Ok(resolved)
     }
 
-    /// Applies and journals the first `operations` of the batch. Returns how many have run, which is none if clients are
-    /// paused, and why the last one ends the link.
+    /// Applies the first `operations` of the batch, and appends them to the journal. Returns how many have run, which
+    /// is 0 during `CLIENT PAUSE`, and the reason to drop the link if the last one failed.
     fn apply_locked(
         &mut self,
         batch: &Batch,
@@ -162,7 +162,8 @@ impl Applier<'_> {
         Ok((ends.len(), refusal))
     }
 
-    /// The data have diverged from the primary's history, so no server may continue from here.
+    /// Switches to a new replication ID and disconnects sub-replicas. The data have diverged from the primary's, so no
+    /// partial resync may continue from them.
     pub(super) fn leave_history(&mut self) {
         if self.lock_globally().is_ok() {
             self.server.journal.set_history(History::new(replication_id(&*self.server.host)));
@@ -172,7 +173,7 @@ impl Applier<'_> {
     }
 }
 
-/// Why the link ends before this operation, while the data are still the primary's.
+/// The reason to drop the link before applying this operation, while the data still match the primary's.
 fn obstacle(control: &Control, resolved: &Resolved<'_>, journal: &Journal) -> Option<String> {
     // The commands after a failed SELECT would go to the wrong database.
     let mut selected = resolved.commands().filter(|args| is(args, 0, b"select")).filter_map(|args| args.get(1));
@@ -201,12 +202,13 @@ fn charge(executor: &mut Executor<'_>, id: RowId, args: &Args<'_>, slot: &mut Op
     }
 }
 
-/// Records a command that has had no effect. Returns why that ends the link, if it does. A writable replica may differ anyway.
+/// Records a replicated command that has failed. Returns the reason to drop the link, if any. A writable replica
+/// continues, because its data may differ anyway.
 fn note_failure(executor: &Executor<'_>, control: &Control, name: &[u8], refused: &Refused) -> Option<String> {
     let (server, config) = (executor.server, &control.config.replication);
     let name = name.escape_ascii().to_string().to_lowercase();
     let reply = match refused {
-        // Only a record makes a PING fail.
+        // A PING fails only if it carries one of Rubellite's own journal records.
         Refused::Unknown(error) if name == "ping" => {
             format!("-{} at offset {}", String::from_utf8_lossy(error), server.journal.end().0)
         }
