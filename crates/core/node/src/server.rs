@@ -56,7 +56,8 @@ pub struct Complaints {
     pub aof_write: Complaint,
     /// An fsync of the AOF has failed.
     pub aof_sync: Complaint,
-    /// Cluster mode: the file with the keys that were set aside from lost slots cannot be written.
+    /// Cluster mode: the `.aside` file cannot be written. When another node claims one of this node's slots, the slot's
+    /// keys are saved there instead of being deleted.
     pub aside: Complaint,
     /// A disk operation is slow.
     pub slow_disk: Complaint,
@@ -70,7 +71,7 @@ pub struct Server {
     pub engine: Engine,
     /// The write log, which feeds both the AOF and the replication stream.
     pub journal: Arc<Journal>,
-    /// Discards writes that must not be propagated.
+    /// Replaces `journal` for writes that must not be propagated, such as those on a writable replica. Records nothing.
     pub quiet: NoLog,
     /// The command table, with lookup by name.
     pub registry: Registry,
@@ -90,11 +91,14 @@ pub struct Server {
     pub replication: Replication,
     /// The state of synchronous replication (`durability replicated`).
     pub durability: Durability,
-    /// The system clock, with a check for unconfirmed clock jumps. Set before the server is shared.
+    /// The wall clock. With synchronous replication it ignores a jump of the system clock until other nodes confirm the
+    /// new time, so that a wrong clock does not expire keys. Set before the server is shared.
     pub clock: Arc<CheckedClock>,
     /// The Sentinels that monitor this server.
     pub watched: Watched,
-    /// The replication offset by which a restarted primary is compared with its replicas.
+    /// The offset at which this primary restarted, used to detect a replica with newer data. It stays fixed until a
+    /// client writes. The ordinary offset also advances with expirations and Pub/Sub, and so could overtake a replica
+    /// that has writes lost in the restart.
     pub data_offset: data_offset::DataOffset,
     /// The libraries of `FUNCTION LOAD`. They change only under the global lock, or while a file is loaded.
     pub functions: Functions,
@@ -116,7 +120,7 @@ pub struct Server {
     pub complaints: Complaints,
     /// File system access.
     pub disk: Arc<dyn Disk>,
-    /// The thread that writes state files.
+    /// The disk thread, which writes state files such as `nodes.conf`.
     pub files: Files,
     /// The thread that fsyncs the AOF.
     pub aof_sync: AofSync,
@@ -124,13 +128,13 @@ pub struct Server {
     pub host: Arc<dyn Host>,
     /// The cluster state, or `None` outside cluster mode. Set before the server is shared.
     pub cluster: Option<ClusterNode>,
-    /// Optional subsystems that receive the server's events, such as search and the archive.
+    /// Optional subsystems that receive the server's events, such as search and continuous backups.
     pub features: Features,
 }
 
 impl Server {
-    /// Creates a server. `executors` counts the `io_threads` workers and the background threads. Each worker also gets
-    /// a spare executor, which serves its other clients during a long script.
+    /// Creates a server. `executors` is the number of threads that run commands: the `io_threads` workers and the
+    /// background threads. Each worker also gets a spare executor, which serves its other clients during a long script.
     pub fn new(
         mut control: Control,
         io_threads: usize,

@@ -15,9 +15,12 @@
 //! After a diskless sync, the stream starts only at the first `REPLCONF ACK`, because Redis and Valkey replicas look
 //! for the EOF mark at the end of what they have read.
 //!
-//! A replica that [is being disconnected](Replica::is_ending) is still sent the rest of its stream, even if that must
-//! be read from disk or first written to the AOF. The feed then closes the connection, without waiting for an
-//! acknowledgement. It also closes it before a write of a module type that the replica does not support.
+//! If a replica [is being disconnected](Replica::is_ending) after its stream has started, it is still sent the rest,
+//! even if that must be read from disk or first written to the AOF. The feed then closes the connection, without
+//! waiting for an acknowledgement.
+//!
+//! If the stream reaches a write of a module type that the replica does not support, the feed stops before it
+//! (`Withheld`), and closes the connection.
 
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
@@ -78,7 +81,8 @@ struct Feed {
     /// The replica's state when it sent `PSYNC`.
     replica: Replica,
     at: At,
-    /// The position in the journal. `None` until the snapshot has started, or if the replica wants only the RDB file.
+    /// The position in the journal. `None` before the snapshot has started, in `Withheld`, and if the replica wants
+    /// only the RDB file.
     tail: Option<Tail>,
     /// Finds writes of module types that the replica lacks. `None` if it supports all of them.
     screen: Option<Screen>,
@@ -93,13 +97,13 @@ struct Feed {
 enum At {
     /// Waiting for a snapshot to start.
     Waits,
-    /// `+FULLRESYNC` is sent. Waiting until the snapshot can be transferred.
+    /// The snapshot has started, and was announced (usually with `+FULLRESYNC`). Waiting until it can be transferred.
     Announced(Arc<Transfer>),
     /// Sending the snapshot, from this byte position on.
     Snapshot(Arc<Transfer>, u64),
     /// Waiting for the first `REPLCONF ACK` after a diskless sync.
     Acks,
-    /// Sending this range of offsets from the AOF. The backlog thread holds the lock while `reading` is pending.
+    /// Sending this range of offsets from the AOF. A background thread holds the lock while `reading` is pending.
     Replay(Arc<Mutex<Replay>>, Range<u64>),
     /// Sending the replication stream from the journal.
     Stream,
@@ -145,8 +149,8 @@ impl Feed {
         }
     }
 
-    /// Queues the next chunk for the replica. Returns whether there was one, or `None` if the connection must be
-    /// closed.
+    /// Queues the next chunk for the replica, or moves to the next state. Returns false if there is nothing more to do
+    /// for now, and `None` if the connection must be closed.
     fn pump(&mut self, source: &Source<'_>, client: &mut Client) -> Option<bool> {
         let id = client.id();
         let progressed = |is_starved| {

@@ -10,8 +10,8 @@
 //! fsynced, or committed by the replicas. Replies from one event loop iteration share a hold, as they share an AOF
 //! write.
 //!
-//! A reply can also wait until the disk thread has written a state file, such as `nodes.conf`. If that write fails, an
-//! error replaces the reply.
+//! A reply can also wait until the *disk thread* has written a state file, such as `nodes.conf`. That thread works in
+//! numbered *passes*, each of which writes all pending files. If the write fails, an error replaces the reply.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -25,7 +25,7 @@ use structures::hint::unlikely_some;
 /// Set by the disk thread if the file that a reply waits for cannot be written.
 pub type SaveFailure = Arc<OnceLock<Error>>;
 
-/// A reply that waits until the disk thread has completed a pass over its pending writes.
+/// A reply that waits until the disk thread has completed `pass`.
 #[derive(Debug)]
 struct FileHold {
     /// The reply's byte range, counted from the start of the connection like [`ReplyQueue::sent`].

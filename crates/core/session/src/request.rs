@@ -8,13 +8,13 @@
 //!
 //! | [`Wait`] | The request | Resumed by |
 //! |---|---|---|
-//! | `Parked` | has not run, and is retried from admission on | see [`Obstacle`] |
+//! | `Parked` | has not run, and is dispatched again from the start | see [`Obstacle`] |
 //! | `Replicated` | runs once the replicas have caught up | `Message::Acknowledged`, its deadline, a role change |
 //! | `Keys` | is blocked, as `BLPOP` | a write to one of its keys, its deadline, `Message::Unblock` |
 //! | `Replicas`, `Durable`, `Condition` | is blocked, as `WAIT` | an ack, its deadline, `Message::Unblock` |
 //! | `Action` | continues on another thread, as `SAVE` | `Message::Answered` |
 //! | `Output` | has not been parsed | the client reading its replies, or its deadline |
-//! | `HotLock` | has not been parsed | its thread getting the hot lock |
+//! | `HotLock` | has not been parsed | its thread getting the lock for contended keys |
 //! | `Turn` | has not been parsed | the event loop, when it has served its other clients |
 
 use std::any::Any;
@@ -47,8 +47,8 @@ pub enum Wait {
     /// Backpressure: too much output is unsent. If the client reads nothing by this time, it is resumed, because it may
     /// be sending its whole pipeline before it reads.
     Output(UnixMillis),
-    /// The client often contends for the same keys as others, and another thread has the *hot lock*, under which such
-    /// clients take turns.
+    /// The client often contends with others for the same keys. Such clients take turns under one *hot lock*, which is
+    /// cheaper than competing for shards. Another thread has that lock now.
     HotLock,
     /// The client has used up its share of this event loop iteration.
     Turn,
@@ -57,8 +57,8 @@ pub enum Wait {
 /// What keeps a parked request from running.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Obstacle {
-    /// A shard lock, the global lock or its gate, or a long script. The request's [`Attempt`] is queued there, and gets
-    /// `Message::Wake`.
+    /// A shard lock, the global lock or its gate, or a key that a long script holds. The request's [`Attempt`] is
+    /// queued there, and gets `Message::Wake`.
     Lock,
     /// Admission has paused the request, as during `CLIENT PAUSE`. Retried at `Message::Recheck`.
     Pause,
@@ -67,7 +67,7 @@ pub enum Obstacle {
     /// Another thread is reading a file or decoding a payload for the request, and then posts `Message::Wake`. Or the
     /// request conflicts with a running `SAVE`, and is retried at `Message::Recheck`.
     Preparation,
-    /// Eviction has not freed enough memory. Retried at this time, or when the wait queue wakes it.
+    /// Eviction has not freed enough memory. Retried at this time, or earlier if memory becomes available.
     Memory(UnixMillis),
     /// The request is throttled because a replica or a search index lags. Retried at this time.
     Throttle(UnixMillis),
@@ -118,7 +118,7 @@ pub struct Request {
 /// The state that a request keeps between retries.
 #[derive(Default)]
 pub struct Progress {
-    /// What the request needs in order to run again after a rollback.
+    /// What the request needs in order to run again after a rollback (see [`Rerun`]).
     pub rerun: Option<Rerun>,
     /// The `RESTORE` payload that another thread decodes for the request.
     pub unpacked: Option<Unpacked>,
@@ -172,6 +172,10 @@ impl Request {
 }
 
 /// What a script or a transaction needs in order to run again after a rollback.
+///
+/// Unlike in Redis, scripts run in parallel, each with only the shards of its keys. If a script accesses an undeclared
+/// key whose shard is locked, or turns out to need the global lock, its writes are undone and it starts again. A
+/// transaction is rolled back with the script that it contains. The client sees only the last attempt.
 #[derive(Clone, Debug, Default)]
 pub struct Rerun {
     /// The shards of the keys that it accessed, which the next attempt locks up front.
@@ -182,21 +186,23 @@ pub struct Rerun {
     pub times: u32,
     /// How many log lines it has written. The next attempt does not repeat them.
     pub lines: usize,
-    /// It is a long script, so it records its keys from the start. It can then hold only those, and unlock their
-    /// shards.
+    /// The script has turned out to run long. The next attempt holds each key that it accesses, and unlocks the shards,
+    /// so that other clients can use the remaining keys in them.
     pub keeps: bool,
     /// The conflict that must end before it starts again.
     pub conflict: Option<Conflict>,
-    /// How many times it was rolled back because another operation held or had claimed a key.
+    /// How many times it was rolled back because a long script held one of its keys, or an older request was waiting
+    /// for that key.
     pub conflicts: u32,
 }
 
 /// The content of a file, or the text of an error.
 pub type FileInput = Result<Vec<u8>, Vec<u8>>;
 
-/// A file read that the disk thread performs for a parked command.
+/// A file that the disk thread reads for a parked command, such as the ACL file for `ACL LOAD`.
 pub struct FileRead {
-    /// How many writes of the file were requested before this read.
+    /// For `ACL LOAD`: how many saves of the ACL file were requested before this read. If another follows, the file is
+    /// read again, so that stale content does not undo it. 0 for other commands.
     pub version: u64,
     /// Set by the disk thread.
     pub result: OnceLock<FileInput>,

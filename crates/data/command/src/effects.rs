@@ -1,7 +1,7 @@
 //! The effects of a command: what it changed, what to propagate, and which keyspace notifications to send.
 //!
 //! The journal, the AOF, replicas, `WATCH`, keyspace notifications and blocked clients are all driven by this one
-//! record, so they cannot disagree. A handler reports only two things: that it changed a key
+//! record, so they cannot disagree. Most handlers only report that they changed a key
 //! ([`Context::changed`](crate::context::Context::changed)), and what to propagate if that differs from the command as
 //! received. The propagated commands are, in order:
 //!
@@ -10,7 +10,8 @@
 //!   then:  the command verbatim | rewritten as one or more commands | nothing
 //! ```
 //!
-//! A command that changes nothing propagates nothing, unless propagation is forced (`FLUSHALL` on an empty server).
+//! A command that changes nothing is not propagated verbatim, unless that is forced (`FLUSHALL` on an empty server). A
+//! rewrite is propagated even if nothing changed.
 //!
 //! Propagated commands are encoded directly into the operation's buffer ([`journal::Operation`]), which is appended to
 //! the journal unchanged.
@@ -164,7 +165,8 @@ impl Effects {
         }
     }
 
-    /// Resets the per-command state. Keeps `operation` and the allocated capacity.
+    /// Resets the per-command state, except for `log` and `later`, which the engine takes. Keeps `operation` and the
+    /// allocated capacity.
     #[inline(always)]
     pub fn clear(&mut self) {
         self.dirty = 0;
@@ -175,7 +177,8 @@ impl Effects {
         self.memory = None;
     }
 
-    /// Whether nothing was recorded, not even a propagation mode that would leak into the next command.
+    /// Whether [`Effects::clear`] has nothing to reset. A changed `propagate` counts, or it would affect the next
+    /// command.
     #[inline(always)]
     pub fn is_empty(&self) -> bool {
         self.dirty == 0

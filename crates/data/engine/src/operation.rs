@@ -45,14 +45,15 @@ pub struct Scratch {
     messages: messages::Queue,
     ready: Vec<(DbIndex, Box<[u8]>)>,
     dirty: u64,
+    /// The keys that the operation has read and written. Its reply waits only until the writes to those are durable.
     footprint: Footprint,
     /// Bytes that this operation has appended to the journal.
     logged: u64,
-    /// The journal offset after what earlier commands of the pipelined group have appended.
+    /// The journal offset after the records that earlier commands of the pipelined group have appended.
     appended: Option<u64>,
     /// The last command's deferred reply, if any.
     later: Option<Later>,
-    /// The undo log for the changes since `mark`, if the operation can be rolled back.
+    /// The undo log for the changes since `mark`. Only set if the operation can be rolled back, as a script can.
     undo: Option<Box<Undo>>,
     mark: undo::Mark,
     /// An undo log allocation, kept for the next operation.
@@ -117,7 +118,8 @@ impl Scratch {
         self.cover_shards();
     }
 
-    /// Declares that the operation may access any key of its shards, not only those that its commands name.
+    /// Declares that the operation may access any key of its shards, not only those that its commands name. Its reply
+    /// then waits until all writes to those shards are durable.
     pub fn cover_shards(&mut self) {
         self.footprint.cover_shards();
     }
@@ -180,7 +182,8 @@ pub trait Hooks {
     fn publish(&mut self, events: &[Event], offset: u64);
     /// Delivers a Pub/Sub message that the operation has published.
     fn deliver(&mut self, _message: &Published, _offset: u64) {}
-    /// The latest time, in microseconds, that any client has seen.
+    /// The latest clock reading, in microseconds, that any command may have seen, as through `TIME`. A commit stores it
+    /// in its shards, so that a script with an earlier time can detect that it must restart.
     fn latest_micros(&self) -> i64 {
         0
     }
@@ -270,7 +273,8 @@ impl<'u> Operation<'u> {
     /// Continues the operation whose state is in `scratch`.
     #[inline(always)]
     pub fn resume(mut space: Space<'u>, sink: &'u dyn Sink, scratch: &'u mut Scratch, random: &'u mut Random) -> Self {
-        // The result is built last, because changing it afterwards would copy it.
+        // Update `space` before moving it into the result. Otherwise the compiler makes an extra copy of this large
+        // struct.
         if unlikely(space.clock.lfu) {
             space.coin = random.draw() as u32;
         }
@@ -362,9 +366,12 @@ impl<'u> Operation<'u> {
         result
     }
 
-    /// Ends the last command as a separate atomic operation, so that the next pipelined command can run under the same
-    /// locks. Its records are appended at the commit, or now if subscribers, client-side caches or search indexes must
-    /// be notified. Returns false, and changes nothing, if there are blocked clients to serve or a deferred reply.
+    /// Ends one command of a pipelined group without unlocking, so that the next can follow. `writes` is whether the
+    /// command is a write. Its records form an atomic operation of their own. They are appended at the commit, or now
+    /// if subscribers, client-side caches or search indexes must be notified.
+    ///
+    /// Returns false, and changes nothing, if there are blocked clients to serve or a deferred reply. The caller must
+    /// then end the group and commit.
     #[inline(always)]
     pub fn end_command(&mut self, writes: bool, hooks: &mut dyn Hooks) -> bool {
         if !self.scratch.ready.is_empty() || self.scratch.later.is_some() {
@@ -395,7 +402,8 @@ impl<'u> Operation<'u> {
         self.scratch.appended = end.or(self.scratch.appended);
     }
 
-    /// The journal offset that the replies so far depend on. `None` if that is known only at the commit.
+    /// The journal offset that must be durable before the replies so far are sent. `None` if that is known only at the
+    /// commit.
     #[inline(always)]
     pub fn revealed(&self) -> Option<u64> {
         let has_logged = !self.scratch.effects.operation.is_empty() || self.scratch.appended.is_some();

@@ -1,8 +1,11 @@
 //! The mutation API: every change to a key goes through these methods of [`Space`].
 //!
-//! Before an entry changes, they pass its old state to any running snapshot and to the undo log. They also maintain the
-//! count of keys with a TTL. When a command reports a change ([`Space::touch`]), they invalidate `WATCH` and
-//! client-side caches. What to propagate, and which notifications to send, is decided by the command in its effects.
+//! Before a key's value or TTL changes, they pass its old state to any running snapshot, and to the *undo log*, with
+//! which a script can be rolled back. A collection is not copied for the undo log: it records its own changes.
+//!
+//! They also maintain the count of keys with a TTL. When a command reports a change ([`Space::touch`]), they invalidate
+//! `WATCH` and client-side caches. What to propagate, and which notifications to send, is decided by the command in its
+//! effects.
 
 use std::ops::Range;
 
@@ -49,7 +52,7 @@ pub enum Deletion {
 /// A value and its expiry time, detached from the keyspace, as for `RENAME`, `MOVE` or `COPY`.
 pub struct Removed {
     entry: Entry<Value>,
-    /// The value is recording its changes for the undo log, which must therefore track its new key.
+    /// The value records its own changes for a rollback. The undo log must be told its new key, to find it again.
     notes: bool,
 }
 
@@ -64,7 +67,8 @@ impl Removed {
         self.entry.expire().map(UnixMillis)
     }
 
-    /// Drops the value's links to other keys, which do not move with it.
+    /// Drops the value's references to other keys, such as a time series' compaction rules. `COPY` and `MOVE` do not
+    /// preserve those.
     pub fn unlink(&mut self) {
         if let PayloadMut::Value(Value::Extension(value)) = self.entry.payload_mut() {
             value.unlink();
@@ -85,7 +89,7 @@ impl Space<'_> {
         if self.drop_expired(key).is_none() || self.wanted.new && !self.alive(key) {
             self.insert_value(key, T::default().wrap(), Expiry::None);
         }
-        // A command that fails with WRONGTYPE must not raise the RDB version that snapshots need.
+        // Record RDB features only for a new key: a WRONGTYPE error must not raise the RDB version of snapshots.
         let (db, features) = (self.db.index(), RdbFeatures::of_new::<T>());
         if features != RdbFeatures::NONE && !self.shard(key).dbs[db].features.has(features) && !self.alive(key) {
             self.note_features(key, features);
@@ -110,7 +114,8 @@ impl Space<'_> {
         }
     }
 
-    /// Records the RDB features that the key's database now uses. A replica must support them to load its snapshot.
+    /// Records the *RDB features*, such as newer value types, that the key's database now uses. A replica must support
+    /// them to load its snapshot.
     pub fn note_features(&mut self, key: &Key<'_>, features: RdbFeatures) {
         let db = self.db;
         if features != RdbFeatures::NONE
@@ -177,7 +182,8 @@ impl Space<'_> {
     }
 
     /// Modifies a string, and creates the key if it does not exist. `f` gets the current bytes as a growable buffer,
-    /// and the result is stored as `raw`. Takes `O(length)` for an embedded string, and otherwise `O(change)`.
+    /// and the result is stored as `raw`. Takes `O(length)` for an embedded or compressed string, and otherwise
+    /// `O(change)`.
     ///
     /// `parts` must cover every existing byte that the closure overwrites: the undo log saves those.
     pub fn edit_string<R>(
@@ -501,8 +507,8 @@ impl Space<'_> {
         table.remove(key.hash, key.bytes, &mut observers)
     }
 
-    /// Overwrites or creates an entry, with one hash table lookup. An expired key is treated as missing: its TTL is not
-    /// kept, and its deletion is propagated first.
+    /// Overwrites or creates an entry, with one hash table lookup. An expired key is treated as missing, so its TTL is
+    /// not kept. Under [`OnExpired::Delete`], its deletion is propagated first.
     fn replace(&mut self, key: &Key<'_>, new: New<'_>, expiry: Expiry) {
         let (db, now, policy, access) = (self.db, self.now, self.on_expired, self.access(key));
         let mut over = false;
@@ -567,8 +573,8 @@ impl Space<'_> {
         Access { clock: self.clock, coin: self.toss(), moves: self.lookup == Lookup::Touch && !again }
     }
 
-    /// Prepares a key for modification, and returns its hash table. Running snapshots, the undo log and the change feed
-    /// are notified first.
+    /// Prepares a key for modification, and returns its hash table. First notifies running snapshots, the undo log, and
+    /// the shard's `feed`, which reports changed keys to search indexes.
     #[inline(always)]
     pub(crate) fn change(&mut self, key: &Key<'_>) -> (&mut KeyTable, Observers<'_>) {
         self.change_as(key, ChangeKind::Value, Extent::Part)

@@ -315,13 +315,14 @@ pub struct Space<'a> {
     /// The random state for LFU increments. It is seeded for each operation, or identical operations would always get
     /// the same outcome.
     pub coin: u32,
-    /// Hashes of the last two keys whose access was counted before a write. See [`Space::find_to_write`].
+    /// Hashes of the last two keys whose LRU or LFU data this command has already updated. See
+    /// [`Space::find_to_write`].
     pub(crate) counted: [u64; 2],
     /// Hits, misses and expirations so far.
     pub stats: SpaceStats,
     /// Keys that were lazily expired, in order. The engine propagates their deletion before the command.
     pub expired: Vec<(DbIndex, Box<[u8]>)>,
-    /// Which notes to record. None, unless their keyspace notifications are enabled.
+    /// Which notes to record: only those whose keyspace notifications are enabled.
     pub wanted: Wanted,
     /// The `new` and `keymiss` events of the current command, in order.
     pub notes: Vec<(Note, DbIndex, Box<[u8]>)>,
@@ -394,8 +395,8 @@ impl<'a> Space<'a> {
         }
     }
 
-    /// Starts a command, whose writes count as new accesses. `keys` are all its keys, or empty if they are not hashed
-    /// yet.
+    /// Starts a command, and forgets which accesses the previous one has counted. `keys` are all its keys, or empty if
+    /// they are not hashed yet.
     #[inline]
     pub fn begin_command(&mut self, keys: &'a [Key<'a>]) {
         (self.counted, self.known, self.next_known) = ([0; 2], keys, Cell::new(0));

@@ -110,7 +110,7 @@ struct Conn {
     connecting: bool,
     /// The connection was assigned through the inbox, and counts towards this loop's connection total.
     dealt: bool,
-    /// When the connection was last served.
+    /// When the connection was last served, for the load statistics in `Core::crowd`. Not updated in a [`Pool`].
     served: Option<Instant>,
 }
 
@@ -158,11 +158,12 @@ struct Core {
     running: usize,
     /// Free shared query buffers. There is more than one only after a nested iteration.
     buffers: Vec<Vec<u8>>,
-    /// A large argument or reply is being transferred, so the loop must not sleep to batch requests.
+    /// A large argument or reply is being transferred, so the loop must not sleep (see `crowd`).
     streams: bool,
-    /// Load statistics that decide whether to sleep to batch requests. Only set for a [`Reactor`].
+    /// Load statistics. Under load the loop may sleep briefly, so that the next iteration handles more requests at
+    /// once. Only set for a [`Reactor`].
     crowd: Option<Crowd>,
-    /// Wakes the pool's monitor thread. Only set for a loop in a [`Pool`].
+    /// Wakes the pool's monitor thread, which moves loops away from busy threads. Only set for a loop in a [`Pool`].
     monitor: Option<Arc<Bell>>,
     sender: ZeroCopySender,
     lingering: Lingering,
@@ -251,7 +252,7 @@ fn mark(
 ) {
     let token = event.socket.token;
     let Some(Some(conn)) = conns.get_mut(token) else { return };
-    // A TLS handshake also continues on input.
+    // `flush` also advances connection attempts. Any event counts for those, because a TLS handshake needs input too.
     if unlikely(conn.connecting || (event.may_write && conn.full)) {
         conn.full = false;
         flush.push(token);
@@ -649,7 +650,7 @@ impl Core {
 
 impl Reenter for Core {
     fn serve_limited(&mut self, handler: &mut dyn LimitedHandler) -> io::Result<()> {
-        // The long command also stalls the other loops of this thread, so wake the pool's monitor.
+        // The long command also stalls the other loops of this thread. Wake the pool's monitor, which can move them.
         self.monitor.iter().for_each(|monitor| monitor.ring(Sleep::Doze));
         lent(&mut self.poller).poll(Some(Duration::ZERO))?;
         self.take_events();

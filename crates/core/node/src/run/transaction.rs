@@ -171,6 +171,8 @@ impl Executor<'_> {
         let (db, mark, mut queued) = (client.db, client.out.mark(), multi.commands());
         client.out.array(commands.len());
         let last_script = commands.iter().rposition(|(row, _)| row.is(Traits::RUNS_SCRIPT));
+        // Without the global lock, a script may have to be rolled back and retried (`session::Rerun`). The commands
+        // before it must then be undone too, so everything up to the last script runs with an undo log.
         if let Some(last_script) = last_script.filter(|_| self.lease.global().is_none()) {
             self.begin_provisional();
             self.perform_all(client, &mut queued.by_ref().take(last_script + 1), meanwhile, &mut cut_overflow);

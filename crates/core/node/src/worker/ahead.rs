@@ -95,9 +95,9 @@ impl Ahead {
         Stop::Full
     }
 
-    /// Takes over the query buffer if one large argument of its first request nearly fills it. The stored value, the
-    /// journal and replies can then share that allocation without copying. Only the bytes after the request stay in
-    /// `input`.
+    /// Takes over the query buffer if only one request was parsed, and one large argument nearly fills the buffer. The
+    /// stored value, replies and the *journal* (the write log that feeds the AOF and the replicas) can then share that
+    /// allocation without copying. Only the bytes after the request stay in `input`.
     #[inline]
     pub fn take_long(&self, input: &mut Vec<u8>, ranges: &[ArgRange]) -> Option<Bytes> {
         let [request] = &self.requests[..] else { return None };

@@ -5,6 +5,9 @@
 //! [`Worker::end_of_turn`], and sends the output of the *touched* clients: those that may have new output or must be
 //! closed.
 //!
+//! An *executor* runs the commands. The keyspace is split into *shards*, each with its own lock. Most commands lock
+//! only the shards of their keys. The *global lock* covers all shards, so no other command runs while it is held.
+//!
 //! # Nested turns
 //!
 //! A long command, such as a script, must not stall the other clients of its thread. So it periodically calls
@@ -14,10 +17,10 @@
 //!   turn ─► client A: EVAL ─► serve ─► nested turn ─► client B: PING
 //! ```
 //!
-//! If the long command holds the global lock, the nested turn only replies as a busy server does (`-BUSY`). Otherwise
-//! it runs commands. In both cases the long command keeps its executor and its client. The worker uses a spare executor
-//! meanwhile, and the client is listed in `at_work` instead of `clients`. Messages for that client, and closing it, are
-//! deferred until the command returns.
+//! If the long command holds the global lock, the nested turn runs only what Redis allows during a busy script, and
+//! replies `-BUSY` to the rest. Without the global lock, it runs commands normally. Either way the long command is
+//! still using its executor and its client. So the worker uses a spare executor meanwhile, and lists the client in
+//! `at_work` instead of `clients`. Messages for that client, and closing it, are deferred until the command returns.
 
 mod ahead;
 mod certificate;
@@ -90,23 +93,25 @@ pub struct Worker<'s> {
     held: Held,
     spare_buffers: spare::SpareBuffers,
     check_due: Option<UnixMillis>,
-    /// Clients whose buffered input runs at the next [`Worker::timeout`], or is answered during a busy script.
+    /// Tokens of the clients that can continue with input that is already buffered, as after a `BLPOP` was served. No
+    /// socket event will announce that input, so [`Worker::timeout`] or a nested turn processes it.
     resumed: VecDeque<usize>,
     turn_usage: pipeline::TurnUsage,
-    /// The time at which the current input arrived, kept until that input runs.
+    /// The time that [`Worker::received`] has just read. The commands that it runs reuse it, which saves a clock read.
     arrival: Option<UnixMillis>,
-    /// Input has arrived in this iteration, so the clock has been read.
+    /// Input has arrived in this turn, so the clock has been read.
     has_received: bool,
-    /// The value of `has_received` in the iteration whose output is being sent.
+    /// The clock was read in the turn that has just ended, so sending its output can use the cached time.
     is_time_recent: bool,
     /// Reused storage for the requests that are parsed ahead.
     ahead: Ahead,
-    /// Runs active expiration in the shards that the control thread has missed.
+    /// Helps with active expiration. The *control thread*, which does the work of Redis's `serverCron`, skips shards
+    /// that are locked. Workers expire the keys in those at the end of a turn.
     expiry: Sweep,
 }
 
 impl<'s> Worker<'s> {
-    /// Creates the worker of I/O thread `index`.
+    /// Creates the worker of event loop `index`.
     pub fn new(server: &'s Server, controls: ControlTable, index: usize) -> Self {
         let executor = Box::new(Executor::new(server, controls, index));
         Worker {
@@ -170,8 +175,8 @@ impl<'s> Worker<'s> {
             } else if has_new_input {
                 worker.process_in_turn(client, turn);
             } else {
-                // An incomplete request has already had its turn. Making it wait for another would keep its remaining
-                // bytes from being read.
+                // Bypass `process_in_turn`, which can suspend a client whose keys are contended (`hot.rs`). If the
+                // buffer has only part of a request, suspending it again would keep the rest from being read.
                 worker.process(client, Some(turn));
             }
             worker.arrival = None;
@@ -199,7 +204,8 @@ impl<'s> Worker<'s> {
         into.append(&mut self.touched);
     }
 
-    /// Releases all locks, because the thread runs other workers before this turn continues.
+    /// Releases all locks in the middle of a turn. In a thread pool, one thread can run several event loops, and it is
+    /// about to switch to another.
     pub fn pause(&mut self) {
         self.executor.pause_turn();
         self.executor.lease.release();
@@ -306,7 +312,8 @@ impl<'s> Worker<'s> {
                 client.info.args_bytes.store(0, Ordering::Relaxed);
             }
             self.executor.server.weigh(self.executor.counters, &mut client);
-            // If all of a client's output is held, it is added to `touched` later, when its holds are checked.
+            // Output is *held* while it waits for a write to become durable (`release.rs`). If all of this client's
+            // output is held, there is nothing to send yet, and `release.rs` adds it to `touched` later.
             if !self.held.note(token, &client, &server.persistence.aof.requests.bystanders) || client.sendable_len() > 0
             {
                 self.touched.push(token);

@@ -1,9 +1,11 @@
 //! Releases held replies and push messages once their writes are durable, and completes `WAIT` and `WAITAOF`.
 //!
 //! A reply is *held* until the journal is durable up to the offset that it depends on. Each durability *level*
-//! (written, fsynced, committed by the replicas) has a *watermark*: the offset that it has reached. A thread registers
-//! one wakeup per level, for the lowest offset that it needs. The work is proportional to the number of waiting
-//! clients.
+//! (written, fsynced, committed by the replicas) has a *watermark*: the offset that it has reached.
+//!
+//! A *check* (`check_holds`) compares the holds with the watermarks, and releases those that are satisfied. For the
+//! rest, the thread registers one wakeup per level, at the lowest offset that it needs. The work is proportional to the
+//! number of waiting clients.
 //!
 //! A thread that flushes the AOF itself, right after its iteration, postpones the registration and the check of new
 //! holds until [`Worker::after_flush`]. They are usually satisfied by then, so a write needs no waiter, message or
@@ -28,11 +30,12 @@ use structures::hint::unlikely;
 /// The replies and push messages of one thread that wait for the journal.
 #[derive(Default)]
 pub(super) struct Held {
-    /// Tokens of the clients that ran in this event loop iteration and have held output.
+    /// Tokens of the clients with new holds that have not been checked yet, in the order in which they ran.
     fresh: Vec<usize>,
-    /// How many of `fresh` a flush request has already counted. A postponed flush spans several iterations.
+    /// How many of `fresh` were already reported in a flush request. Group commit uses the number of waiting clients,
+    /// so none may be reported twice if the flush is postponed to a later iteration.
     requested: usize,
-    /// Tokens of the clients with output held from earlier iterations.
+    /// Tokens of the clients whose output was still held after a check.
     clients: BTreeSet<usize>,
     /// How many of `clients` are included in the server-wide count of held clients.
     counted: usize,
@@ -42,15 +45,16 @@ pub(super) struct Held {
     progress: Progress,
     /// The journal epoch at the last check. It changes when held writes may have been discarded, as by a full sync.
     epoch: u64,
-    /// The last pass that the state file thread had completed at the last check.
+    /// The last pass that the disk thread had completed at the last check.
     file_pass: u64,
-    /// How often the committed watermark had been lowered at the last check.
+    /// The committed watermark's reset count at the last check. The watermark is reset to a lower offset if writes no
+    /// longer count as committed. That cancels its wakeups.
     resets: u64,
     /// For each level, the lowest offset for which a wakeup is registered.
     armed: [Option<u64>; Level::ALL.len()],
-    /// The last check preceded a flush by this thread.
+    /// This thread is about to flush, so checking `fresh` and registering wakeups is left to [`Worker::after_flush`].
     awaits_flush: bool,
-    /// That check skipped registering a wakeup.
+    /// A wakeup was not registered because of `awaits_flush`. The check after the flush must register it.
     is_unarmed: bool,
     /// IDs of the clients that wait for acknowledgements, as in `WAIT` and `WAITAOF`.
     ack_waiters: BTreeSet<u64>,
@@ -89,14 +93,14 @@ impl Held {
         self.fresh.is_empty() && !self.has_older()
     }
 
-    /// Whether anything is held from before the last check.
+    /// Whether an earlier check has left any replies or push messages held.
     fn has_older(&self) -> bool {
         self.counted > 0 || !self.deferred.is_empty()
     }
 }
 
-/// Whether a client without held output has a reply pending that an fsync on this thread would delay. Replicas and
-/// Sentinels do not count.
+/// Whether a client without held output has a reply that is ready to send, and that an fsync on this thread would
+/// delay. Replicas and Sentinels do not count.
 #[cold]
 fn is_bystander(client: &Client) -> bool {
     !client.out.is_empty() && !client.info.is(Flag::Replica) && !crate::watched::is_sentinel(&client.info)
@@ -184,7 +188,8 @@ impl<'s> Worker<'s> {
             }
         }
         if !self.held.awaits_flush {
-            // The oldest hold has the lowest offset, so its wakeup covers the others.
+            // The client that ran first usually waits for the lowest offset. In this order, `arm` registers a wakeup
+            // for that client, and can skip the others.
             for index in 0..self.held.fresh.len() {
                 let token = self.held.fresh[index];
                 self.release_client(token, began);
@@ -230,8 +235,8 @@ impl<'s> Worker<'s> {
         // A client whose command is running is recorded again when that returns.
         let Some(client) = self.clients.get_mut(token).and_then(Option::as_deref_mut) else { return };
         if client.replies.epoch != self.held.epoch && client.replies.awaits_journal() {
-            // A new epoch may have discarded its writes. They did run, so neither success nor an error is a correct
-            // reply.
+            // Its writes did run, but the new epoch may have discarded them. Neither success nor an error would be a
+            // correct reply, so close the connection.
             client.close_asap = true;
             return;
         }
@@ -250,7 +255,7 @@ impl<'s> Worker<'s> {
                 self.arm(level, offset);
             }
             None if client.replies.is_empty() => _ = self.held.clients.remove(&token),
-            // Only a state file is awaited. Its thread wakes this one after every pass, so no registration is needed.
+            // Only a state file is awaited. The disk thread wakes this one after every pass, without a registration.
             None => _ = self.held.clients.insert(token),
         }
     }
@@ -271,8 +276,9 @@ impl<'s> Worker<'s> {
         let wait = server.journal.watermark(level).wait(ReplOffset(offset), mailbox.clone(), 0);
         let is_outdated =
             (server.journal.epoch(), server.journal.committed.resets()) != (self.held.epoch, self.held.resets);
-        // The control thread wakes every thread after it has reported the offset to the Sentinels. It may have done so
-        // since the last check.
+        // `wait` is `None` if the watermark has already reached `offset`, which calls for another check at once. But a
+        // primary may also have to report the offset to its Sentinels before it replies, so that after a crash they
+        // know which replica has every write. If that report is pending, the control thread wakes this one afterwards.
         let awaits_report = level == Level::Written && server.watched.reported() < offset && !server.is_over();
         if wait.is_none() && !awaits_report || is_outdated {
             mailbox.post(Message::Progress);

@@ -1,8 +1,8 @@
 //! Schedules and resumes suspended requests: timeouts, retries, `CLIENT UNBLOCK` and disconnects. `session::Wait` lists
 //! the reasons for a suspension.
 //!
-//! When its wait ends, a request either runs again from the start (`Worker::run_again`) or, if it was blocked, only
-//! gets its reply. The rest of the client's query buffer then runs.
+//! When its wait ends, a request either runs again from the start (`Worker::run_again`), as a parked one does, or only
+//! gets its reply, as a `BLPOP` that has timed out does. The rest of the client's query buffer then runs.
 
 use std::cmp::Reverse;
 use std::sync::atomic::Ordering;
@@ -115,8 +115,9 @@ impl<'s> Worker<'s> {
     pub(super) fn unblock(&mut self, client: &mut Client, error: Option<Error>, turn: &mut dyn Turn<'s>) {
         let is_replica_now = error == Some(error::client::UNBLOCKED_ROLE_CHANGE);
         match (client.wait(), error) {
-            // A cluster manager whose CLUSTER SETSLOT took this node's last slot gets that command's own error, and
-            // stays connected.
+            // Becoming a replica normally sends UNBLOCKED to waiting clients and closes them. But CLUSTER SETSLOT
+            // causes that change itself when it gives away this node's last slot, and resharding tools must stay
+            // connected. Run it again, so that it gets the error that they expect: SETSLOT is only for primaries.
             (Some(Wait::Replicated { .. }), _) if is_replica_now => return self.run_again(client, turn),
             (Some(Wait::Keys(entry)), error) if entry.ended_by(WaitState::Unblocked) => {
                 answer_unserved(&mut self.executor, client, error);

@@ -4,8 +4,9 @@
 //!
 //! - An expiry time in the past (`EXAT`, `PXAT`) deletes the key instead of storing the value.
 //! - The `GET` option returns the old value, which must be a string. It does so even if `NX` prevents the write.
-//! - Expiry times are propagated as absolute times: `SET k v EX 10` becomes `SET k v PXAT <ms>`. `GET` is not
-//!   propagated. Nor is a comparison such as `IFEQ`, which is already decided, and which older servers do not support.
+//! - Expiry times are propagated as absolute times: `SET k v EX 10` becomes `SET k v PXAT <ms>`. A comparison such as
+//!   `IFEQ` is dropped, because it is already decided, and older servers do not support it. `GET` is dropped too,
+//!   except that a command with `PXAT` and no comparison is propagated unchanged.
 
 use command::context::{Context, Done};
 use command::effects::class;

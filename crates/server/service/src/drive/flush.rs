@@ -1,4 +1,5 @@
-//! Flushes the journal to the AOF or the recovery log.
+//! Flushes the journal to the AOF or the recovery log. The *recovery log* has the writes since the last RDB snapshot,
+//! so that a server without an AOF can restore them after a crash.
 //!
 //! Event loops must not block on the disk, so they only request a flush. An I/O thread performs it between loop
 //! iterations if it is likely to be quick. Otherwise the flush thread does.
@@ -64,7 +65,8 @@ pub fn stop(server: &Server) {
     server.persistence.aof.requests.close();
 }
 
-/// Flushes the whole journal if a flush was requested. Returns the number of clients that waited for it.
+/// Flushes the whole journal if a flush was requested. Returns the number of clients that waited for it. The request is
+/// dropped if the server has stopped sending replies (`is_mute`).
 pub fn step(server: &Server) -> usize {
     let aof = &server.persistence.aof;
     let Some(clients) = aof.requests.take().filter(|_| !server.is_mute()) else { return 0 };

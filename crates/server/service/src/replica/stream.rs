@@ -5,9 +5,10 @@
 //!   └───────────────── one run ────────────┘   alone      └─ one run ─┘
 //! ```
 //!
-//! An *operation* is one command or one transaction. A *run* is a sequence of operations with only plain data commands.
-//! It locks its shards once, prefetches its keys, and has one journal append and one commit. Operations are applied one
-//! at a time instead if the shards are contended, or have blocked clients, which must be served after each operation.
+//! An *operation* is one command or one transaction. A *run* is a sequence of operations whose commands only access the
+//! keys that they name, unlike `PUBLISH` or `FLUSHALL`. It locks its shards once, prefetches its keys, and has one
+//! journal append and one commit. Operations are applied one at a time instead if the shards are contended, or have
+//! blocked clients, which must be served after each operation.
 
 use ::cluster::Slot;
 use command::registry::RowId;
@@ -34,7 +35,7 @@ use super::intake::is;
 /// The maximum number of operations in a run.
 pub(super) const RUN: usize = 32;
 
-/// After a run could not be locked, this many operations are applied one at a time.
+/// After a run has found its shards contended or with blocked clients, this many operations are applied one at a time.
 const UNITS_ALONE: usize = 256;
 
 impl Applier<'_> {
@@ -112,8 +113,11 @@ impl Applier<'_> {
         Ok(resolved)
     }
 
-    /// Applies the first `operations` of the batch, and appends them to the journal. Returns how many have run, which
-    /// is 0 during `CLIENT PAUSE`, and the reason to drop the link if the last one failed.
+    /// Applies the first `operations` of the batch, and appends them to the journal. Returns how many have run, and the
+    /// reason to drop the link if the last one failed.
+    ///
+    /// During `CLIENT PAUSE` none run, unless they are in the journal already (`is_lagging`): synchronous replication
+    /// may have acknowledged those.
     fn apply_locked(
         &mut self,
         batch: &Batch,
@@ -208,7 +212,8 @@ fn note_failure(executor: &Executor<'_>, control: &Control, name: &[u8], refused
     let (server, config) = (executor.server, &control.config.replication);
     let name = name.escape_ascii().to_string().to_lowercase();
     let reply = match refused {
-        // A PING fails only if it carries one of Rubellite's own journal records.
+        // The primary sends internal records as arguments of PING, which Redis replicas ignore. This one could not be
+        // decoded, for example because a newer version wrote it.
         Refused::Unknown(error) if name == "ping" => {
             format!("-{} at offset {}", String::from_utf8_lossy(error), server.journal.end().0)
         }

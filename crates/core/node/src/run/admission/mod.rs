@@ -2,6 +2,12 @@
 //! `maxmemory`, read-only replicas and `CLIENT PAUSE`.
 //!
 //! [`judge`] makes them in the same order as Redis, so that a command that fails several gets the same error.
+//!
+//! Redis has no equivalent of the last checks. They ask `control.authority` whether this server may serve data at all.
+//! It may not, for example, while it cannot tell whether a failover has replaced it.
+//!
+//! With synchronous replication (`durability replicated`), a write is *committed* once enough replicas have stored it.
+//! A reply that depends on the write is not sent before then.
 
 pub mod group_port;
 pub mod guest;
@@ -37,8 +43,8 @@ use crate::watched;
 pub enum Admission {
     /// Run the command.
     Run,
-    /// Run this read, but only on committed data. If its reply would have to wait for a commit, the client gets the
-    /// error for this reason instead.
+    /// Run this read, although too few replicas are available to commit writes. If it reads an uncommitted write, the
+    /// client gets an error instead of the reply. The `Reason` says which error.
     ReadCommitted(Reason),
     /// Suspend the command until the pause ends.
     Pause,
@@ -55,9 +61,10 @@ pub enum Admission {
 pub struct Circumstances {
     /// Memory usage is above `maxmemory`.
     pub out_of_memory: bool,
-    /// This cluster primary's lease has expired, so a failover may have replaced it.
+    /// This cluster primary has been out of contact with the other nodes for so long that a failover may have replaced
+    /// it. (This *lease* is a time limit. It is unrelated to an executor's `lease`, which holds locks.)
     pub lease_has_expired: bool,
-    /// `EXEC` is running the command. Pauses were already checked for the whole transaction.
+    /// `EXEC` is running this queued command, so only authentication and permissions are checked again.
     pub in_exec: bool,
     /// The flags that a script declares, which replace those in the command table.
     pub flags: Option<Flags>,
@@ -74,8 +81,8 @@ pub fn asked<'a>(control: &Control, client: &Client, id: RowId, row: &'static Ro
     Asked { id, row, args, db: u32::from(db.0), databases: u32::from(control.env.databases) }
 }
 
-/// A restricted environment for a command that reads keys by pattern, such as `SORT ... BY`, if the user's ACL does not
-/// allow reading all keys. `None` if no restriction is needed.
+/// Restricts a command that reads keys by pattern, such as `SORT ... BY`, to the keys that the user's ACL allows.
+/// Returns the restricted copy of `env`, or `None` if no restriction is needed.
 pub fn narrowed(
     control: &Control,
     client: &Client,
@@ -139,6 +146,7 @@ pub fn judge(
     {
         return Admission::Deny(denied);
     }
+    // A Sentinel in protected mode treats remote clients as *guests*, which may run only a few commands.
     if guest::is_guest(control, client) && !guest::may_run(row) {
         return Refuse(error::sentinel::GUEST);
     }
@@ -153,6 +161,7 @@ pub fn judge(
         // The remaining checks were made for EXEC, on behalf of all its commands.
         return Admission::Run;
     }
+    // The *group port* is an extra port on which any node of a replication group leads clients to the primary.
     if client.info.is(Flag::GroupPort)
         && let Some(admission) = group_port::judge(server, control, &client.info, row)
     {
@@ -232,6 +241,7 @@ pub fn judge(
             return Admission::Pause;
         }
     }
+    // Commands wait while their slot is being handed over to another node.
     if let Some(view) = unlikely_some(control.cluster.as_ref()).filter(|view| view.has_handovers()) {
         let is_held = match &server.cluster {
             _ if route::concerns(row) => route::is_held(control, view, client, row, flags, args),
@@ -244,7 +254,8 @@ pub fn judge(
             Err(error) => return Admission::Redirect(error),
         }
     }
-    // After a failed log truncation or full sync, a durable replica has no data, and would report every key as missing.
+    // This replica has discarded its data, as for a full sync that then failed, and would report every key as missing.
+    // Synchronous replication must not return such a wrong answer.
     if let Role::Replica { online: false, .. } = control.role
         && server.durability.is_on()
         && !control.is_damaged
@@ -253,17 +264,20 @@ pub fn judge(
     {
         return Refuse(error::common::loading(PRODUCT));
     }
+    // Reject reads if this server is known to have missing or outdated keys.
     if let Some(error) = unlikely_some(read_check::read_error(server, control))
         && (read_check::reads_keys(row) || is_exec(row) && queue_has(client, Flags::READONLY))
     {
         return Refuse(error);
     }
+    // `is_damaged`: a corrupt file has prevented loading the data.
     if unlikely(control.is_damaged)
         && control.cluster.is_some()
         && (needs_own_data(row) || is_on_data(server, client, row))
     {
         return Refuse(error::cluster::DAMAGED);
     }
+    // Finally, ask whether this server may serve data. `Hold` means not yet, so the client waits.
     if unlikely(matches!(control.authority.on_writes(), Verdict::Hold(_))) && starts_to_write(client, row, flags) {
         return Admission::Pause;
     }
@@ -279,7 +293,8 @@ pub fn judge(
     }
 }
 
-/// The error that a primary returns to a Sentinel's `PING` in order to trigger a failover.
+/// The error that a primary returns to a Sentinel's `PING` when it wants to be replaced, because it has lost data or
+/// its disk has stalled.
 fn asks_for_failover(control: &Control) -> Option<Error> {
     match control.authority.on_writes() {
         Verdict::Hold(Reason::StaleData) => Some(error::replication::STALE_PRIMARY),
@@ -288,7 +303,7 @@ fn asks_for_failover(control: &Control) -> Option<Error> {
     }
 }
 
-/// Lets active-active replication pause or reject a command.
+/// Lets active-active replication (`owner`) pause or reject a command.
 #[inline(never)]
 fn ask_shadow_owner(
     owner: &dyn ShadowOwner,
@@ -340,12 +355,14 @@ pub(crate) fn is_on_data(server: &Server, client: &Client, row: &Row) -> bool {
     }
 }
 
-/// Whether a `FUNCTION` command may come from `redis-cli --cluster add-node`, and so must run without a quorum. That
-/// tool copies functions to a node before it joins, when it has no witnesses (nodes that vote on its failover). It
-/// reads them from a cluster that may be too small to have had any.
+/// Whether a `FUNCTION` command may come from `redis-cli --cluster add-node`, which copies the cluster's functions to
+/// the new node. Functions count as data, which synchronous replication serves only with a quorum of nodes. The tool
+/// must also work where no quorum exists yet.
 fn is_copying_functions(server: &Server, row: &Row) -> bool {
     match server.cluster.as_ref().map(|it| it.view().nodes().len()) {
+        // This may be the new node, which has not joined yet.
         Some(1) => true,
+        // The tool reads the functions from a cluster that is still too small to have formed a quorum.
         Some(2) if !row.has(Flags::WRITE) => server.is_founding_group(),
         _ => false,
     }

@@ -1,9 +1,10 @@
 //! Dispatch: takes one request through command lookup, admission, locking and execution, like Redis's `processCommand`.
 //! Any stage can reject or suspend the request.
 //!
-//! Admission and execution happen inside the *gate*, a barrier that the global lock closes. Role, ACLs and
-//! configuration change only under the global lock, so the checks still hold when the command runs (`engine::gate`,
-//! invariant 2).
+//! Admission and execution happen inside the *gate*, which works like the read side of a read-write lock: many commands
+//! can be inside, and the global lock waits until all have left. Role, ACLs and configuration change only under the
+//! global lock, so the checks still hold when the command runs (`engine::gate`, invariant 2). An executor holds the
+//! gate and its locks through its `lease`.
 //!
 //! A request that cannot run yet is *parked*: its arguments are copied out of the query buffer, and it is dispatched
 //! again from the start when it is resumed.
@@ -161,7 +162,8 @@ impl Executor<'_> {
             () if runs_queue || row.is(Traits::RUNS_SCRIPT) => Class::Keys,
             () => commands::class_of(ready.bound.class(), &args),
         };
-        // MULTI and queueing a command are cheap, so they keep the global lock if a batch already holds it.
+        // The global lock is expensive to take, so consecutive requests that need it keep it (a *batch*). MULTI and
+        // queued commands do not need it, but they are quick, so they keep it too.
         let stays = unlikely(self.lease.has_open_batch()) && (queues || row.fullname == "multi");
         let taken = if !unlikely(class == Class::Global || stays) {
             self.lease.enter(&mut client.request.attempt)
@@ -194,20 +196,23 @@ impl Executor<'_> {
         }
     }
 
-    /// Returns whether a request accesses data. If so, it is parked until this replica has applied all writes that it
-    /// had acknowledged when the request arrived.
+    /// Returns whether a request accesses data, and parks it if it could read stale data. With synchronous replication
+    /// (`durability replicated`), a replica may acknowledge writes before it applies them. A request must see every
+    /// write that the replica had received before the request arrived.
     #[inline]
     fn await_fresh_data(&self, client: &mut Client, row: &Row) -> Result<bool, Outcome> {
         let (is_on_data, offset) = (is_on_data(self.server, client, row), client.input.unapplied_offset);
-        // MULTI waits too, because a pipelined transaction can run with it without being dispatched again.
+        // MULTI waits too: the rest of a pipelined transaction can run right after it, without this check.
         if (offset != 0 || client.request.attempt.waits_for_lag()) && (is_on_data || row.fullname == "multi") {
             Outcome::unless_taken(self.lease.await_applied(offset, &mut client.request.attempt), client)?;
         }
         Ok(is_on_data)
     }
 
-    /// Looks up a request's command. Rejects unknown commands, unauthenticated clients, a wrong arity, and application
-    /// commands from a client that was accepted beyond `maxclients`.
+    /// Looks up a request's command. Rejects unknown commands, unauthenticated clients and a wrong arity.
+    ///
+    /// A full server accepts a few connections beyond `maxclients`, for replicas, Sentinels and administrators
+    /// (`admission/reserve.rs`). Commands such as `GET` are rejected on those while the server is full.
     fn identify(&mut self, client: &mut Client, row: Option<RowId>, args: &Args<'_>) -> Result<RowId, Outcome> {
         let id = match row.map_or_else(|| self.find(args), Ok) {
             Ok(id) => id,
@@ -255,7 +260,7 @@ impl Executor<'_> {
             // Send the tracking invalidations for evicted keys before this command's reply.
             crate::run::effects::subscriptions::hear_last(self, client);
         }
-        // A request that was parked earlier gives up its place in the lock queue.
+        // A request that was parked earlier gives up its place in the queue for a lock.
         let postpone = |client: &mut Client, obstacle| {
             client.request.attempt.reset();
             Err(Outcome::Park(obstacle))
@@ -276,7 +281,8 @@ impl Executor<'_> {
                 Ok(())
             }
             Admission::Refuse(e) => Err(self.refuse(client, Some(id), e)),
-            // A change of the shared ACL users checks the caller's permissions itself, and may have just revoked them.
+            // An `ACL` command that changes users on all nodes runs in several steps, and passes admission before each.
+            // An earlier step may have revoked the caller's own permissions, so the command checks them itself.
             Admission::Deny(_) if task::is_changing_config(client, row) => Ok(()),
             Admission::Deny(denied) => {
                 let e = denials::note(self, client, row, &args, denied);
@@ -313,7 +319,8 @@ impl Executor<'_> {
         self.op.interruption.take().map_or(Ok(()), Err)
     }
 
-    /// Handles a request that was rolled back. It is retried at once, or parked until the conflict in its `Rerun` ends.
+    /// Handles a script or transaction that was rolled back, for example because it needed a shard that was locked. The
+    /// client does not notice: the request is retried at once, or parked until the conflict in its `Rerun` ends.
     #[cold]
     fn restart(&mut self, client: &mut Client) -> Outcome {
         self.lease.release();
@@ -348,10 +355,12 @@ impl Executor<'_> {
             && let Err(e) =
                 route::open_slot(&mut self.lease, control, client, &commands, &mut self.pending.rests_on_nodes)
         {
-            // ASK and TRYAGAIN reveal that a key is gone, so the reply waits until the journal is durable.
+            // ASK and TRYAGAIN reveal that a key was migrated, so the reply waits until its deletion is durable.
             self.hold(self.server.journal.end().0);
             if e == error::common::BUSYKEY {
-                // An interrupted MIGRATE has left the key on both nodes. OK makes the sender delete its outdated copy.
+                // This is a RESTORE-ASKING for an existing key, in a slot that this node already owns. An interrupted
+                // MIGRATE left the key on both nodes, and clients have used this copy since. Keep it, and reply OK so
+                // that the sender deletes its own.
                 client.out.ok();
                 return Err(Outcome::Done);
             }
@@ -406,7 +415,9 @@ impl Executor<'_> {
     }
 }
 
-/// Whether a request only accesses data: it can neither start a snapshot nor change the role.
+/// Whether a request may take the global lock while this replica still has received writes to apply. True for reads,
+/// scripts and read-only transactions, except for admin commands. Any other request might start a snapshot or change
+/// the role, which requires all received writes to be applied.
 fn uses_only_data(client: &Client, row: &Row) -> bool {
     match &client.multi {
         Some(multi) if row.is(Traits::RUNS_QUEUE) => !multi.flags.intersects(Flags::ADMIN.union(Flags::WRITE)),

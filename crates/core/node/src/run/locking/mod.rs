@@ -4,6 +4,12 @@
 //! that are blocked on its keys, which may need the shards of their other keys (`BLMOVE`). Those are added to the lock
 //! set before the command runs, which is called *widening* (`reach.rs`). If a shard stays locked by another operation,
 //! the command is parked and retried later (`engine::lease`).
+//!
+//! Widening also adds *linked* keys, which a command reaches through a value (`links.rs`). For example, `TS.ADD` also
+//! writes to the destination keys of its time series' compaction rules.
+//!
+//! `MIGRATE` and long scripts would keep shards locked for too long. So they unlock the shards, and *hold* only their
+//! own keys. A command that needs a held key is parked, while the other keys of that shard stay available.
 
 pub(crate) mod conflicts;
 mod links;
@@ -168,8 +174,9 @@ impl Executor<'_> {
         taken
     }
 
-    /// Whether an operation must wait because `MIGRATE` is sending one of its keys, or a key of a blocked client that
-    /// it may serve. The operation's shards must be locked.
+    /// Whether an operation must wait because `MIGRATE` is sending a key that it needs: its own, a linked one, or one
+    /// of a blocked client that it may serve. Under the global lock, a write or a script waits while any key is being
+    /// sent. The operation's shards must be locked.
     fn meets_frozen(&self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> bool {
         let server = self.server;
         if server.frozen.is_empty() || self.obeys() {
