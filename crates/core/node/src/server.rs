@@ -61,7 +61,7 @@ pub struct Complaints {
     pub aside: Complaint,
     /// A disk operation is slow.
     pub slow_disk: Complaint,
-    /// Set once the call of a module command has been logged.
+    /// Set after the warning that a client has called an unsupported module command, which is logged only once.
     pub module_command: OnceLock<()>,
 }
 
@@ -96,9 +96,9 @@ pub struct Server {
     pub clock: Arc<CheckedClock>,
     /// The Sentinels that monitor this server.
     pub watched: Watched,
-    /// The offset at which this primary restarted, used to detect a replica with newer data. It stays fixed until a
-    /// client writes. The ordinary offset also advances with expirations and Pub/Sub, and so could overtake a replica
-    /// that has writes lost in the restart.
+    /// The offset at which this primary restarted, used to detect a replica with newer data. It stays fixed, and is
+    /// discarded when a client writes. The ordinary offset cannot be used: expirations and Pub/Sub advance it, so it
+    /// could overtake a replica that still has writes which this primary lost in the restart.
     pub data_offset: data_offset::DataOffset,
     /// The libraries of `FUNCTION LOAD`. They change only under the global lock, or while a file is loaded.
     pub functions: Functions,
@@ -134,7 +134,8 @@ pub struct Server {
 
 impl Server {
     /// Creates a server. `executors` is the number of threads that run commands: the `io_threads` workers and the
-    /// background threads. Each worker also gets a spare executor, which serves its other clients during a long script.
+    /// background threads. The engine gets room for one more per worker, which serves the worker's other clients during
+    /// a long script.
     pub fn new(
         mut control: Control,
         io_threads: usize,
@@ -279,7 +280,8 @@ impl Server {
         self.life.is_over()
     }
 
-    /// Whether all replies are suppressed, because they would acknowledge writes that are not on disk.
+    /// Whether the server is exiting after a fatal disk error. It sends no more replies, because they would acknowledge
+    /// writes that are not on disk.
     pub fn is_mute(&self) -> bool {
         self.life.is_mute()
     }

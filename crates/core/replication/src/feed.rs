@@ -10,14 +10,14 @@
 //!
 //! A feed belongs to the thread of the replica's connection. It queues one chunk at a time, after the socket has
 //! accepted the previous one. So a slow replica needs only a position in the snapshot or the journal, not a growing
-//! output buffer. No step blocks on reading the on-disk backlog, or on an fsync.
+//! output buffer. No step blocks on an fsync, or on reading older parts of the stream from spill files or the AOF.
 //!
 //! After a diskless sync, the stream starts only at the first `REPLCONF ACK`, because Redis and Valkey replicas look
 //! for the EOF mark at the end of what they have read.
 //!
-//! If a replica [is being disconnected](Replica::is_ending) after its stream has started, it is still sent the rest,
-//! even if that must be read from disk or first written to the AOF. The feed then closes the connection, without
-//! waiting for an acknowledgement.
+//! If a replica [is being disconnected](Replica::is_ending) because this server's replication ID or data have changed,
+//! and its stream has started, it is still sent the stream up to that change, even if that must be read from disk or
+//! first written to the AOF. The feed then closes the connection, without waiting for an acknowledgement.
 //!
 //! If the stream reaches a write of a module type that the replica does not support, the feed stops before it
 //! (`Withheld`), and closes the connection.
@@ -212,7 +212,8 @@ impl Feed {
                 let (reader, start) = (replay.clone(), ReplOffset(unsent.start));
                 let part =
                     read_in_background(&mut self.reading, move || reader.lock().read(), source.host, &self.wakeup);
-                // Check this after the read: if the journal has restarted, the files may contain different bytes.
+                // Give up if the journal has restarted, as after a full sync. Check after the read, because the files
+                // may then have contained different bytes.
                 self.tail.as_ref()?.kept_from()?;
                 if let Part::Piece(piece) = &part {
                     unsent.start += piece.len() as u64;
@@ -282,8 +283,8 @@ impl Feed {
         sent
     }
 
-    /// The highest offset up to `to` that may be sent now: a replica must not get ahead of the AOF or the recovery log.
-    /// If that is below `to`, a wakeup is registered.
+    /// The highest offset up to `to` that may be sent now: a replica must not get ahead of the AOF or the recovery log,
+    /// or it would have writes that this server lacks after a crash. If that is below `to`, a wakeup is registered.
     fn written(&mut self, source: &Source<'_>, to: ReplOffset) -> ReplOffset {
         let written = source.persistence.sendable(to);
         if written == to {

@@ -1,8 +1,8 @@
 //! A connection's reply queue: tracks which part of its output buffer must wait until the journal is durable.
 //!
 //! ```text
-//!   output   │ may be sent │ offset 120, written │ offset 180, fsynced      │
-//!            ▲ sent        ▲ the first hold      ▲ the second               ▲ end
+//!   output   │ may be sent │ waits for journal offset 120, written │ waits for offset 180, fsynced │
+//!            ▲ sent        ▲ the first hold                        ▲ the second                    ▲ end
 //! ```
 //!
 //! Replies stay in the output buffer, where they count towards its limits. A *hold* marks a buffer position that
@@ -54,12 +54,12 @@ pub struct ReplyQueue {
     sent: u64,
     /// The last hold is from the current event loop iteration, so later replies are merged into it.
     is_open: bool,
-    /// The journal offset from which [`ReplyQueue::lag`] counts.
+    /// The offset of the last released hold, or else of the first hold. [`ReplyQueue::lag`] counts from here.
     base: u64,
     /// The highest offset of any hold since the queue was empty. A read can wait for a lower offset than the write
     /// before it.
     highest: u64,
-    /// Durability levels that this client does not wait for.
+    /// Levels that this client does not wait for (`CLIENT DURABILITY ASYNC`). The caller of `hold` leaves them out.
     pub exempt: Levels,
     /// The journal epoch that the offsets belong to. A new epoch, as after a full sync, invalidates them.
     pub epoch: u64,
@@ -106,7 +106,8 @@ impl ReplyQueue {
         }
     }
 
-    /// Holds the output from buffer position `start` on until `levels` have reached `offset`.
+    /// Holds all output after buffer position `start` until `levels` have reached `offset`. The new hold is merged with
+    /// one from the same iteration, and with any that start at or after `start`.
     #[inline]
     pub fn hold(&mut self, start: usize, offset: u64, levels: Levels) {
         let mut new = Hold { start: self.sent + start as u64, offset, levels, since_nanos: u64::MAX };
@@ -182,7 +183,7 @@ impl ReplyQueue {
         if self.holds.is_empty() { 0 } else { self.highest }
     }
 
-    /// How many journal bytes the held replies span.
+    /// How many journal bytes the held replies span. The client's pipeline is suspended while this is too large.
     #[inline]
     pub fn lag(&self) -> u64 {
         self.highest().saturating_sub(self.base)

@@ -45,7 +45,7 @@ pub enum Wait {
     /// Another thread completes the request (`SAVE`, `SHUTDOWN`, `MIGRATE`) and posts the reply.
     Action,
     /// Backpressure: too much output is unsent. If the client reads nothing by this time, it is resumed, because it may
-    /// be sending its whole pipeline before it reads.
+    /// be sending its whole pipeline before it reads, and both sides would then wait forever.
     Output(UnixMillis),
     /// The client often contends with others for the same keys. Such clients take turns under one *hot lock*, which is
     /// cheaper than competing for shards. Another thread has that lock now.
@@ -186,8 +186,8 @@ pub struct Rerun {
     pub times: u32,
     /// How many log lines it has written. The next attempt does not repeat them.
     pub lines: usize,
-    /// The script has turned out to run long. The next attempt holds each key that it accesses, and unlocks the shards,
-    /// so that other clients can use the remaining keys in them.
+    /// The script has turned out to run long. The next attempt reserves each key that it accesses, and unlocks the
+    /// shards, so that other clients can use the remaining keys in them.
     pub keeps: bool,
     /// The conflict that must end before it starts again.
     pub conflict: Option<Conflict>,
@@ -201,8 +201,8 @@ pub type FileInput = Result<Vec<u8>, Vec<u8>>;
 
 /// A file that the disk thread reads for a parked command, such as the ACL file for `ACL LOAD`.
 pub struct FileRead {
-    /// For `ACL LOAD`: how many saves of the ACL file were requested before this read. If another follows, the file is
-    /// read again, so that stale content does not undo it. 0 for other commands.
+    /// For `ACL LOAD`: how many saves of the ACL file were requested before this read. If another save is requested,
+    /// the file is read again, so that stale content does not undo the saved change. 0 for other commands.
     pub version: u64,
     /// Set by the disk thread.
     pub result: OnceLock<FileInput>,

@@ -1,7 +1,7 @@
 //! The effects of a command: what it changed, what to propagate, and which keyspace notifications to send.
 //!
-//! The journal, the AOF, replicas, `WATCH`, keyspace notifications and blocked clients are all driven by this one
-//! record, so they cannot disagree. Most handlers only report that they changed a key
+//! The journal, the AOF, replicas, keyspace notifications and blocked clients are all driven by these effects, so they
+//! cannot disagree. Most handlers only report that they changed a key
 //! ([`Context::changed`](crate::context::Context::changed)), and what to propagate if that differs from the command as
 //! received. The propagated commands are, in order:
 //!
@@ -146,7 +146,7 @@ pub struct Effects {
     pub later: Option<Later>,
     /// The commands to propagate for the whole atomic operation. Each command appends its own.
     pub operation: Operation,
-    /// The index in `operation` of the current command's first record.
+    /// The index in `operation` of the first command that the current one propagates.
     first: usize,
     /// The journal has no readers, such as an AOF or a replica, so nothing is encoded.
     asleep: bool,
@@ -240,7 +240,7 @@ impl Effects {
         if is_called(row.fullname) || row.parent().is_some_and(is_called) {
             return self.operation.request(db, args);
         }
-        // Propagate the original name: a replica, or this server after a restart, may lack the `rename-command`.
+        // Propagate the built-in name: a replica, or this server after a restart, may lack the `rename-command`.
         let name = row.parent().unwrap_or(row.fullname).as_bytes();
         let words: Vec<&[u8]> = std::iter::once(name).chain(args.from(1).iter()).collect();
         self.operation.command(db, Kind::Command, &words, self.memory.as_ref());

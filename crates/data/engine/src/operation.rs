@@ -7,8 +7,9 @@
 //!
 //! ```text
 //!   locks held ─┬─ call ─┬─ call ─┬─ … ─┬─ commit: journal append ─┬─ events ─┬─ serve waiter ─┬─ … ─┬─ locks released
-//!               │ expired DELs, then the command's own records     │          │  (its own append)
 //! ```
+//!
+//! Each call runs one command. It buffers a `DEL` for each expired key that it finds, then what the command propagates.
 //!
 //! Pipelined commands that are locked together (a *group*) share one [`Operation`] and one append
 //! ([`Operation::end_command`]). Journal readers and subscribers still see each as a separate operation.
@@ -45,7 +46,8 @@ pub struct Scratch {
     messages: messages::Queue,
     ready: Vec<(DbIndex, Box<[u8]>)>,
     dirty: u64,
-    /// The keys that the operation has read and written. Its reply waits only until the writes to those are durable.
+    /// The keys that the operation has read and written. Its reply waits until the last writes to those keys are
+    /// durable, even if it has only read them and another client wrote them.
     footprint: Footprint,
     /// Bytes that this operation has appended to the journal.
     logged: u64,
@@ -183,7 +185,8 @@ pub trait Hooks {
     /// Delivers a Pub/Sub message that the operation has published.
     fn deliver(&mut self, _message: &Published, _offset: u64) {}
     /// The latest clock reading, in microseconds, that any command may have seen, as through `TIME`. A commit stores it
-    /// in its shards, so that a script with an earlier time can detect that it must restart.
+    /// in its shards, and a script with an earlier time restarts if it finds it there. Otherwise the script would run
+    /// after that command, but see an earlier time.
     fn latest_micros(&self) -> i64 {
         0
     }
@@ -403,7 +406,7 @@ impl<'u> Operation<'u> {
     }
 
     /// The journal offset that must be durable before the replies so far are sent. `None` if that is known only at the
-    /// commit.
+    /// commit, as when the operation has something to propagate.
     #[inline(always)]
     pub fn revealed(&self) -> Option<u64> {
         let has_logged = !self.scratch.effects.operation.is_empty() || self.scratch.appended.is_some();
@@ -619,9 +622,9 @@ impl<'u> Operation<'u> {
     }
 }
 
-/// Records a `DEL` or `UNLINK` and an `expired` event for each lazily expired key. A caller moves them before the
-/// command's own records. The keys are also marked as ready, so that a client blocked in `XREADGROUP` learns that its
-/// stream is gone.
+/// Records a `DEL` or `UNLINK` and an `expired` event for each key that a lookup has found expired. If a command made
+/// the lookup, the caller moves them before the command's own records. The keys are also marked as ready, so that a
+/// client blocked in `XREADGROUP` learns that its stream is gone.
 #[cold]
 fn note_expired(
     space: &mut Space<'_>,

@@ -52,7 +52,7 @@ pub enum Deletion {
 /// A value and its expiry time, detached from the keyspace, as for `RENAME`, `MOVE` or `COPY`.
 pub struct Removed {
     entry: Entry<Value>,
-    /// The value records its own changes for a rollback. The undo log must be told its new key, to find it again.
+    /// Whether the value records its own changes for a rollback. If so, the undo log needs the value's new key.
     notes: bool,
 }
 
@@ -232,11 +232,11 @@ impl Space<'_> {
         Ok(result)
     }
 
-    /// Modifies a non-embedded string in place, with one hash table lookup. Returns `None`, and changes nothing, if the
-    /// key has no such string, `fits` rejects it, or the key has expired. The caller's next lookup handles the
-    /// expiration.
+    /// Modifies a non-embedded string in place, with one hash table lookup. Returns `None`, and leaves the value as it
+    /// is, if the key has no such string, `fits` rejects it, or the key has expired. The caller's next lookup handles
+    /// the expiration.
     ///
-    /// `parts` must cover every existing byte that the closure overwrites: the undo log saves those.
+    /// `parts` must cover every existing byte that `f` overwrites: the undo log saves those.
     pub fn edit_long<R>(
         &mut self,
         key: &Key<'_>,
@@ -310,8 +310,8 @@ impl Space<'_> {
         true
     }
 
-    /// Removes a key. Returns false if it does not exist, or has expired; [`OnExpired`] then decides whether it is
-    /// deleted.
+    /// Removes a key. Returns false if it does not exist or has expired. [`OnExpired`] decides whether an expired key
+    /// is deleted.
     pub fn remove(&mut self, key: &Key<'_>, deletion: Deletion) -> bool {
         if self.drop_expired(key).is_none() {
             return false;
@@ -342,7 +342,8 @@ impl Space<'_> {
         Some(Removed { entry, notes })
     }
 
-    /// Removes an entry and returns it with its value.
+    /// Removes an entry so that it can be stored under another key. If a snapshot is serializing the value, the
+    /// returned entry has a copy.
     pub(crate) fn lift(&mut self, key: &Key<'_>) -> Option<Entry<Value>> {
         let mut entry = self.take_entry(key)?;
         let db = self.db;

@@ -4,8 +4,8 @@
 //! operation, including an `EXEC` or a script, so that a key cannot expire between two of its commands. Blocked clients
 //! that the operation serves afterwards get a new time.
 //!
-//! Lookups expire keys lazily. A primary deletes an expired key, and propagates that before the operation's own
-//! effects. A replica only hides the key, and waits for the primary's `DEL`.
+//! Lookups expire keys lazily. A primary deletes an expired key, and propagates that before the command's own effects.
+//! A replica only hides the key, and waits for the primary's `DEL`.
 
 use std::cell::Cell;
 
@@ -42,7 +42,7 @@ pub enum Expiry {
     At(UnixMillis),
 }
 
-/// The LRU or LFU clock. It interprets and updates the *access word*: the 24 bits that every entry keeps for eviction,
+/// The LRU or LFU clock. It interprets and updates the *access word*: the 24 bits that every key has for eviction,
 /// `OBJECT IDLETIME` and `OBJECT FREQ`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AccessClock {
@@ -62,8 +62,8 @@ pub struct AccessClock {
 /// The initial LFU counter of a new key, so that it is not evicted at once.
 pub const LFU_INITIAL: u32 = 5;
 
-/// An access time up to this many seconds in the future counts as now. A snapshot or a long script keeps the clock from
-/// its start while other clients access keys, and the system clock can be set back.
+/// An access time up to this many seconds in the future counts as now. A snapshot or a long script keeps using its
+/// start time while other clients access keys, and the system clock can be set back.
 const MOST_AHEAD_SECONDS: u32 = 24 * 3600;
 
 /// The longest idle times that an access word can represent. Longer ones wrap around, as in Redis.
@@ -261,7 +261,8 @@ fn note_use(found: &Found<'_, Entry<Value>>, clock: AccessClock, coin: u32) -> O
     let word = clock.touched(former, coin);
     found.set_access(word as u16);
     let high = (word >> 16) as u8;
-    // The high byte is stored in the entry. It changes only about every 18 hours (LRU) or 4 hours (LFU).
+    // The low 16 bits are in the hash table's bucket. The high byte is in the entry, and changes only about every 18
+    // hours (LRU) or 4 hours (LFU).
     if found.mark() != high {
         found.touch_mark(high);
     }
@@ -336,7 +337,8 @@ pub struct Space<'a> {
     pub detached: Vec<crate::Db>,
     /// The undo log, if the operation can be rolled back.
     pub undo: Option<Box<crate::Undo>>,
-    /// The size in bytes of the compressed strings that this operation's edits have left uncompressed.
+    /// The memory, in bytes, of the strings that this operation has decompressed to edit them, and left uncompressed.
+    /// It counts towards the limit above which further edited strings are compressed again at once.
     pub(crate) expanded: u64,
 }
 
@@ -552,7 +554,8 @@ impl<'a> Space<'a> {
         self.find_to_write(key).map(|view| view.string()).transpose()
     }
 
-    /// Looks up a key without updating hits, misses, or LRU or LFU data. An expired key is treated as missing.
+    /// Looks up a key without updating hits, misses, or LRU or LFU data. An expired key is treated as missing, and
+    /// expired lazily.
     pub fn peek(&mut self, key: &Key<'_>) -> Option<View<'_>> {
         self.find_alive(key, false, 0).ok()
     }
@@ -564,7 +567,8 @@ impl<'a> Space<'a> {
         (self.on_expired == OnExpired::Obey || !view.is_expired(self.now)).then_some(view)
     }
 
-    /// Whether the key exists and has not expired. Like [`Space::peek`], it does not count as an access.
+    /// Whether the key exists and has not expired. Like [`Space::peek`], it does not count as an access, but does
+    /// expire the key lazily.
     pub fn exists(&mut self, key: &Key<'_>) -> bool {
         self.alive(key)
     }

@@ -11,8 +11,8 @@
 //! Both identify a connection by its *token*, a small integer that is reused after `closed`.
 //!
 //! Polling is edge-triggered: the kernel reports once that a socket is readable, and the connection keeps that flag
-//! until a read drains the socket. So pausing reads costs nothing, and a busy iteration changes no registrations. It
-//! makes one `epoll_wait`, plus one `recv` and one `send` per connection.
+//! until a read drains the socket. So pausing reads costs nothing, and registrations change only when a send buffer
+//! fills or drains. A busy iteration makes one `epoll_wait`, plus one `recv` and one `send` per connection.
 //!
 //! # Query buffers
 //!
@@ -158,7 +158,7 @@ struct Core {
     running: usize,
     /// Free shared query buffers. There is more than one only after a nested iteration.
     buffers: Vec<Vec<u8>>,
-    /// A large argument or reply is being transferred, so the loop must not sleep (see `crowd`).
+    /// A large argument or reply is being transferred, so the loop skips the brief sleep that `crowd` may ask for.
     streams: bool,
     /// Load statistics. Under load the loop may sleep briefly, so that the next iteration handles more requests at
     /// once. Only set for a [`Reactor`].
@@ -184,8 +184,8 @@ impl Reactor {
         })
     }
 
-    /// Creates loops for `count` threads. Their handlers can use [`Reactor::sibling`] to run requests in arrival order
-    /// across threads.
+    /// Creates loops for `count` threads. With [`Reactor::sibling`], a handler can keep a request from overtaking one
+    /// that arrived earlier on another thread, which never happens in Redis.
     pub fn siblings(count: usize) -> io::Result<Vec<Self>> {
         let mut all = (0..count).map(|_| Reactor::new()).collect::<io::Result<Vec<_>>>()?;
         if count > 1 {
@@ -335,7 +335,8 @@ impl Core {
         if has_work { Some(Duration::ZERO) } else { timeout }
     }
 
-    /// Handles polled events up to the first that belongs to another loop. The next iteration handles the rest.
+    /// Handles polled events up to the first that belongs to another loop, so that a thread with several loops serves
+    /// requests in arrival order. The next iteration handles the rest.
     fn serve_first<H: Handler + ?Sized>(&mut self, handler: &mut H) {
         let (unfinished, events) = (self.ready.len(), &mut lent(&mut self.poller).ready);
         while events.first().is_some_and(|event| event.socket.event_loop == self.index) {
@@ -509,8 +510,8 @@ impl Core {
         for token in tokens.drain(..) {
             self.settle(handler, token);
         }
-        // Reuse the vector's allocation. The next iteration handles, without waiting, the connection that is still
-        // running and any that got output because another connection was closed.
+        // Keep for the next iteration, which then does not wait: the connection whose command is running this nested
+        // iteration, if any, and those that got output because another was closed. `tokens` is reused for its capacity.
         tokens.append(&mut self.flush);
         handler.touched(&mut tokens);
         self.flush = tokens;
@@ -582,7 +583,7 @@ impl Core {
         }
     }
 
-    /// Keeps a broken connection while its input is being executed. Returns false when it can be closed.
+    /// Keeps a broken connection while its input runs, and discards its output. Returns false when it can be closed.
     #[cold]
     fn drain<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) -> bool {
         let Some(Some(conn)) = self.conns.get_mut(token) else { return false };
@@ -609,7 +610,8 @@ impl Core {
     #[cold]
     fn linger<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) {
         let Some(Some(conn)) = self.conns.get_mut(token) else { return };
-        // The duplicated descriptor would keep the socket registered with the poller.
+        // A duplicate of the descriptor keeps the socket open until the peer has read the output. Deregister the socket
+        // first: with the duplicate open, closing the original would not do so.
         lent(&mut self.poller).remove(conn.stream.as_raw_fd());
         let socket = conn.stream.as_fd().try_clone_to_owned();
         self.close(handler, token);

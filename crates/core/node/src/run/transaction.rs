@@ -73,7 +73,7 @@ impl Executor<'_> {
         let Ready { id, row, args, .. } = *ready;
         let flags = self.flags_of(row, &args);
         let Some(multi) = &mut client.multi else { return };
-        // Admission has checked that its keys are in one slot.
+        // `slot_of` cannot fail: admission has checked that the command's keys are in one slot.
         let slot = control.cluster.as_ref().and_then(|_| route::slot_of(row, &args).ok().flatten());
         multi.push(id, args, flags, slot);
         multi.may_write |= may_write(row, flags);

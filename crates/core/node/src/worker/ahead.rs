@@ -6,7 +6,8 @@
 //! 1. Parsing ahead is invisible to the client. A protocol error is reported only after all earlier requests have run.
 //!    If a request suspends the client, the requests after it are discarded, and parsed again later.
 //! 2. An inline request is unquoted in place, and so cannot be parsed twice. It is parsed only when it is next to run.
-//! 3. Nothing is parsed ahead before authentication, because `AUTH` changes the size limits of the next request.
+//! 3. Before authentication the caller asks for one request at a time, because `AUTH` changes the size limits of the
+//!    next request.
 
 use std::ops::Range;
 
@@ -49,7 +50,7 @@ impl Request {
 
 /// Why parsing stopped.
 pub enum Stop {
-    /// The input is used up, or the batch is complete.
+    /// The input is used up, or enough is parsed for now: `most` requests, or up to an inline or large one.
     Full,
     /// The last request is incomplete.
     Incomplete {

@@ -99,7 +99,7 @@ pub struct Worker<'s> {
     turn_usage: pipeline::TurnUsage,
     /// The time that [`Worker::received`] has just read. The commands that it runs reuse it, which saves a clock read.
     arrival: Option<UnixMillis>,
-    /// Input has arrived in this turn, so the clock has been read.
+    /// [`Worker::received`] has run in this turn, and so has read the clock.
     has_received: bool,
     /// The clock was read in the turn that has just ended, so sending its output can use the cached time.
     is_time_recent: bool,
@@ -175,8 +175,9 @@ impl<'s> Worker<'s> {
             } else if has_new_input {
                 worker.process_in_turn(client, turn);
             } else {
-                // Bypass `process_in_turn`, which can suspend a client whose keys are contended (`hot.rs`). If the
-                // buffer has only part of a request, suspending it again would keep the rest from being read.
+                // The client was resumed without new input. Bypass `process_in_turn`, which may suspend it if its keys
+                // are contended (`hot.rs`): with only part of a request buffered, that would keep the rest from being
+                // read.
                 worker.process(client, Some(turn));
             }
             worker.arrival = None;
@@ -216,8 +217,9 @@ impl<'s> Worker<'s> {
         self.end_turn(false);
     }
 
-    /// Like [`Worker::end_of_turn`], for a thread that performs requested flushes next. If [`Worker::awaits_flush`] is
-    /// then true, the thread must call [`Worker::after_flush`] or run another turn before it sleeps.
+    /// Like [`Worker::end_of_turn`], for a thread that flushes the AOF itself after the turn. If
+    /// [`Worker::awaits_flush`] is then true, the thread must call [`Worker::after_flush`] or run another turn before
+    /// it sleeps.
     pub fn end_of_turn_before_flush(&mut self) {
         self.end_turn(true);
     }
@@ -329,7 +331,7 @@ impl<'s> Worker<'s> {
     }
 }
 
-/// Stops other threads from writing to this worker's sockets.
+/// Stops other threads from writing push messages directly to the sockets of this worker's clients (`release.rs`).
 impl Drop for Worker<'_> {
     fn drop(&mut self) {
         self.clients.iter().flatten().for_each(|client| client.info.line.close());

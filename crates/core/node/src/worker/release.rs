@@ -1,15 +1,24 @@
 //! Releases held replies and push messages once their writes are durable, and completes `WAIT` and `WAITAOF`.
 //!
 //! A reply is *held* until the journal is durable up to the offset that it depends on. Each durability *level*
-//! (written, fsynced, committed by the replicas) has a *watermark*: the offset that it has reached.
+//! (written, fsynced, committed by the replicas) has a *watermark*: the offset that it has reached. A reply can also be
+//! held until the disk thread has saved a state file, such as `nodes.conf`.
 //!
 //! A *check* (`check_holds`) compares the holds with the watermarks, and releases those that are satisfied. For the
-//! rest, the thread registers one wakeup per level, at the lowest offset that it needs. The work is proportional to the
-//! number of waiting clients.
+//! rest, the thread *arms* a wakeup: it asks each level's watermark to wake it at the lowest offset that it needs. Once
+//! woken, it checks again. The work is proportional to the number of waiting clients.
 //!
-//! A thread that flushes the AOF itself, right after its iteration, postpones the registration and the check of new
-//! holds until [`Worker::after_flush`]. They are usually satisfied by then, so a write needs no waiter, message or
-//! second iteration.
+//! A thread that flushes the AOF itself, right after its event loop iteration, postpones the check of new holds until
+//! [`Worker::after_flush`]. They are usually satisfied by then, so a write needs no wakeup or second iteration.
+//!
+//! # Push messages
+//!
+//! A *push* is output that one client's command produces for another: a Pub/Sub message, a tracking invalidation, a
+//! `MONITOR` line, or the reply to a blocked command. It can reveal a write too, so it also waits for an offset.
+//!
+//! The two clients may be on different threads. The thread that ran the command queues the push on the recipient's
+//! `line` (`session::pubsub::Line`), and is responsible for it until the write is durable. If the recipient is idle,
+//! that thread then writes directly to its socket. Otherwise it passes the push to the recipient's own thread.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,32 +41,33 @@ use structures::hint::unlikely;
 pub(super) struct Held {
     /// Tokens of the clients with new holds that have not been checked yet, in the order in which they ran.
     fresh: Vec<usize>,
-    /// How many of `fresh` were already reported in a flush request. Group commit uses the number of waiting clients,
-    /// so none may be reported twice if the flush is postponed to a later iteration.
+    /// How many of `fresh` were already counted in a flush request. Group commit uses that count to decide how many
+    /// writers to wait for, so a postponed flush must not count a client twice.
     requested: usize,
     /// Tokens of the clients whose output was still held after a check.
     clients: BTreeSet<usize>,
     /// How many of `clients` are included in the server-wide count of held clients.
     counted: usize,
-    /// Clients of any thread, by ID, for which this thread has push messages that are not durable yet.
+    /// The recipients, by client ID, of pushes that this thread has queued and whose writes are not durable yet.
     deferred: BTreeMap<u64, Subscriber>,
     /// The watermarks at the last check.
     progress: Progress,
     /// The journal epoch at the last check. It changes when held writes may have been discarded, as by a full sync.
     epoch: u64,
-    /// The last pass that the disk thread had completed at the last check.
+    /// How many *passes* the disk thread had completed at the last check. Each pass saves all pending state files.
     file_pass: u64,
-    /// The committed watermark's reset count at the last check. The watermark is reset to a lower offset if writes no
-    /// longer count as committed. That cancels its wakeups.
+    /// The number of times that the committed watermark was lowered, as of the last check. That cancels its wakeups.
+    /// For example, it is unlimited while a primary has no replica to wait for, and drops when it gets one.
     resets: u64,
-    /// For each level, the lowest offset for which a wakeup is registered.
+    /// For each level, the lowest offset for which a wakeup is armed.
     armed: [Option<u64>; Level::ALL.len()],
-    /// This thread is about to flush, so checking `fresh` and registering wakeups is left to [`Worker::after_flush`].
+    /// This thread is about to flush, so checking `fresh` and arming wakeups is left to [`Worker::after_flush`].
     awaits_flush: bool,
-    /// A wakeup was not registered because of `awaits_flush`. The check after the flush must register it.
+    /// A wakeup was not armed because of `awaits_flush`. The check after the flush must arm it.
     is_unarmed: bool,
     /// IDs of the clients that wait for acknowledgements, as in `WAIT` and `WAITAOF`.
     ack_waiters: BTreeSet<u64>,
+    /// Measures how long replies are held, for the statistics.
     waits: ReplyWaits,
 }
 
@@ -99,8 +109,8 @@ impl Held {
     }
 }
 
-/// Whether a client without held output has a reply that is ready to send, and that an fsync on this thread would
-/// delay. Replicas and Sentinels do not count.
+/// Whether a client without held output is a *bystander*: it has a reply to send, which an fsync on this thread would
+/// delay. While there are bystanders, slow fsyncs are left to the flush thread. Replicas and Sentinels do not count.
 #[cold]
 fn is_bystander(client: &Client) -> bool {
     !client.out.is_empty() && !client.info.is(Flag::Replica) && !crate::watched::is_sentinel(&client.info)
@@ -111,9 +121,11 @@ impl<'s> Worker<'s> {
     /// this thread performs requested flushes after the iteration.
     pub(super) fn flush_and_release(&mut self, flushes_next: bool) {
         let (server, counters) = (self.executor.server, self.executor.counters);
+        // Queue the invalidations of `CLIENT TRACKING ... BCAST` for the keys that this iteration has changed.
         if unlikely(server.clients.owed(counters).has_any()) && server.engine.tells_all() {
             server.tracker(counters).broadcast();
         }
+        // `owed` lists the recipients of this iteration's pushes. The flush must cover the writes that those reveal.
         let owed = server.clients.owed(counters).take();
         owed.iter().for_each(|who| self.executor.flush_up_to(who.line.newest()));
         if !self.held.is_idle() && server.is_over() {
@@ -131,8 +143,8 @@ impl<'s> Worker<'s> {
         self.held.awaits_flush
     }
 
-    /// Called when the flush is done, or was passed to another thread. Releases the output that is durable, and
-    /// registers wakeups for the rest.
+    /// Called when the flush is done, or was passed to another thread. Releases the output that is durable, and arms
+    /// wakeups for the rest.
     pub fn after_flush(&mut self) {
         self.held.waits.flushed(self.executor.server.persistence.aof.requests.claim_ended_nanos());
         self.release(Vec::new(), false);
@@ -155,12 +167,15 @@ impl<'s> Worker<'s> {
         }
     }
 
+    /// Checks the pushes, then the replies that earlier checks have left held, then the new replies.
     #[inline(never)]
     fn check_holds(&mut self, owed: Vec<Subscriber>) {
         let server = self.executor.server;
         // Read the watermarks first, so that those of a new epoch are never applied to holds of an old one.
         let (progress, epoch) = (self.executor.progress(), server.journal.epoch());
         let resets = server.journal.committed.resets();
+        // A new epoch invalidates all awaited offsets. Waiting pushes may reveal writes that were discarded, so their
+        // recipients are disconnected. `release_client` does the same for held replies.
         let is_abandoned = std::mem::replace(&mut self.held.epoch, epoch) != epoch;
         if is_abandoned {
             self.held.armed = Default::default();
@@ -175,6 +190,8 @@ impl<'s> Worker<'s> {
         let has_moved = std::mem::replace(&mut self.held.progress, progress) != progress || is_abandoned || was_lowered;
         let pass = server.files.thread.done();
         let has_moved = std::mem::replace(&mut self.held.file_pass, pass) != pass || has_moved;
+        // Recheck older holds only if a watermark, the epoch or the disk thread's pass has changed, or if their wakeups
+        // were not armed before the flush.
         let checks_older = !self.held.awaits_flush && std::mem::take(&mut self.held.is_unarmed) || has_moved;
         if checks_older && !self.held.deferred.is_empty() {
             std::mem::take(&mut self.held.deferred).into_values().for_each(|who| self.deliver(who));
@@ -188,8 +205,8 @@ impl<'s> Worker<'s> {
             }
         }
         if !self.held.awaits_flush {
-            // The client that ran first usually waits for the lowest offset. In this order, `arm` registers a wakeup
-            // for that client, and can skip the others.
+            // The client that ran first usually waits for the lowest offset. In this order, the wakeup that is armed
+            // for that client also covers the others.
             for index in 0..self.held.fresh.len() {
                 let token = self.held.fresh[index];
                 self.release_client(token, began);
@@ -207,7 +224,7 @@ impl<'s> Worker<'s> {
         }
     }
 
-    /// Writes a client's durable push messages directly to its socket, or asks the client's own thread to send them.
+    /// Sends the pushes for `who` whose writes are durable, and arms a wakeup for the rest.
     fn deliver(&mut self, who: Subscriber) {
         let (server, counters) = (self.executor.server, self.executor.counters);
         let progress = self.held.progress;
@@ -217,10 +234,13 @@ impl<'s> Worker<'s> {
             add(&counters.bytes_out, sent.unwrap_or(0) as u64);
             sent
         });
+        // `is_ours`: this thread is still responsible for any remaining pushes. If not, as when the recipient is busy
+        // or its socket is full, the recipient's own thread takes them over.
         if !is_ours {
             return server.clients.mailboxes[who.thread].post(Message::Post { client: who.client });
         }
-        // If a durable push has arrived in the meantime, the thread that queued it delivers it.
+        // Come back for the first push that still waits for the journal. Other pushes may have been queued since the
+        // send above, but the threads that queued them deliver those.
         if let Some(offset) = who.line.first_after(progress.of_all()) {
             Level::ALL
                 .into_iter()
@@ -232,7 +252,7 @@ impl<'s> Worker<'s> {
 
     /// Releases one client's durable replies. `began_nanos` is the start time of a hold that is new.
     fn release_client(&mut self, token: usize, began_nanos: u64) {
-        // A client whose command is running is recorded again when that returns.
+        // A client whose command is running is not in `self.clients`. `Held::note` adds it again when that returns.
         let Some(client) = self.clients.get_mut(token).and_then(Option::as_deref_mut) else { return };
         if client.replies.epoch != self.held.epoch && client.replies.awaits_journal() {
             // Its writes did run, but the new epoch may have discarded them. Neither success nor an error would be a
@@ -244,6 +264,7 @@ impl<'s> Worker<'s> {
         client.replies.release_files(self.held.file_pass, &mut client.out, |error| executor.note_error(error.code()));
         let Held { progress, waits, .. } = &mut self.held;
         let next = client.replies.release(progress, began_nanos, |since| waits.released(executor, since));
+        // Resume a pipeline that was suspended because it had too much output, if that is no longer so.
         let has_room = || client.backlog.is_stalled || !limits::has_enough(client);
         if matches!(client.wait(), Some(Wait::Output(_))) && !limits::holds_too_much(client) && has_room() {
             client.resume();
@@ -255,14 +276,15 @@ impl<'s> Worker<'s> {
                 self.arm(level, offset);
             }
             None if client.replies.is_empty() => _ = self.held.clients.remove(&token),
-            // Only a state file is awaited. The disk thread wakes this one after every pass, without a registration.
+            // The reply waits only for a state file. The disk thread wakes this thread after every pass anyway.
             None => _ = self.held.clients.insert(token),
         }
     }
 
-    /// Registers a wakeup of this thread for no later than when `level` reaches `offset`.
+    /// Arms a wakeup of this thread for no later than when `level` reaches `offset`.
     fn arm(&mut self, level: Level, offset: u64) {
         let armed = &mut self.held.armed[level as usize];
+        // A wakeup that is still pending, at this offset or a lower one, is enough.
         if armed.is_some_and(|at| at > self.held.progress.of(level) && at <= offset) {
             return;
         }
@@ -274,12 +296,15 @@ impl<'s> Worker<'s> {
         let server = self.executor.server;
         let mailbox = &server.clients.mailboxes[self.executor.me];
         let wait = server.journal.watermark(level).wait(ReplOffset(offset), mailbox.clone(), 0);
+        // If the epoch has changed or the committed watermark was lowered during this check, the wakeup may never come.
         let is_outdated =
             (server.journal.epoch(), server.journal.committed.resets()) != (self.held.epoch, self.held.resets);
-        // `wait` is `None` if the watermark has already reached `offset`, which calls for another check at once. But a
-        // primary may also have to report the offset to its Sentinels before it replies, so that after a crash they
-        // know which replica has every write. If that report is pending, the control thread wakes this one afterwards.
+        // A primary may have to report an offset to its Sentinels before it replies, so that after a crash they know
+        // which replica has every write. Until then `Executor::progress` does not count the offset as written, so
+        // checking again would be a busy loop. The control thread wakes this thread after the report.
         let awaits_report = level == Level::Written && server.watched.reported() < offset && !server.is_over();
+        // `wait` is `None` if the watermark has reached `offset` already, and so will send no wakeup. In that case, or
+        // if this check is outdated, the thread wakes itself to check again.
         if wait.is_none() && !awaits_report || is_outdated {
             mailbox.post(Message::Progress);
         }

@@ -77,9 +77,11 @@ impl<'s> Worker<'s> {
             Some(Wait::Keys(entry)) if !entry.end(WaitState::TimedOut) => {
                 return self.timers.push(Reverse((UnixMillis(now.0 + 1), client.id())));
             }
+            // `begins_again`: `XREADGROUP ... CLAIM` runs again at its deadline, instead of timing out.
             Some(Wait::Keys(entry)) if !entry.begins_again => answer_unserved(&mut self.executor, client, None),
             Some(Wait::Keys(_) | Wait::Parked(..)) => return self.run_again(client, turn),
-            // The client cannot read replies that are held, so it does not count as stalled.
+            // A client that has read nothing in time is *stalled*: its pipeline continues despite the unsent output.
+            // But it cannot read replies that are held, so in that case it keeps waiting.
             Some(Wait::Output(_)) if limits::holds_too_much(client) => {
                 client.suspend(Wait::Output(UnixMillis(now.0 + limits::PATIENCE_MS)));
             }
@@ -163,7 +165,8 @@ impl<'s> Worker<'s> {
     }
 }
 
-/// Resumes a request that no write has served. If it was blocked on keys, [`sweep`] removes it from their shards.
+/// Ends a client's wait, and returns it. If the client was blocked on keys and has not been served, [`sweep`] removes
+/// it from their shards.
 fn resume(executor: &mut Executor<'_>, client: &mut Client) -> Option<Wait> {
     let wait = client.resume()?;
     if let Wait::Keys(entry) = &wait {

@@ -4,9 +4,9 @@
 //!
 //! - An expiry time in the past (`EXAT`, `PXAT`) deletes the key instead of storing the value.
 //! - The `GET` option returns the old value, which must be a string. It does so even if `NX` prevents the write.
-//! - Expiry times are propagated as absolute times: `SET k v EX 10` becomes `SET k v PXAT <ms>`. A comparison such as
-//!   `IFEQ` is dropped, because it is already decided, and older servers do not support it. `GET` is dropped too,
-//!   except that a command with `PXAT` and no comparison is propagated unchanged.
+//! - Expiry times are propagated as absolute times: `SET k v EX 10` becomes `SET k v PXAT <ms>`, without any other
+//!   option. A comparison such as `IFEQ` is always dropped, because it is already decided, and older servers do not
+//!   support it. `GET` is dropped too. But a command with `PXAT` and no comparison is propagated unchanged.
 
 use command::context::{Context, Done};
 use command::effects::class;
@@ -111,7 +111,7 @@ fn propagate(ctx: &mut Context<'_, '_>, value: &[u8], options: &Options<'_>, exp
         if matches!(options.lifetime, Lifetime::Until(time, _) if time.unit == TimeUnit::PxAt) && !compares {
             return;
         }
-        // Keep the command name as received if only the expiry time is rewritten.
+        // A plain `SET key value EX 10` (five arguments) keeps the letter case of its name.
         let name = if ctx.row.name() == "set" && ctx.args.len() == 5 { ctx.logged_name() } else { b"SET" };
         ctx.effects.rewrite(db, &[name, key, value, b"PXAT", &number::int(at)]);
     } else if options.get || compares {

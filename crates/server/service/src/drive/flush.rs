@@ -1,8 +1,9 @@
 //! Flushes the journal to the AOF or the recovery log. The *recovery log* has the writes since the last RDB snapshot,
 //! so that a server without an AOF can restore them after a crash.
 //!
-//! Event loops must not block on the disk, so they only request a flush. An I/O thread performs it between loop
-//! iterations if it is likely to be quick. Otherwise the flush thread does.
+//! Commands only request a flush. If it is likely to be quick, the I/O thread that runs their event loop performs it
+//! between two iterations. Its clients wait meanwhile, but that costs less than a round trip to another thread.
+//! Otherwise the flush thread performs it.
 
 use std::time::Duration;
 
@@ -80,7 +81,8 @@ pub fn step(server: &Server) -> usize {
     }
     let config = server.control.load().config.clone();
     match flush_aof(server, server.journal.end().0, &config) {
-        // No watermark has advanced, so nothing else would wake the threads that hold replies.
+        // The durable offset has not advanced, so nothing else would wake the threads that hold replies. They must
+        // check whether the failure releases those.
         Err(_) => server.recheck(),
         Ok(()) => server.clients.acknowledged(),
     }

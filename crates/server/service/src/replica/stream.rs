@@ -5,10 +5,27 @@
 //!   └───────────────── one run ────────────┘   alone      └─ one run ─┘
 //! ```
 //!
-//! An *operation* is one command or one transaction. A *run* is a sequence of operations whose commands only access the
-//! keys that they name, unlike `PUBLISH` or `FLUSHALL`. It locks its shards once, prefetches its keys, and has one
-//! journal append and one commit. Operations are applied one at a time instead if the shards are contended, or have
-//! blocked clients, which must be served after each operation.
+//! An *operation* is one command or one transaction. The stream arrives in *batches* of parsed operations. The
+//! operations at the start of a batch are applied in the first of these ways that is possible:
+//!
+//! 1. In parallel, on several threads, if the replica is far behind (`parallel.rs`).
+//! 2. As a *run*: consecutive operations that have only commands on named keys, so no `PUBLISH` or `FLUSHALL`. A run
+//!    locks its shards once, prefetches its keys, and has one journal append and one commit.
+//! 3. One at a time. This is also used if a run's shards are contended, or have blocked clients, which must be served
+//!    after each operation.
+//!
+//! # Journaling before applying
+//!
+//! Normally an operation is applied, and then appended to this replica's journal. But with synchronous replication
+//! (`durability replicated`), the primary's clients wait for this replica's acknowledgement. So while applying is slow,
+//! another thread journals and acknowledges operations ahead of it (`intake.rs`). The replica is then *lagging*
+//! (`is_lagging`): its data are behind its own journal. The primary relies on those operations, so they are applied
+//! even during `CLIENT PAUSE`, or after the link has failed.
+//!
+//! # Records
+//!
+//! The stream also has *records*: internal entries, such as the announcement of a new shared configuration. They are
+//! sent as arguments of `PING`, which Redis replicas ignore.
 
 use ::cluster::Slot;
 use command::registry::RowId;
@@ -39,12 +56,18 @@ pub(super) const RUN: usize = 32;
 const UNITS_ALONE: usize = 256;
 
 impl Applier<'_> {
-    /// Applies operations from `batch`. Returns whether the primary has sent `REPLCONF GETACK`.
+    /// Applies operations from the start of `batch`, and removes them from it. Returns whether the primary has asked
+    /// for an acknowledgement (`REPLCONF GETACK`).
+    ///
+    /// Leaves the rest in `batch` if it must wait: for `CLIENT PAUSE` to end, for the primary's shared configuration,
+    /// or for a failing AOF to become writable. Operations that are journaled already never wait for these. A call that
+    /// starts with such operations returns after the last of them, because the link may have failed meanwhile.
     pub(super) fn apply_batch(&mut self, batch: &mut Batch) -> Result<bool, LinkError> {
         let (mut asks, was_lagging, mut left) = (false, self.is_lagging(), batch.size());
         while batch.size() > 0
             && (self.is_lagging() || !was_lagging && !self.awaits_shared_config() && !self.awaits_disk())
         {
+            // If value compression is on, compress in proportion to the bytes that the previous round has applied.
             self.executor.compress_applied(std::mem::replace(&mut left, batch.size()) - left);
             if let Some(operations) = self.apply_in_parallel(batch)? {
                 batch.take(operations);
@@ -54,18 +77,21 @@ impl Applier<'_> {
                 Some(run) => run,
                 None => (self.lock_first(batch)?, 1),
             };
+            // A record that announces a new shared configuration waits until that is fetched (`shared.rs`).
             let may_stop = operations == 1 && !self.is_lagging();
             if self.fetch.as_mut().is_some_and(|fetch| may_stop && fetch.stops_at(self.server, &resolved)) {
                 break;
             }
             let (operations, refusal) = self.apply_locked(batch, &resolved, operations)?;
             if operations == 0 {
+                // `CLIENT PAUSE` is in effect.
                 break;
             }
             asks |=
                 operations == 1 && resolved.commands().any(|args| is(&args, 0, b"replconf") && is(&args, 1, b"getack"));
             drop(resolved);
             batch.take(operations);
+            // Count down to the next attempt to apply in parallel.
             self.operations_serial = self.operations_serial.saturating_sub(operations);
             if let Some(why) = refusal {
                 self.has_diverged = true;
@@ -101,7 +127,7 @@ impl Applier<'_> {
         None
     }
 
-    /// Locks the first operation of the batch.
+    /// Locks the first operation of the batch, and waits if necessary. Fails if it must not be applied (`obstacle`).
     fn lock_first<'b>(&mut self, batch: &'b Batch) -> Result<Resolved<'b>, LinkError> {
         let commands = batch.operations().take(1).flat_map(|operation| operation.commands());
         let resolved = Resolved::resolve(self.server, Source::Primary, &mut Renamed::default(), commands);
@@ -113,11 +139,10 @@ impl Applier<'_> {
         Ok(resolved)
     }
 
-    /// Applies the first `operations` of the batch, and appends them to the journal. Returns how many have run, and the
-    /// reason to drop the link if the last one failed.
+    /// Applies the first `operations` of the batch, and then journals those that are not journaled yet. Returns how
+    /// many have run, and the reason to drop the link if the last one failed.
     ///
-    /// During `CLIENT PAUSE` none run, unless they are in the journal already (`is_lagging`): synchronous replication
-    /// may have acknowledged those.
+    /// During `CLIENT PAUSE` none run, unless the replica is lagging.
     fn apply_locked(
         &mut self,
         batch: &Batch,
@@ -131,6 +156,7 @@ impl Applier<'_> {
             return Ok((0, None));
         }
         let (mut refusal, mut size, mut next) = (None, 0, 0);
+        // For each operation that has run: where it ends in the batch, in bytes, and the database selected there.
         let mut ends = SmallVec::<_, 32>::new();
         resolved.begin(&mut self.executor);
         for operation in batch.operations().take(operations) {
@@ -160,6 +186,7 @@ impl Applier<'_> {
         let end = self.intake.applied(batch, &ends);
         self.executor.lease.all_shards().for_each(|shard| shard.last_offset = end);
         resolved.commit(&mut self.executor, &mut self.client);
+        // Keep shard locks for the next operations, unless the link is about to be dropped. Never keep the global lock.
         if self.executor.lease.global().is_some() || refusal.is_some() {
             self.executor.lease.release();
         }
@@ -177,7 +204,8 @@ impl Applier<'_> {
     }
 }
 
-/// The reason to drop the link before applying this operation, while the data still match the primary's.
+/// The reason, if any, to drop the link instead of applying this operation. Stopping before it keeps the data
+/// consistent with the primary's.
 fn obstacle(control: &Control, resolved: &Resolved<'_>, journal: &Journal) -> Option<String> {
     // The commands after a failed SELECT would go to the wrong database.
     let mut selected = resolved.commands().filter(|args| is(args, 0, b"select")).filter_map(|args| args.get(1));
@@ -212,8 +240,7 @@ fn note_failure(executor: &Executor<'_>, control: &Control, name: &[u8], refused
     let (server, config) = (executor.server, &control.config.replication);
     let name = name.escape_ascii().to_string().to_lowercase();
     let reply = match refused {
-        // The primary sends internal records as arguments of PING, which Redis replicas ignore. This one could not be
-        // decoded, for example because a newer version wrote it.
+        // A record that could not be decoded, for example because a newer version wrote it.
         Refused::Unknown(error) if name == "ping" => {
             format!("-{} at offset {}", String::from_utf8_lossy(error), server.journal.end().0)
         }

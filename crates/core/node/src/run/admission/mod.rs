@@ -4,7 +4,7 @@
 //! [`judge`] makes them in the same order as Redis, so that a command that fails several gets the same error.
 //!
 //! Redis has no equivalent of the last checks. They ask `control.authority` whether this server may serve data at all.
-//! It may not, for example, while it cannot tell whether a failover has replaced it.
+//! For example, a primary must not serve data while a failover may have replaced it.
 //!
 //! With synchronous replication (`durability replicated`), a write is *committed* once enough replicas have stored it.
 //! A reply that depends on the write is not sent before then.
@@ -161,7 +161,8 @@ pub fn judge(
         // The remaining checks were made for EXEC, on behalf of all its commands.
         return Admission::Run;
     }
-    // The *group port* is an extra port on which any node of a replication group leads clients to the primary.
+    // The *group port* is an extra port on each node of a *group*: a primary and its replicas with built-in failover.
+    // The other nodes relay its connections to the primary.
     if client.info.is(Flag::GroupPort)
         && let Some(admission) = group_port::judge(server, control, &client.info, row)
     {
@@ -172,8 +173,8 @@ pub fn judge(
     let may_in = |flag: Flags| flags.contains(flag) && (!is_exec(row) || queue_all_have(client, flag));
     let has = |flag: Flags| flags.contains(flag) || is_exec(row) && queue_has(client, flag);
     let exec_writes = is_exec(row) && queue_has(client, Flags::WRITE);
-    // Redirect a client with `CLIENT CAPA redirect` to the primary. During FAILOVER the primary is not known yet, so
-    // the client waits.
+    // Redirect a client with `CLIENT CAPA redirect` to the primary. A FAILOVER in progress may still be aborted, so the
+    // client waits for its outcome.
     if let Role::Replica { host, port, .. } = &control.role
         && client.info.is(Flag::CapaRedirect)
         && (has(Flags::WRITE) || has(Flags::READONLY) && !client.info.is(Flag::ReadOnly))
@@ -241,7 +242,8 @@ pub fn judge(
             return Admission::Pause;
         }
     }
-    // Commands wait while their slot is being handed over to another node.
+    // Commands wait while their slot is being handed over to another node. `CLUSTER NODES` waits while it would show
+    // imported slots that this node does not serve yet.
     if let Some(view) = unlikely_some(control.cluster.as_ref()).filter(|view| view.has_handovers()) {
         let is_held = match &server.cluster {
             _ if route::concerns(row) => route::is_held(control, view, client, row, flags, args),
@@ -254,8 +256,9 @@ pub fn judge(
             Err(error) => return Admission::Redirect(error),
         }
     }
-    // This replica has discarded its data, as for a full sync that then failed, and would report every key as missing.
-    // Synchronous replication must not return such a wrong answer.
+    // A replica that has discarded its data, for example in a full sync that then failed, would report every key as
+    // missing. Synchronous replication must not return such a wrong answer. `is_damaged` means that a corrupt file has
+    // prevented loading the data, which is handled below.
     if let Role::Replica { online: false, .. } = control.role
         && server.durability.is_on()
         && !control.is_damaged
@@ -270,7 +273,6 @@ pub fn judge(
     {
         return Refuse(error);
     }
-    // `is_damaged`: a corrupt file has prevented loading the data.
     if unlikely(control.is_damaged)
         && control.cluster.is_some()
         && (needs_own_data(row) || is_on_data(server, client, row))
@@ -303,7 +305,7 @@ fn asks_for_failover(control: &Control) -> Option<Error> {
     }
 }
 
-/// Lets active-active replication (`owner`) pause or reject a command.
+/// Lets active-active replication pause or reject a command. It is the `owner` of the *shadows*: per-key metadata.
 #[inline(never)]
 fn ask_shadow_owner(
     owner: &dyn ShadowOwner,
@@ -319,8 +321,8 @@ fn ask_shadow_owner(
     }
 }
 
-/// Whether a command could overwrite the data files, or a replica's data, with this server's keyspace. It is rejected
-/// after a damaged file has prevented loading.
+/// Whether a command could overwrite the data files, or a replica's data, with this server's keyspace. If a damaged
+/// file has prevented loading, it is rejected in cluster mode, and otherwise while this server may not serve data.
 fn needs_own_data(row: &Row) -> bool {
     matches!(row.fullname, "save" | "bgsave" | "bgrewriteaof" | "sync" | "psync" | "durability|force")
         || row.fullname.starts_with("debug")
@@ -335,7 +337,8 @@ fn only_reads(client: &Client, row: &Row, flags: Flags) -> bool {
     }
 }
 
-/// Whether a command can read or change data. This includes the `CLUSTER` subcommands that resharding tools rely on.
+/// Whether a command can read or change data. This includes the `CLUSTER` subcommands with which resharding tools list
+/// a slot's keys and change its owner.
 pub(crate) fn reveals_data(row: &Row) -> bool {
     row.has(Flags::READONLY)
         || row.has(Flags::WRITE)
@@ -362,7 +365,7 @@ fn is_copying_functions(server: &Server, row: &Row) -> bool {
     match server.cluster.as_ref().map(|it| it.view().nodes().len()) {
         // This may be the new node, which has not joined yet.
         Some(1) => true,
-        // The tool reads the functions from a cluster that is still too small to have formed a quorum.
+        // The tool reads the functions from a cluster of two nodes, which has not formed its first quorum yet.
         Some(2) if !row.has(Flags::WRITE) => server.is_founding_group(),
         _ => false,
     }

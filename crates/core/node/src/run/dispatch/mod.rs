@@ -41,8 +41,8 @@ use stats::add;
 use structures::hint::{cold_path, unlikely};
 
 impl Executor<'_> {
-    /// Executes the request at the cursor, and the pipelined requests that share its locks (its *followers*). The
-    /// replies are appended to the client's output buffer, unless the last request is suspended.
+    /// Executes the request at the cursor, and the pipelined requests that share its locks (its *followers*). Their
+    /// replies are appended to the client's output buffer. The last request may be suspended instead of answered.
     #[inline]
     pub(crate) fn execute(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn OtherClients) {
         if unlikely(client.debugs || client.fieldsets.is_some()) {
@@ -175,6 +175,7 @@ impl Executor<'_> {
         Outcome::unless_taken(taken, client)?;
         let control = self.control();
         self.admit(client, &control, ready)?;
+        // With synchronous replication, the reply to a request that accesses no data does not wait for the replicas.
         self.op.skips_commit = self.server.durability.is_on() && !self.await_fresh_data(client, row)?;
         if queues {
             self.form_group(client, &control, cursor);
@@ -260,7 +261,7 @@ impl Executor<'_> {
             // Send the tracking invalidations for evicted keys before this command's reply.
             crate::run::effects::subscriptions::hear_last(self, client);
         }
-        // A request that was parked earlier gives up its place in the queue for a lock.
+        // A paused or throttled request leaves any lock queue that an earlier attempt has joined.
         let postpone = |client: &mut Client, obstacle| {
             client.request.attempt.reset();
             Err(Outcome::Park(obstacle))
@@ -281,8 +282,9 @@ impl Executor<'_> {
                 Ok(())
             }
             Admission::Refuse(e) => Err(self.refuse(client, Some(id), e)),
-            // An `ACL` command that changes users on all nodes runs in several steps, and passes admission before each.
-            // An earlier step may have revoked the caller's own permissions, so the command checks them itself.
+            // With `shared-config`, an `ACL` command changes users on all nodes. It runs in several steps, and passes
+            // admission before each. An earlier step may have revoked the caller's own permissions, so the command
+            // checks them itself.
             Admission::Deny(_) if task::is_changing_config(client, row) => Ok(()),
             Admission::Deny(denied) => {
                 let e = denials::note(self, client, row, &args, denied);
@@ -292,7 +294,8 @@ impl Executor<'_> {
         }
     }
 
-    /// Locks a single command's shards, and runs it as one atomic operation.
+    /// Locks a request's shards and runs it. Pipelined requests that can share those locks run with it, as can the rest
+    /// of a transaction whose `MULTI` this is. `EXEC` has its own path.
     pub(super) fn run_alone<'c>(
         &mut self,
         client: &mut Client,
@@ -324,7 +327,7 @@ impl Executor<'_> {
     #[cold]
     fn restart(&mut self, client: &mut Client) -> Outcome {
         self.lease.release();
-        // Other clients may use its keys before it locks them again, so it needs a new timestamp.
+        // Take a new timestamp, or it could run after another client's command on its keys, but with an earlier time.
         self.lease.renew_now();
         self.turn.last_end = None;
         let rerun = client.request.progress_mut().rerun.as_mut();
@@ -400,7 +403,8 @@ impl Executor<'_> {
         Outcome::Done
     }
 
-    /// Replies with a cluster redirection. An open transaction is discarded at `EXEC`, and otherwise marked as aborted.
+    /// Replies with a cluster redirection. A redirected `EXEC` discards its transaction. Any other redirected command
+    /// marks an open transaction as aborted.
     #[cold]
     pub(crate) fn redirect(&mut self, client: &mut Client, id: RowId, e: &Error) -> Outcome {
         add(&self.counters.commands[id.index()].rejected, 1);
@@ -415,9 +419,9 @@ impl Executor<'_> {
     }
 }
 
-/// Whether a request may take the global lock while this replica still has received writes to apply. True for reads,
-/// scripts and read-only transactions, except for admin commands. Any other request might start a snapshot or change
-/// the role, which requires all received writes to be applied.
+/// Whether a request may take the global lock while journaled writes are not applied yet, which happens only on a
+/// replica. True for reads, scripts and read-only transactions, except for admin commands. Any other request might
+/// start a snapshot or change the role, and so must wait until those writes are applied.
 fn uses_only_data(client: &Client, row: &Row) -> bool {
     match &client.multi {
         Some(multi) if row.is(Traits::RUNS_QUEUE) => !multi.flags.intersects(Flags::ADMIN.union(Flags::WRITE)),

@@ -9,7 +9,8 @@
 //! writes to the destination keys of its time series' compaction rules.
 //!
 //! `MIGRATE` and long scripts would keep shards locked for too long. So they unlock the shards, and *hold* only their
-//! own keys. A command that needs a held key is parked, while the other keys of that shard stay available.
+//! own keys (`frozen` for `MIGRATE`, `conflicts.rs` for scripts). A command that needs a held key is parked, while the
+//! other keys of that shard stay available.
 
 pub(crate) mod conflicts;
 mod links;
@@ -138,7 +139,8 @@ impl Executor<'_> {
         taken
     }
 
-    /// Like [`Executor::take`], but does not wait for keys that `MIGRATE` or a long script holds.
+    /// Like [`Executor::take`], but does not wait for keys that `MIGRATE` or a long script holds. A replica applies its
+    /// stream this way, because the primary has already ordered it against those.
     #[inline]
     pub(crate) fn take_regardless(
         &mut self,
@@ -176,7 +178,7 @@ impl Executor<'_> {
 
     /// Whether an operation must wait because `MIGRATE` is sending a key that it needs: its own, a linked one, or one
     /// of a blocked client that it may serve. Under the global lock, a write or a script waits while any key is being
-    /// sent. The operation's shards must be locked.
+    /// sent. Replicated and replayed commands (`obeys`) never wait. The operation's shards must be locked.
     fn meets_frozen(&self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> bool {
         let server = self.server;
         if server.frozen.is_empty() || self.obeys() {
