@@ -178,7 +178,7 @@ impl ReplyQueue {
         self.sent += n as u64;
     }
 
-    /// The highest journal offset that a held reply waits for; 0 if none is held.
+    /// The highest journal offset that a reply has waited for since none was held; 0 if none is held.
     pub fn highest(&self) -> u64 {
         if self.holds.is_empty() { 0 } else { self.highest }
     }

@@ -429,7 +429,7 @@ impl Space<'_> {
         self.has_changed(key, false);
     }
 
-    /// Whether [`Space::touch`] has anything to do for a key, or a client may be blocked on it.
+    /// Whether [`Space::touch`] may have anything to do for a key, or a client may be blocked on it.
     #[inline(always)]
     pub fn is_observed(&mut self, key: &Key<'_>) -> bool {
         let Shard { watched, waiting, .. } = self.shard(key);

@@ -82,7 +82,7 @@ use crate::{clock, dial};
 
 /// The size of a shared query buffer, and the step by which a connection's own buffer grows.
 pub const READ_SIZE: usize = 16 * 1024;
-/// The most bytes that one iteration reads from one connection.
+/// An iteration stops reading from a connection once it has read so many bytes.
 const TURN_LIMIT: usize = 256 * 1024;
 /// The read limit while a connection sends a large bulk argument, which only has to be copied.
 const BIG_TURN_LIMIT: usize = 4 * 1024 * 1024;

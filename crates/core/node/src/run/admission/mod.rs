@@ -202,8 +202,8 @@ pub fn judge(
     };
     match verdict {
         Ok(()) | Err(Refusal::Held(_)) => {}
-        // A write that arrives during the pause of a coordinated failover waits like the earlier ones. It is redirected
-        // afterwards, or runs if the failover is aborted.
+        // A write that arrives during a pause, as in a coordinated failover, waits like the earlier ones. It is
+        // redirected afterwards, or runs if the failover is aborted.
         Err(Refusal::ReadOnlyReplica { .. }) if is_held(control, client) => {}
         Err(refusal) => return Refuse(refusal.for_command()),
     }

@@ -421,7 +421,7 @@ impl Executor<'_> {
 
 /// Whether a request may take the global lock while journaled writes are not applied yet, which happens only on a
 /// replica. True for reads, scripts and read-only transactions, except for admin commands. Any other request might
-/// start a snapshot or change the role, and so must wait until those writes are applied.
+/// start a snapshot or change the role, and so normally waits until those writes are applied.
 fn uses_only_data(client: &Client, row: &Row) -> bool {
     match &client.multi {
         Some(multi) if row.is(Traits::RUNS_QUEUE) => !multi.flags.intersects(Flags::ADMIN.union(Flags::WRITE)),
