@@ -61,6 +61,8 @@ pub struct Complaints {
     pub aside: Complaint,
     /// A disk operation is slow.
     pub slow_disk: Complaint,
+    /// A replica of an unsupported release is refused.
+    pub old_replica: Complaint,
     /// Set after the warning that a client has called an unsupported module command, which is logged only once.
     pub module_command: OnceLock<()>,
 }

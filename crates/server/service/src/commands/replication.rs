@@ -149,9 +149,6 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 let position = |word: &[u8]| (i + 2..args.len()).find(|at| args.at(*at).eq_ignore_ascii_case(word));
                 let has_flag = |flag: &[u8]| position(flag).is_some();
                 let declines = has_flag(b"stopping");
-                if let Some(site) = site::driver::site(&server.features) {
-                    site.note_relay(call.client.info.clone(), has_flag(b"old-replica"));
-                }
                 let control = call.executor.present();
                 let sender = server.replication.with(|state| {
                     state.set_declines_promotion(client, declines);
@@ -271,13 +268,21 @@ fn sync(call: &mut Call<'_, '_>) -> Done {
 }
 
 fn psync(call: &mut Call<'_, '_>) -> Done {
-    let Some(number) = number::parse_i64(call.args.at(2)) else {
-        let server = call.executor.server;
-        let port = server.replication.with(|state| state.announced(call.client.id()).port);
+    let server = call.executor.server;
+    let announced = server.replication.with(|state| state.announced(call.client.id()));
+    let name = || {
         let ip = call.client.info.addr.map_or_else(String::new, |addr| addr.ip().to_canonical().to_string());
-        server.host.log(LogLevel::Notice, &log_text::primary::wrong_offset(&format!("{ip}:{port}")));
+        format!("{ip}:{}", announced.port)
+    };
+    let Some(number) = number::parse_i64(call.args.at(2)) else {
+        server.host.log(LogLevel::Notice, &log_text::primary::wrong_offset(&name()));
         return Err(error::common::NOT_INTEGER);
     };
+    // This precedes a takeover, because a primary whose `PSYNC FAILOVER` fails remains a primary.
+    if let Err(error) = announced.check_release() {
+        server.complain(&server.complaints.old_replica, &format!("Refusing to sync replica {}: {error}", name()));
+        return Err(error);
+    }
     if call.client.info.is(Flag::Replica) {
         return Ok(());
     }
@@ -412,9 +417,6 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
         state.announce(client.id()).assume_modules(&config);
         wish.filter(|(_, from)| !state.would_be_withheld(client.id(), history, *from))
     });
-    let site = site::driver::site(&server.features).filter(|_| announced.verifies_primary && !announced.reads_splices);
-    let least = site.map_or(0, |site| site.attach_old_replica(client.info.clone(), server.journal.end().0));
-    let wish = wish.filter(|(_, from)| from.0 >= least);
     let wish = wish.filter(|wish| !catch_up::prefers_full_sync(server, client.id(), *wish));
     let resync = wish.and_then(|wish| Resync::find(&server.journal, &server.persistence.aof, &config, wish));
     let (resumes_at, mailbox) =
