@@ -7,7 +7,6 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 # What is not installed as a Debian package is installed here.
-# shellcheck disable=SC2034
 tools=$target/tools
 
 step() { printf '\n=== %s (%ds)\n' "$1" "$SECONDS"; }
@@ -18,6 +17,16 @@ fail() {
 }
 
 as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo -n "$@"; fi; }
+
+# Usage: in_turn LOCK COMMAND...
+# Checks run side by side, but their installers must not.
+in_turn() {
+  mkdir -p "$tools"
+  {
+    flock 9
+    "${@:2}" 9>&-
+  } 9>"$tools/$1.lock"
+}
 
 # Usage: install_packages PACKAGE...
 install_packages() {
@@ -34,7 +43,9 @@ install_packages() {
 # Usage: install_command COMMAND PACKAGE...
 install_command() { command -v "$1" >/dev/null || install_packages "${@:2}"; }
 
-install_rust() {
+install_rust() { in_turn rust install_toolchain; }
+
+install_toolchain() {
   install_command cc gcc libc6-dev
   install_command make make
   export PATH=$PATH:${CARGO_HOME:-$HOME/.cargo}/bin
@@ -77,12 +88,13 @@ build_tests() {
   cargo test --workspace --no-run --quiet --test slow
 }
 
-# Usage: cargo test --config "$(skip_targets NAME...)"
-# Leaves out test targets. `--exclude` would change the features of the dependencies, and so rebuild them.
-skip_targets() {
-  local patterns
-  patterns=$(printf '|%s-*' "$@")
-  echo "target.'cfg(all())'.runner = ['sh', '-c', 'case \${0##*/} in ${patterns#|}) ;; *) exec \"\$0\" \"\$@\" ;; esac']"
+# Usage: cargo test --config "$(runner [SKIPPED-TARGET...])"
+# Makes each test print its duration. The variable that unlocks the flag is set for the test binary alone, because cargo would rebuild for it.
+# It also skips test targets, since `--exclude` would change the features of the dependencies, and so rebuild them.
+runner() {
+  local name script=
+  for name in "$@"; do script+="case \${0##*/} in $name-*) exit ;; esac; "; done
+  echo "target.'cfg(all())'.runner = ['sh', '-c', '${script}RUSTC_BOOTSTRAP=1 exec \"\$0\" -Zunstable-options --report-time \"\$@\"']"
 }
 
 # Puts the tests' temporary directories in memory if there is room and programs may run there. On a busy disk an fsync can take
@@ -99,23 +111,3 @@ use_memory_for_tests() {
 # Usage: bounded DURATION COMMAND...
 # On a terminal there is no limit, because `timeout` would keep Ctrl-C from the command.
 bounded() { if [ -t 0 ]; then "${@:2}"; else timeout --verbose "$@"; fi; }
-
-# Usage: cargo test --config "$timed"
-# Makes each test print its duration. The variable that unlocks the flag is set for the test binary alone, because cargo would rebuild for it.
-# shellcheck disable=SC2034
-timed="target.'cfg(all())'.runner = ['sh', '-c', 'RUSTC_BOOTSTRAP=1 exec \"\$0\" -Zunstable-options --report-time \"\$@\"']"
-
-# Usage: report_times LOG
-report_times() {
-  echo "Test binaries that took a second or more:"
-  awk '$1 == "Running" { name = $NF; gsub(/^.*\/|-[0-9a-f]+\)$/, "", name) } $1 == "Doc-tests" { name = $2 " (doc)" }
-    /^test result: / && $NF + 0 >= 1 { printf "%8.1f s  %s\n", $NF, name }' "$1" | sort -rn
-  echo "The 20 slowest tests:"
-  awk '/^test .* <[0-9.]+s>$/ { printf "%8.1f s  %s\n", substr($NF, 2), $2 }' "$1" | sort -rn | sed -n 1,20p
-}
-
-# Usage: count_tests LOG
-count_tests() {
-  awk '/^test result: / { passed += $4; failed += $6; ignored += $8 }
-    END { printf "%d passed, %d failed, %d ignored", passed, failed, ignored }' "$1"
-}

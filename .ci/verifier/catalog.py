@@ -74,8 +74,8 @@ def catalog(root: Path, server: dict[str, str], server_build: tuple[str, ...]) -
             areas.append(replace(check, name=f"assertions/{check.name}", needs=tests, environment={}))
     units = [Check(f"valkey/{row[0]}", shell("valkey", *row), SIXTH, ignores=testing) for row in rows(root / VALKEY_UNITS) if row[1:] != ["skip"]]
     checks = [
-        Check("lint", (".ci/run", "lint"), pages=ALL_PAGES),
-        Check("test-build", shell("test_build"), limit_minutes=60),
+        Check("lint", (".ci/run", "lint"), HALF, pages=ALL_PAGES),
+        Check("test-build", shell("test_build"), HALF, 60),
         Check("tidy", shell("tidy"), needs=tests, pages=ALL_PAGES),
         Check("release-build", shell("release_build"), limit_minutes=60, ignores=testing),
         Check("plain-build", shell("plain_build"), IDLE, 120, ignores=testing),
@@ -85,6 +85,7 @@ def catalog(root: Path, server: dict[str, str], server_build: tuple[str, ...]) -
         Check("static", shell("static"), IDLE, 120, ignores=testing),
         Check("rustdoc", shell("rustdoc"), IDLE, 120, ignores=(E2E,)),
         *sorted(areas, key=lambda check: -check.share),
+        # Not IDLE: some of its tests wait for real servers and sockets, with timeouts.
         Check("quick-crates", shell("quick_crates"), HALF, 45, tests, crate_pages, (E2E,)),
         Check("quick-e2e", shell("quick_e2e"), HALF, 30, tests, e2e_pages(E2E + "quick/"), (SLOW,)),
         Check("instructions", shell("instructions"), HALF, needs=("plain-build",), ignores=testing),

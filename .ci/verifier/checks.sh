@@ -24,6 +24,7 @@ use_test_build() {
 
 use_quick_tier() {
   use_test_build
+  # A quick test that needs Valkey or Redis must fail even on a machine that has them.
   export RUBELLITE_PEERS=/nonexistent
   [ -z "${SEED:-}" ] || export RUBELLITE_SCALE=${RUBELLITE_SCALE:-3} HOSTILE_COPIES=${HOSTILE_COPIES:-5000}
 }
@@ -53,25 +54,25 @@ check_old_builds() {
   run_tests --workspace --test slow -- --exact upgrade::the_earlier_releases_build
 }
 
-# The next four are the quick tier.
+# The next four are the quick tier. Together they run each target of `cargo test --workspace` once.
 check_tidy() {
   use_quick_tier
-  run_tests --workspace --bin xtask --
+  run_tests --workspace --bin xtask --config "$(runner)" --
 }
 
 check_quick_e2e() {
   use_quick_tier
-  run_tests --workspace --test quick --
+  run_tests --workspace --test quick --config "$(runner)" --
 }
 
 check_quick_crates() {
   use_quick_tier
-  run_tests --workspace --config "$(skip_targets simulation quick xtask)" --
+  run_tests --workspace --config "$(runner simulation quick xtask)" --
 }
 
 check_simulator() {
   use_quick_tier
-  run_tests --workspace --test simulation --
+  run_tests --workspace --test simulation --config "$(runner)" --
 }
 
 # Usage: check_area DIRECTORY [TEST-FILTER...]
@@ -85,7 +86,7 @@ check_area() {
   [ ${#tests[@]} != 0 ] || fail "area $1 has no tests"
   # Most of these tests wait, so more of them run at once than there are cores.
   export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) * 2))}
-  run_tests --workspace --test slow --config "$timed" --
+  run_tests --workspace --test slow --config "$(runner)" --
 }
 
 # A function whose name ends in `_subprocess` is not a test: other tests start it as a child process.

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from .catalog import SEEDED, catalog
 from .check import Check, Result, failed_tests
+from .report import report
 from .schedule import run
 from .search import search
 from .store import Store, load
@@ -31,6 +32,7 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog=".ci/verify", description=__doc__)
     parser.add_argument("names", nargs="*", metavar="CHECK", help="a check, or a group such as valkey or valkey/unit/type")
     parser.add_argument("--skip", action="append", default=[], metavar="CHECK", help="leave out a check or a group")
+    parser.add_argument("--report", action="store_true", help="also print the slowest tests, and the output of the checks that did not pass")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--list", action="store_true", help="print the checks with their stored results, and run nothing")
     mode.add_argument("--again", action="store_true", help="also run the checks that have passed")
@@ -137,6 +139,8 @@ def main() -> int:
         else:
             results = run(wanted, checks, store, lambda: bool(signals), options.again)
 
+    if options.report:
+        print(report(results))
     print("", table(results, collapse=True), "", *sorted({result.cpu for result in results.values()} - {""}), store.context, sep="\n")
     passed = sum(result.passed for result in results.values())
     print(f"{passed} of {len(results)} checks have passed. This run took {(time.monotonic() - start) / 60:.0f} min.")

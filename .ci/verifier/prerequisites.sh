@@ -106,11 +106,4 @@ install_peers() {
 }
 
 # Usage: prepare CHECK
-# Checks run side by side, but their installers must not.
-prepare() {
-  mkdir -p "$tools"
-  {
-    flock 9
-    install_for "$1" 9>&-
-  } 9>"$tools/lock"
-}
+prepare() { in_turn prerequisites install_for "$1"; }

@@ -1,5 +1,7 @@
 """Tests with tiny checks in a temporary repository, and tests of the real catalog that run no check."""
 
+import contextlib
+import io
 import os
 import re
 import subprocess
@@ -21,6 +23,16 @@ from .store import SEEDS, Store, is_input
 
 # Leaves a daemon that ignores SIGTERM, with its process ID in `pid`.
 DAEMON = """(setsid sh -c 'trap "" TERM; echo $$ >new; mv new pid; exec sleep 600' &); until [ -e pid ]; do sleep 0.02; done"""
+
+LOG = """\
+     Running tests/main.rs (target/debug/build/rdb/d5e9f68b1d28689e/out/all-d5e9f68b1d28689e)
+test a::slow ... ok <2.500s>
+test a::wrong ... FAILED <0.001s>
+  left: 1
+test result: FAILED. 1 passed; 1 failed; 0 ignored; 0 measured; 0 filtered out; finished in 3.50s
+   Doc-tests lua
+test result: ok. 1 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; finished in 1.20s
+"""
 
 
 def check(name: str, script: str = "true", **fields: Any) -> Check:
@@ -102,6 +114,18 @@ class Runs(unittest.TestCase):
                     self.assertEqual(main.main(), code, arguments)
         self.assertRaisesRegex(SystemExit, "unknown check 'goo'", main.select, checks, ["goo"])
 
+    def test_a_report_has_the_times_and_the_output_of_failures(self) -> None:
+        os.environ.pop("CARGO_TARGET_DIR", None)
+        (self.root / "log").write_text(LOG)
+        checks = [check("good", "echo harmless"), check("bad", "cat log; false"), check("hung", "sleep 600", limit_minutes=0)]
+        with mock.patch.multiple(main, ROOT=self.root, catalog=lambda *_: checks), mock.patch("signal.signal"):
+            for _ in range(2):
+                with mock.patch("sys.argv", ["verify", "--again", "--report"]), contextlib.redirect_stdout(io.StringIO()) as output:
+                    self.assertEqual(main.main(), 1)
+        for expected in ("good: started", "3.5 s  rdb all\n", "1.2 s  Doc-tests lua\n", "2.5 s  a::slow\n", "left: 1\n", "=== hung: TIMED OUT"):
+            self.assertIn(expected, output.getvalue())
+        self.assertNotRegex(output.getvalue(), r"harmless|\.\.\. ok")
+
     def test_a_change_runs_only_the_checks_that_read_it_and_their_builds(self) -> None:
         checks = [check("build"), check("code", needs=("build",)), check("manual", needs=("build",), pages=("docs/",))]
         everything = self.verify(checks)[0]
@@ -172,6 +196,14 @@ class Catalog(unittest.TestCase):
     def test_the_script_has_exactly_the_commands_of_the_catalog(self) -> None:
         defined = re.findall(r"^check_(\w+)\(\)", Path(__file__).with_name("checks.sh").read_text(), re.M)
         self.assertEqual(set(defined), {check.command[check.command.index("bash") + 2] for check in self.checks if "bash" in check.command})
+
+    def test_the_quick_tier_runs_each_target_that_quick_crates_skips(self) -> None:
+        script = Path(__file__).with_name("checks.sh").read_text()
+        names = re.findall(r"\.ci/verify --again --report (.*)", (main.ROOT / ".ci/run").read_text())[0].split()
+        commands = [check.command[-1] for check in main.select(self.checks, names)]
+        bodies = "".join(body for name, body in re.findall(r"^check_(\w+)\(\) \{$(.*?)^\}", script, re.M | re.S) if name in commands)
+        (skipped,) = re.findall(r"\(runner (.+)\)", bodies)
+        self.assertCountEqual(re.findall(r"--(?:bin|test) (\w+)", bodies), skipped.split())
 
     def test_failovers_run_once_with_assertions(self) -> None:
         asserted = [check for check in self.checks if check.name.startswith("assertions/")]

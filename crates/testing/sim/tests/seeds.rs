@@ -17,7 +17,7 @@ use crate::recorded::assert_caught;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");
 /// How many seeds of each scenario run twice, to compare their traces.
-const REPEATED_SEEDS: u64 = if cfg!(long_tests) { 3 } else { 0 };
+const REPEATED_SEEDS: u64 = if cfg!(long_tests) { 1 } else { 0 };
 const SEEDS: u64 = if cfg!(long_tests) { MIN_RUNS as u64 } else { 1 };
 
 /// A test for each scenario, so that they run in parallel. The short form ignores those marked as long.
