@@ -8,6 +8,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 # What is not installed as a Debian package is installed here.
 tools=$target/tools
+# Every command on the test build selects the same features, or it would rebuild the dependencies under the other checks.
+workspace=(--workspace --features operator)
 
 step() { printf '\n=== %s (%ds)\n' "$1" "$SECONDS"; }
 
@@ -84,8 +86,8 @@ use_ci_build() {
 
 build_tests() {
   use_ci_build
-  cargo test --workspace --no-run --quiet --timings
-  cargo test --workspace --no-run --quiet --test slow
+  cargo test "${workspace[@]}" --no-run --quiet --timings
+  cargo test "${workspace[@]}" --no-run --quiet --test slow
 }
 
 # Usage: cargo test --config "$(runner [SKIPPED-TARGET...])"

@@ -41,38 +41,36 @@ check_plain_build() { RUBELLITE_PGO=off cargo build --release --locked --target-
 # Unoptimised, and in a directory of its own, so that it replaces no binary that another check runs.
 check_static() {
   prepare static
-  local pair
-  for pair in rubellite:rubellite operator:rubellite-operator; do
-    cargo rustc --locked --target-dir "$target/static" -p "${pair%:*}" --bin "${pair#*:}" -- -C target-feature=+crt-static
-  done
+  cargo rustc --locked --target-dir "$target/static" -p rubellite --bin rubellite -- -C target-feature=+crt-static
+  cargo rustc --locked --target-dir "$target/static" -p operator -F operator --bin rubellite-operator -- -C target-feature=+crt-static
   as_root .ci/static "$tools"/almalinux/*/sysroot "$target"/static/debug/rubellite{,-operator}
 }
 
 check_old_builds() {
   RUBELLITE_TEST_TIMEOUT=7200
   use_test_build
-  run_tests --workspace --test slow -- --exact upgrade::the_earlier_releases_build
+  run_tests "${workspace[@]}" --test slow -- --exact upgrade::the_earlier_releases_build
 }
 
 # The next four are the quick tier. Together they run each target of `cargo test --workspace` once.
 check_tidy() {
   use_quick_tier
-  run_tests --workspace --bin xtask --config "$(runner)" --
+  run_tests "${workspace[@]}" --bin xtask --config "$(runner)" --
 }
 
 check_quick_e2e() {
   use_quick_tier
-  run_tests --workspace --test quick --config "$(runner)" --
+  run_tests "${workspace[@]}" --test quick --config "$(runner)" --
 }
 
 check_quick_crates() {
   use_quick_tier
-  run_tests --workspace --config "$(runner simulation quick xtask)" --
+  run_tests "${workspace[@]}" --config "$(runner simulation quick xtask)" --
 }
 
 check_simulator() {
   use_quick_tier
-  run_tests --workspace --test simulation --config "$(runner)" --
+  run_tests "${workspace[@]}" --test simulation --config "$(runner)" --
 }
 
 # Usage: check_area DIRECTORY [TEST-FILTER...]
@@ -82,18 +80,18 @@ check_area() {
   [ "$1" != kubernetes ] || RUBELLITE_TEST_TIMEOUT=7200
   use_test_build
   # A filter matches anywhere in a name (`cluster::` in `tools::adopt_cluster::`), so the tests are named exactly.
-  [ ${#tests[@]} != 0 ] || mapfile -t tests < <(cargo test --workspace --test slow --quiet -- --list "${@:2}" | sed -n "s/^\($1::.*\): test$/\1/p")
+  [ ${#tests[@]} != 0 ] || mapfile -t tests < <(cargo test "${workspace[@]}" --test slow --quiet -- --list "${@:2}" | sed -n "s/^\($1::.*\): test$/\1/p")
   [ ${#tests[@]} != 0 ] || fail "area $1 has no tests"
   # Most of these tests wait, so more of them run at once than there are cores.
   export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) * 2))}
-  run_tests --workspace --test slow --config "$(runner)" --
+  run_tests "${workspace[@]}" --test slow --config "$(runner)" --
 }
 
 # A function whose name ends in `_subprocess` is not a test: other tests start it as a child process.
 check_comparisons() {
   prepare comparisons
   use_test_build
-  run_tests --workspace --tests -- --ignored --skip _subprocess
+  run_tests "${workspace[@]}" --tests -- --ignored --skip _subprocess
 }
 
 # The stable toolchain has the sanitizer behind a nightly flag. A test with `_leaks_` in its name leaks on purpose.
@@ -125,7 +123,7 @@ check_book() {
 check_rustdoc() {
   # Links are checked and no page is written. Nothing is linked, so any file will do for the allocator.
   export CARGO_TARGET_DIR=$target/docs RUSTC_BOOTSTRAP=1 JEMALLOC_OVERRIDE=$PWD/Cargo.toml
-  RUSTDOCFLAGS='-D warnings -Z unstable-options --check' cargo doc --quiet --keep-going --workspace --no-deps
+  RUSTDOCFLAGS='-D warnings -Z unstable-options --check' cargo doc --quiet --keep-going "${workspace[@]}" --no-deps
 }
 
 check_install() {

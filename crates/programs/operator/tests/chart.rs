@@ -12,7 +12,7 @@ fn the_chart_has_the_current_schema() {
     let path = "utils/kubernetes/chart/crd.json";
     assert!(
         std::fs::read(format!("../../../{path}")).unwrap() == printed,
-        "run: cargo run -p operator -- crd > {path}"
+        "run: cargo run -p operator -F operator -- crd > {path}"
     );
 }
 

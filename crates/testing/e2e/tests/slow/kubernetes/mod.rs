@@ -12,7 +12,7 @@ fn the_guide_and_the_scenarios_hold() {
     require::tool("skopeo");
     let operator = e2e::profile().join("rubellite-operator");
     if !operator.exists() {
-        require::missing("rubellite-operator, from `cargo build -p operator`");
+        require::missing("rubellite-operator, from `cargo build -p operator -F operator`");
     }
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let scenarios = std::env::var("RUBELLITE_SCENARIOS").unwrap_or_default();
