@@ -5,9 +5,9 @@ install_book_tools() {
   export PATH=$PATH:$tools/book/bin
   install_command python3 python3
   command -v mdbook >/dev/null && command -v lychee >/dev/null && return
-  command -v micromamba >/dev/null && micromamba create -q -y -p "$tools/book" -c conda-forge mdbook=0.5 lychee=0.23 && return
+  command -v micromamba >/dev/null && micromamba create -q -y -p "$tools/book" -c conda-forge 'mdbook>=0.5.2' 'lychee>=0.23' && return
   install_rust
-  cargo install --quiet --debug --locked --root "$tools/book" mdbook@0.5.2 lychee@0.23.0
+  cargo install --quiet --debug --locked --root "$tools/book" mdbook@0.5.4 lychee@0.25.1
 }
 
 # An S3 server for the tests of archives.

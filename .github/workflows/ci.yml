@@ -27,9 +27,9 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 40
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
       - run: .ci/run
@@ -45,18 +45,18 @@ jobs:
       options: --privileged --init --shm-size 8g
     steps:
       - run: apt-get -qq update && apt-get -qq install -y bzip2 ca-certificates curl gcc git libc6-dev python3
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The areas `upgrade` and `kubernetes` build the last release from the history.
           fetch-depth: 0
       # The checkout belongs to another user than the container's root, and git then refuses to read it.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
           micromamba-binary-path: /usr/local/bin/micromamba
       # Playwright needs a newer Node than Debian 12 has.
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
       - run: |
@@ -66,7 +66,7 @@ jobs:
       - run: .ci/verify
       - run: .ci/verify --search 45
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: verify-logs
           path: target/verify
@@ -76,7 +76,7 @@ jobs:
     runs-on: macos-latest
     timeout-minutes: 40
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
       - run: cargo build --release
       - run: .ci/smoke target/release/rubellite
@@ -88,7 +88,7 @@ jobs:
     container: rust:1.100.1-alpine
     steps:
       - run: apk add --no-cache git make musl-dev
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: cargo build --release
       - run: .ci/smoke target/release/rubellite
 
@@ -97,7 +97,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
       - run: .ci/cross
 
@@ -108,7 +108,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
         with:
           key: ${{ matrix.what }}
@@ -125,7 +125,7 @@ jobs:
     env:
       RUSTUP_TOOLCHAIN: nightly
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
         with:
           components: miri,rust-src
@@ -142,12 +142,12 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/rust
       - run: fuzz/campaign.py build
       - run: fuzz/campaign.py run --minutes 80 --jobs "$(nproc)"
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: fuzz-findings
           path: fuzz/artifacts
@@ -156,5 +156,5 @@ jobs:
   dependencies:
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: EmbarkStudios/cargo-deny-action@v2
