@@ -103,8 +103,7 @@ impl Users {
             // No rule has a tab in it, so a tab can only part rules.
             let parts: Vec<&[u8]> = line.split(|c| matches!(c, b' ' | b'\t')).collect();
             let [b"user", name, rules @ ..] = parts.as_slice() else {
-                let text = format!("{path}:{number} should start with user keyword followed by the username");
-                tell(format!("{text}{}. ", hint(line)));
+                tell(format!("{path}:{number} should start with user keyword followed by the username. "));
                 continue;
             };
             let shown = String::from_utf8_lossy(name);
@@ -131,7 +130,7 @@ impl Users {
                             }
                             Err(why) => {
                                 if !std::mem::replace(&mut told, true) {
-                                    tell(format!("{path}:{number}: {}{}. ", why.text(), hint(line)));
+                                    tell(format!("{path}:{number}: {}. ", why.text()));
                                 }
                             }
                         }
@@ -146,11 +145,6 @@ impl Users {
         errors.extend_from_slice(resp::error::acl::NOTHING_LOADED.as_bytes());
         Err(errors)
     }
-}
-
-/// What may be wrong with a line and cannot be seen.
-fn hint(line: &[u8]) -> String {
-    plaintext::lookalike(line).map(|why| format!(" ({why})")).unwrap_or_default()
 }
 
 /// All users as they are shown, one a line.

@@ -91,10 +91,7 @@ impl LineError {
     }
 
     fn of(place: &Place, number: usize, text: &[u8], reason: Reason) -> LineError {
-        let reason = match plaintext::lookalike(text).or(has_remark(text).then_some(NO_REMARKS)) {
-            Some(why) => Reason::new(format!("{reason} ({why})")),
-            None => reason,
-        };
+        let reason = if has_remark(text) { Reason::new(format!("{reason} ({NO_REMARKS})")) } else { reason };
         LineError { place: place.clone(), line: Some((number, redact::line(text))), reason }
     }
 

@@ -96,7 +96,7 @@ mod tests {
         for text in [
             &b"a:1 b:2\n[::1]:3\nbalance manual"[..],
             b"\xef\xbb\xbfa:1,\tB:2,\r\n\r\n,,\r\n[::1]:3\r\nBalance,Manual\r\n",
-            b"# Z\xfcrich\rbalance manual\r\"a:1\";\"b:2\" # c:3\r  [::1]:3",
+            b"# Z\xfcrich\nbalance manual\n\"a:1\";\"b:2\" # c:3\n  [::1]:3",
             b"a:1\xc2\xa0b:2\r[::1]:3\nbalance manual\n",
         ] {
             assert_eq!(Layout::parse(text).unwrap().to_string(), "a:1 b:2\n[::1]:3\nbalance manual\n");

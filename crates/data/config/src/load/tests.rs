@@ -188,8 +188,6 @@ fn a_slip_in_a_name_is_pointed_out() {
     ] {
         assert_eq!(read(line).map(drop).unwrap_err().reason.as_str(), expect, "{line}");
     }
-    let error = read("port\u{a0}7000").map(drop).unwrap_err();
-    assert!(error.reason.as_str().contains("space, which does not separate words"), "{error}");
 }
 
 #[test]
@@ -205,6 +203,7 @@ fn an_error_says_in_which_text_it_is() {
         (Place::Stdin, "bogus", "Reading standard input, at line 1\n>>> 'bogus'\n"),
         (Place::File, "\ninclude a.conf", "Reading the configuration file 'a.conf', at line 2\n>>> 'bogus 1'\n"),
         (Place::File, "include wide.conf", "Reading the configuration file 'wide.conf'\nthe text is encoded in UTF-16"),
+        (Place::Stdin, "# mine\rrequirepass x\r", "Reading standard input\nthe lines end with a carriage return"),
         (Place::File, "include none.conf", "at line 1\n>>> 'include none.conf'\nNo such file"),
     ] {
         let message = refused(place, text);
