@@ -15,7 +15,6 @@
 
 mod queue;
 
-use std::cell::Cell;
 use std::ffi::CString;
 use std::fmt::Display;
 use std::fs::OpenOptions;
@@ -25,8 +24,10 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU8, Ordering};
 
+use chrono::{DateTime, Local, SecondsFormat};
 use newtypes::LogLevel;
 use parking_lot::RwLock;
+use serde_json::json;
 
 use crate::{clock, daemon};
 use queue::Queue;
@@ -203,18 +204,21 @@ pub fn raw(level: LogLevel, text: &str) {
 
 fn write(level: LogLevel, text: &str, raw: bool) {
     let settings = SETTINGS.read().clone().unwrap_or_default();
-    let bytes = if raw { text.to_owned() } else { encode(&settings, level, text, clock::unix_us()) };
+    let (role, unix_us) = (ROLE.load(Ordering::Relaxed).into(), clock::unix_us());
+    // Formatting may read the time zone's file, so it is left to the log thread.
+    let emit = move |level, text: &str, raw| {
+        let bytes = if raw { text.to_owned() } else { encode(&settings, role, level, text, unix_us) };
+        output(&settings, level, text, bytes);
+    };
     if !IS_QUEUED.load(Ordering::Relaxed) {
-        return output(&settings, level, text, bytes);
+        return emit(level, text, raw);
     }
     let text = text.to_owned();
-    QUEUE.push(bytes.len() + text.len(), move |dropped| {
+    QUEUE.push(size_of_val(&emit) + size_of_val(&text) + text.len(), move |dropped| {
         if dropped > 0 {
-            let (level, text) =
-                (LogLevel::Warning, format!("{dropped} log lines were dropped because the log is too slow"));
-            output(&settings, level, &text, encode(&settings, level, &text, clock::unix_us()));
+            emit(LogLevel::Warning, &format!("{dropped} log lines were dropped because the log is too slow"), false);
         }
-        output(&settings, level, &text, bytes);
+        emit(level, &text, raw);
     });
 }
 
@@ -263,9 +267,8 @@ pub fn check(file: &Path) -> io::Result<()> {
     OpenOptions::new().append(true).create(true).open(file).map(drop)
 }
 
-fn encode(settings: &Settings, level: LogLevel, text: &str, unix_us: i64) -> String {
+fn encode(settings: &Settings, role: usize, level: LogLevel, text: &str, unix_us: i64) -> String {
     let pid = std::process::id();
-    let role = ROLE.load(Ordering::Relaxed) as usize;
     let time = timestamp(settings.timestamp, unix_us);
     let name = ["debug", "verbose", "notice", "warning", "nothing"][level as usize];
     // The peer's structured formats call the second level `info`.
@@ -282,50 +285,19 @@ fn encode(settings: &Settings, level: LogLevel, text: &str, unix_us: i64) -> Str
             format!("pid={pid} role={role_name} timestamp=\"{time}\" level={name} message=\"{text}\"\n")
         }
         Format::Json => {
-            let text = plaintext::json::quoted(text);
-            format!(
-                "{{\"pid\":{pid},\"role\":\"{role_name}\",\"timestamp\":\"{time}\",\"level\":\"{name}\",\"message\":{text}}}\n"
-            )
+            let line = json!({ "pid": pid, "role": role_name, "timestamp": time, "level": name, "message": text });
+            plaintext::json::printable(&line.to_string()) + "\n"
         }
     }
 }
 
 fn timestamp(format: Timestamp, unix_us: i64) -> String {
-    let ms = unix_us.rem_euclid(1_000_000) / 1000;
-    if format == Timestamp::Milliseconds {
-        return (unix_us / 1000).to_string();
+    let local = || DateTime::from_timestamp_micros(unix_us).unwrap_or_default().with_timezone(&Local);
+    match format {
+        Timestamp::Legacy => local().format("%d %b %Y %T%.3f").to_string(),
+        Timestamp::Iso8601 => local().to_rfc3339_opts(SecondsFormat::Millis, false),
+        Timestamp::Milliseconds => (unix_us / 1000).to_string(),
     }
-    let tm = local_time(unix_us.div_euclid(1_000_000));
-    let (year, month, day) = (tm.tm_year + 1900, tm.tm_mon, tm.tm_mday);
-    let (h, m, s) = (tm.tm_hour, tm.tm_min, tm.tm_sec);
-    if format == Timestamp::Legacy {
-        const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-        let month = MONTHS[month.rem_euclid(12) as usize];
-        return format!("{day:02} {month} {year} {h:02}:{m:02}:{s:02}.{ms:03}");
-    }
-    let offset = tm.tm_gmtoff / 60;
-    let sign = if offset < 0 { '-' } else { '+' };
-    let (oh, om) = (offset.abs() / 60, offset.abs() % 60);
-    format!("{year}-{:02}-{day:02}T{h:02}:{m:02}:{s:02}.{ms:03}{sign}{oh:02}:{om:02}", month + 1)
-}
-
-fn local_time(unix_s: i64) -> libc::tm {
-    thread_local! {
-        // The conversion reads the time zone under a lock; most lines of a thread come within one second.
-        static LAST: Cell<Option<(i64, libc::tm)>> = const { Cell::new(None) };
-    }
-    if let Some((at, tm)) = LAST.get()
-        && at == unix_s
-    {
-        return tm;
-    }
-    let time = unix_s as _;
-    // SAFETY: a broken-down time of zeroes is a valid value of the type, which is plain data.
-    let mut tm: libc::tm = unsafe { std::mem::zeroed() };
-    // SAFETY: both pointers are valid for the call; on failure the zeroes stay.
-    unsafe { libc::localtime_r(&raw const time, &raw mut tm) };
-    LAST.set(Some((unix_s, tm)));
-    tm
 }
 
 /// Writes a line from a signal handler, as the peers do: `4711:signal-handler (1795222923) text`.
@@ -438,6 +410,7 @@ mod syslog {
 mod tests {
     use super::*;
 
+    const PRIMARY: usize = Role::Primary as usize;
     const NOON: i64 = 1_795_262_523_456_789;
 
     fn with(format: Format, timestamp: Timestamp) -> Settings {
@@ -446,8 +419,13 @@ mod tests {
 
     #[test]
     fn a_line_looks_like_the_peers() {
-        let line =
-            encode(&with(Format::Legacy, Timestamp::Legacy), LogLevel::Notice, "Ready to accept connections tcp", NOON);
+        let line = encode(
+            &with(Format::Legacy, Timestamp::Legacy),
+            PRIMARY,
+            LogLevel::Notice,
+            "Ready to accept connections tcp",
+            NOON,
+        );
         let pid = std::process::id();
         let rest = line.strip_prefix(&format!("{pid}:M ")).unwrap();
         let (date, text) = rest.split_at("21 Nov 2026 01:02:03.456".len());
@@ -466,8 +444,13 @@ mod tests {
 
     #[test]
     fn structured_lines_stay_in_one_piece() {
-        let line =
-            encode(&with(Format::Logfmt, Timestamp::Milliseconds), LogLevel::Warning, "say \"hi\"\nplease", NOON);
+        let line = encode(
+            &with(Format::Logfmt, Timestamp::Milliseconds),
+            PRIMARY,
+            LogLevel::Warning,
+            "say \"hi\"\nplease",
+            NOON,
+        );
         let pid = std::process::id();
         assert_eq!(
             line,
@@ -475,6 +458,7 @@ mod tests {
         );
         let line = encode(
             &with(Format::Json, Timestamp::Milliseconds),
+            PRIMARY,
             LogLevel::Verbose,
             "a\"b\\c\td\r\u{8}\u{c}\u{1}",
             NOON,

@@ -82,7 +82,7 @@ pub fn config_file(bytes: &[u8]) {
 
 /// A text as editors save it. It does not grow, UTF-8 stays UTF-8, and nothing but marks and the ends of lines is changed.
 pub fn plaintext(bytes: &[u8]) {
-    assert!(!plaintext::json::quoted(&String::from_utf8_lossy(bytes)).contains(char::is_control));
+    assert!(!plaintext::json::printable(&String::from_utf8_lossy(bytes)).contains(char::is_control));
     let (Ok(text), Ok(begun)) = (plaintext::decode(bytes), plaintext::begin(bytes)) else { return };
     let letters = |text: &[u8]| text.iter().copied().filter(|byte| !b"\r\n".contains(byte)).collect::<Vec<u8>>();
     assert!(text.len() <= bytes.len() && letters(&text) == letters(begun));
