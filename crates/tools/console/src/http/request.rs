@@ -83,7 +83,7 @@ impl Request {
             request.headers.retain(|(name, _)| name != "host");
             request.headers.push(("host".to_owned(), host.to_owned()));
         }
-        (request.path, request.query) = (path.to_owned(), pairs(query));
+        (request.path, request.query) = (path.to_owned(), pairs(query.as_bytes()));
         Ok(request)
     }
 
@@ -129,37 +129,13 @@ impl Request {
 
     /// The fields of a form that was sent.
     pub fn form(&self) -> Vec<(String, String)> {
-        pairs(&String::from_utf8_lossy(&self.body))
+        pairs(&self.body)
     }
 }
 
 /// `a=1&b=%41`.
-fn pairs(text: &str) -> Vec<(String, String)> {
-    let pair = |part: &str| {
-        let (name, value) = part.split_once('=').unwrap_or((part, ""));
-        (decode(name), decode(value))
-    };
-    text.split('&').filter(|part| !part.is_empty()).map(pair).collect()
-}
-
-/// `%41` and `+` as the letters that they stand for.
-fn decode(text: &str) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((&byte, after)) = rest.split_first() {
-        let hex = after.get(..2).and_then(|pair| std::str::from_utf8(pair).ok());
-        match hex.filter(|_| byte == b'%').and_then(|hex| u8::from_str_radix(hex, 16).ok()) {
-            Some(letter) => {
-                bytes.push(letter);
-                rest = &after[2..];
-            }
-            None => {
-                bytes.push(if byte == b'+' { b' ' } else { byte });
-                rest = after;
-            }
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+fn pairs(text: &[u8]) -> Vec<(String, String)> {
+    form_urlencoded::parse(text).into_owned().collect()
 }
 
 #[cfg(test)]
