@@ -38,13 +38,14 @@ pub fn listed(items: &[String]) -> String {
     }
 }
 
-/// One word of a command line, whatever it holds.
+/// One word of a shell script.
+pub fn quote(word: &str) -> String {
+    shlex::Quoter::new().allow_nul(true).quote(word).expect("only a NUL is an error").into_owned()
+}
+
+/// One word of a command line that is printed for the user to run.
 pub fn shell_word(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=@%+,[]".contains(c);
-    if !word.is_empty() && word.chars().all(plain) && !word.contains(['[', ']']) {
-        return word.to_owned();
-    }
-    format!("'{}'", shown(word).replace('\'', r"'\''"))
+    quote(&shown(word))
 }
 
 /// Bytes as people say them, in at most six columns: `512`, `1.2K`, `340M`, `12G`.
@@ -118,7 +119,7 @@ mod tests {
         assert_eq!(shown_bytes(b"\xff\x00"), "\u{fffd}\\x00");
         assert_eq!(shell_word("db-1.example:7000"), "db-1.example:7000");
         assert_eq!(shell_word("x; rm -rf ~"), "'x; rm -rf ~'");
-        assert_eq!(shell_word("it's"), r"'it'\''s'");
+        assert_eq!(shell_word("it's"), r#""it's""#);
         assert_eq!(shell_word(""), "''");
         assert_eq!((shortened("abcd", 4), shortened("abcde", 4)), ("abcd".to_owned(), "abc…".to_owned()));
     }

@@ -70,9 +70,7 @@ pub fn table(nodes: &[Node], files: &[Files], answers: &Answers) -> String {
 
 /// A path as a shell takes it.
 pub fn shell_word(path: &Path) -> String {
-    let text = path.display().to_string();
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-+=:,@".contains(c);
-    if !text.is_empty() && text.chars().all(is_plain) { text } else { format!("'{}'", text.replace('\'', "'\\''")) }
+    inspect::text::shell_word(&path.to_string_lossy())
 }
 
 /// Writes to standard output; nobody reading any more is a reason to stop.
@@ -89,6 +87,6 @@ mod tests {
     #[test]
     fn paths_can_be_pasted_into_a_shell() {
         assert_eq!(shell_word(Path::new("/tmp/a-b")), "/tmp/a-b");
-        assert_eq!(shell_word(Path::new("/tmp/a b'c")), "'/tmp/a b'\\''c'");
+        assert_eq!(shell_word(Path::new("/tmp/a b'c")), r#""/tmp/a b'c""#);
     }
 }

@@ -14,11 +14,12 @@ use std::path::Path;
 
 use client::Address;
 use inspect::picture::Server;
+use inspect::text::quote;
 use statefile::{GROUP, SHARED};
 
 use super::plan::ensure;
 use super::record::Record;
-use super::shell::{Shell, quote};
+use super::shell::Shell;
 use crate::error::{Error, Result};
 
 /// The directives that locate a server's files. The last is only for a cluster node.

@@ -11,12 +11,13 @@ use config::member_password::written;
 use config::{Config, Included, Mode, Reason, Surroundings, directives};
 use discovery::Fields;
 use inspect::picture::{Server, order};
+use inspect::text::quote;
 use inspect::text::shown;
 
 use super::layout::Layout;
 use super::options::Request;
 use super::plan::ensure;
-use super::shell::{Shell, quote};
+use super::shell::Shell;
 use crate::config_file::{quoted, split};
 use crate::error::{Error, Result};
 use crate::upgrade::command::Hook;

@@ -9,6 +9,7 @@ use std::sync::mpsc::{self, Sender};
 use std::time::Duration;
 
 use client::Address;
+use inspect::text::quote;
 
 use crate::error::Result;
 use crate::upgrade::command::Hook;
@@ -27,11 +28,6 @@ const NEXT: &str = r#"
 pub struct Shell {
     pub hook: Hook,
     pub within: Duration,
-}
-
-/// One word of a script.
-pub fn quote(word: &str) -> String {
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 impl Shell {
