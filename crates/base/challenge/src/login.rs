@@ -98,13 +98,11 @@ fn command(step: &str, tokens: impl IntoIterator<Item = Token>) -> Vec<Vec<u8>> 
 
 /// A nonce or proof as an argument or reply.
 pub fn format(token: &Token) -> String {
-    token.iter().flat_map(|byte| [byte >> 4, byte & 15]).filter_map(|it| char::from_digit(it.into(), 16)).collect()
+    base16ct::lower::encode_string(token)
 }
 
 pub fn parse(text: &[u8]) -> Option<Token> {
-    let digit = |byte: u8| char::from(byte).to_digit(16).map(|it| it as u8);
-    let pairs = <&[u8; 64]>::try_from(text).ok()?.as_chunks::<2>().0.iter();
-    pairs.map(|[high, low]| Some((digit(*high)? << 4) | digit(*low)?)).collect::<Option<Vec<u8>>>()?.try_into().ok()
+    base16ct::mixed::decode(text, &mut Token::default()).ok()?.try_into().ok()
 }
 
 #[cfg(test)]

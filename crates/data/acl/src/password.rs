@@ -14,19 +14,7 @@ impl PasswordHash {
 
     /// Reads 64 hexadecimal digits, in lower case only: one hash has one spelling.
     pub fn from_hex(hex: &[u8]) -> Option<Self> {
-        let digit = |c: u8| match c {
-            b'0'..=b'9' => Some(c - b'0'),
-            b'a'..=b'f' => Some(c - b'a' + 10),
-            _ => None,
-        };
-        if hex.len() != 64 {
-            return None;
-        }
-        let mut bytes = [0; 32];
-        for (byte, pair) in bytes.iter_mut().zip(hex.as_chunks::<2>().0) {
-            *byte = digit(pair[0])? << 4 | digit(pair[1])?;
-        }
-        Some(PasswordHash(bytes))
+        base16ct::lower::decode(hex, &mut [0; 32]).ok()?.try_into().ok().map(PasswordHash)
     }
 
     /// 64 hexadecimal digits.

@@ -35,7 +35,7 @@ impl Secrets {
         if value.is_empty() {
             self.0.remove(&key);
         } else {
-            self.0.insert(key, Sha256::digest(value)[..8].iter().map(|byte| format!("{byte:02x}")).collect());
+            self.0.insert(key, base16ct::lower::encode_string(&Sha256::digest(value)[..8]));
         }
     }
 

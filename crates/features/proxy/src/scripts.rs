@@ -44,10 +44,5 @@ impl Scripts {
 
 /// Reads a digest in hexadecimal.
 pub fn parse_sha(hex: &[u8]) -> Option<Sha> {
-    let (hex, mut sha) = (<&[u8; 40]>::try_from(hex).ok()?, Sha::default());
-    let digit = |at: usize| char::from(hex[at]).to_digit(16);
-    for (index, byte) in sha.iter_mut().enumerate() {
-        *byte = (digit(2 * index)? * 16 + digit(2 * index + 1)?) as u8;
-    }
-    Some(sha)
+    base16ct::mixed::decode(hex, &mut Sha::default()).ok()?.try_into().ok()
 }

@@ -35,7 +35,7 @@ fn of(program: &Path) -> Option<String> {
             && length <= LONGEST
             && let Some(id) = in_notes(&at(offset, length as usize)?)
         {
-            return Some(id.iter().map(|byte| format!("{byte:02x}")).collect());
+            return Some(base16ct::lower::encode_string(id));
         }
     }
     None

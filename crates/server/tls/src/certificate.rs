@@ -246,7 +246,7 @@ impl Certificate {
             [0, rest @ ..] if !rest.is_empty() => rest,
             all => all,
         };
-        let serial = digits.iter().map(|byte| format!("{byte:02X}")).collect();
+        let serial = base16ct::upper::encode_string(digits);
         Validity { serial, since: self.not_before as i64, until: self.not_after as i64 }
     }
 

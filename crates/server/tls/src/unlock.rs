@@ -74,8 +74,7 @@ pub fn decrypt_pkcs8(der: &[u8], phrase: &[u8], most_rounds: u32) -> Result<Vec<
 /// `header` is `DEK-Info: <cipher>,<IV in hexadecimal>`.
 fn decrypt_traditional(header: &str, data: &[u8], phrase: &[u8]) -> Result<Vec<u8>, &'static str> {
     let (cipher, iv) = header.strip_prefix("DEK-Info:").and_then(|rest| rest.trim().split_once(',')).ok_or(DAMAGED)?;
-    let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
-    let iv: Vec<u8> = iv.as_bytes().chunks(2).map(byte).collect::<Option<_>>().ok_or(DAMAGED)?;
+    let iv = base16ct::mixed::decode_vec(iv).map_err(|_| DAMAGED)?;
     match cipher.to_ascii_uppercase().as_str() {
         "AES-128-CBC" => decrypt::<cbc::Decryptor<Aes128>>(phrase, &iv, data),
         "AES-192-CBC" => decrypt::<cbc::Decryptor<Aes192>>(phrase, &iv, data),

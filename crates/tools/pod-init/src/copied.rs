@@ -105,7 +105,7 @@ fn new_ids(line: &str, own: &str) -> String {
     let replace = |piece: &str| match piece.trim_end_matches(is_separator) {
         id if id.len() == ID_LENGTH => {
             let hash = Sha256::digest(format!("{id} {domain}"));
-            hash[..ID_LENGTH / 2].iter().map(|byte| format!("{byte:02x}")).collect::<String>() + &piece[ID_LENGTH..]
+            base16ct::lower::encode_string(&hash[..ID_LENGTH / 2]) + &piece[ID_LENGTH..]
         }
         _ => piece.to_owned(),
     };
