@@ -40,13 +40,18 @@ pub fn wrap(text: &mut String, label: &str, explanation: &str) {
         text.push('\n');
         line.clear();
     }
-    for word in explanation.split(' ') {
-        if line.chars().count() + 1 + word.chars().count() > WIDTH {
+    paragraph(text, line, COLUMN, explanation);
+}
+
+/// Appends `words`, wrapped between the column `margin` and the right edge. `line` begins the first line.
+pub fn paragraph(text: &mut String, mut line: String, margin: usize, words: &str) {
+    for word in words.split(' ') {
+        if !line.is_empty() && line.chars().count() + 1 + word.chars().count() > WIDTH {
             text.push_str(&line);
             text.push('\n');
             line.clear();
         }
-        let gap = COLUMN.saturating_sub(line.chars().count()).max(1);
+        let gap = margin.saturating_sub(line.chars().count()).max(1);
         line.extend(std::iter::repeat_n(' ', gap));
         line.push_str(word);
     }

@@ -37,7 +37,7 @@ use std::ffi::OsString;
 
 pub use flag::{Action, Ended, Flag, Table, path};
 pub use grammar::{Failure, Grammar, Parsed, similar};
-pub use help::wrap;
+pub use help::{paragraph, wrap};
 pub use invocation::invocation;
 pub use server::{Fallback, Login, Server, tls};
 pub use title::without_passwords;

@@ -18,9 +18,8 @@ use crate::picture::Server;
 use crate::sites::Site;
 use crate::text::{bytes, listed, several, shown, span};
 
-/// Where sentences begin, and where they are wrapped.
+/// The column in which sentences begin.
 const MARGIN: usize = 9;
-const WIDTH: usize = 100;
 
 /// The remedies that are printed for a finding. JSON has them all.
 const REMEDIES: usize = 6;
@@ -150,23 +149,7 @@ fn end(verdict: &Verdict) -> String {
 
 /// A paragraph behind the margin.
 fn wrap(out: &mut String, text: &str) {
-    let mut column = 0;
-    for word in text.split(' ') {
-        let length = word.chars().count();
-        if column == 0 || column + 1 + length > WIDTH {
-            if column > 0 {
-                out.push('\n');
-            }
-            out.push_str(&" ".repeat(MARGIN));
-            column = MARGIN;
-        } else {
-            out.push(' ');
-            column += 1;
-        }
-        out.push_str(word);
-        column += length;
-    }
-    out.push('\n');
+    arguments::paragraph(out, String::new(), MARGIN, text);
 }
 
 pub fn json(verdict: &Verdict) -> String {
