@@ -163,17 +163,13 @@ extern "C" fn on_crash(signal: libc::c_int, info: *mut libc::siginfo_t, _context
     }
     // SAFETY: the system gives a valid description of the signal.
     let code = unsafe { (*info).si_code };
-    let mut number = [0; 20];
     let mut line = Line::default();
     line.put(b"Rubellite ");
     line.put(REPORT.get().map_or("", |r| &r.version).as_bytes());
     line.put(b" crashed by signal: ");
-    line.put(log::decimal(signal as u64, &mut number));
+    line.put_number(signal);
     line.put(b", si_code: ");
-    if code < 0 {
-        line.put(b"-");
-    }
-    line.put(log::decimal(u64::from(code.unsigned_abs()), &mut number));
+    line.put_number(code);
     log::from_handler(line.text());
     let mut line = Line::default();
     if code <= 0 {
@@ -181,7 +177,7 @@ extern "C" fn on_crash(signal: libc::c_int, info: *mut libc::siginfo_t, _context
         // SAFETY: for these codes the description holds a sender.
         let sender = unsafe { (*info).si_pid() };
         line.put(b"Killed by PID: ");
-        line.put(log::decimal(sender.max(0) as u64, &mut number));
+        line.put_number(sender);
     } else {
         line.put(b"Accessing address: 0x");
         // SAFETY: for these codes the description holds an address.
@@ -304,6 +300,10 @@ impl Line {
         let n = bytes.len().min(self.bytes.len() - self.len);
         self.bytes[self.len..self.len + n].copy_from_slice(&bytes[..n]);
         self.len += n;
+    }
+
+    fn put_number(&mut self, n: i32) {
+        self.put(n.format_into(&mut core::fmt::NumBuffer::new()).as_bytes());
     }
 
     fn put_hex(&mut self, n: u64) {

@@ -15,6 +15,7 @@
 
 mod queue;
 
+use core::fmt::NumBuffer;
 use std::ffi::CString;
 use std::fmt::Display;
 use std::fs::OpenOptions;
@@ -312,12 +313,11 @@ pub fn from_handler(text: &str) {
         line[at..at + n].copy_from_slice(&bytes[..n]);
         at += n;
     };
-    let mut digits = [0u8; 20];
-    put(decimal(u64::from(std::process::id()), &mut digits));
+    put(std::process::id().format_into(&mut NumBuffer::new()).as_bytes());
     put(b":signal-handler (");
     // SAFETY: with a null pointer the call only returns the time.
     let now = unsafe { libc::time(std::ptr::null_mut()) };
-    put(decimal(now as u64, &mut digits));
+    put(now.format_into(&mut NumBuffer::new()).as_bytes());
     put(b") ");
     put(text.as_bytes());
     line[at] = b'\n';
@@ -348,19 +348,6 @@ pub(crate) fn write_all(fd: i32, mut bytes: &[u8]) {
             return;
         }
         bytes = &bytes[n as usize..];
-    }
-}
-
-/// The digits of a number, without allocating.
-pub(crate) fn decimal(mut n: u64, buf: &mut [u8; 20]) -> &[u8] {
-    let mut at = buf.len();
-    loop {
-        at -= 1;
-        buf[at] = b'0' + (n % 10) as u8;
-        n /= 10;
-        if n == 0 {
-            return &buf[at..];
-        }
     }
 }
 
@@ -486,12 +473,5 @@ mod tests {
             append(&mut disk, line.to_owned());
         }
         assert_eq!(disk.0, b"first\nse\nfourth\nfifth\n");
-    }
-
-    #[test]
-    fn the_handlers_numbers_are_decimal() {
-        let mut buf = [0; 20];
-        assert_eq!(decimal(0, &mut buf), b"0");
-        assert_eq!(decimal(u64::MAX, &mut buf), b"18446744073709551615");
     }
 }
