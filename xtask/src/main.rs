@@ -28,7 +28,9 @@ fn main() -> ExitCode {
             reference::write(&root);
             ExitCode::SUCCESS
         }
-        Some("docs") => cargo(&root, &["doc", "--workspace", "-Foperator", "--no-deps"], &[], &[("RUSTDOCFLAGS", "-D warnings")]),
+        Some("docs") => {
+            cargo(&root, &["doc", "--workspace", "-Foperator", "--no-deps"], &[], &[("RUSTDOCFLAGS", "-D warnings")])
+        }
         Some("bless") => cargo(&root, &["run", "--quiet", "-p", "conformance", "--", "--bless"], &words[1..], &[]),
         _ => {
             eprintln!("usage: cargo xtask tidy | reference | docs | bless [SPEC ...]");

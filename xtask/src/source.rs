@@ -55,7 +55,7 @@ impl Source {
             .filter(|&(from, _)| !tests.iter().any(|&(start, end)| (start..end).contains(&from)))
             .map(|(from, to)| Literal { line: lines.at(from), text: raw[from..to].to_string() })
             .collect();
-        Source { path, raw, code: String::from_utf8_lossy(&code).into_owned(), literals, test_modules }
+        Source { path, raw, code: String::from_utf8_lossy_owned(code), literals, test_modules }
     }
 
     /// Whether the file belongs to a module that `self` declares for tests only.

@@ -65,7 +65,7 @@ fn title(directive: &Directive) -> String {
 }
 
 fn line(directive: &Directive) -> String {
-    let default = String::from_utf8_lossy(&directive.show(&Config::default())).into_owned();
+    let default = String::from_utf8_lossy_owned(directive.show(&Config::default()));
     let default = if default.is_empty() { "none".to_owned() } else { format!("`{default}`") };
     let mut text = directive.doc.iter().map(|line| line.trim()).collect::<Vec<_>>().join(" ");
     if let Some(values) = choices(directive) {

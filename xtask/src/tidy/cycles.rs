@@ -22,7 +22,7 @@ pub fn check(members: &[Member], findings: &mut Vec<Finding>) {
 }
 
 fn check_crate(src: &Path, sources: &[Source], findings: &mut Vec<Finding>) {
-    let module = |source: &Source| match module_path(source.path.strip_prefix(src).unwrap_or(&source.path)) {
+    let module = |source: &Source| match module_path(source.path.trim_prefix(src)) {
         root if root == ["lib"] => Module::new(),
         module => module,
     };

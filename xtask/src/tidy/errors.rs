@@ -65,7 +65,7 @@ pub fn check(members: &[Member], findings: &mut Vec<Finding>) {
 }
 
 fn is_error(text: &str) -> bool {
-    let (code, rest) = match text.strip_prefix('-').unwrap_or(text).split_once(' ') {
+    let (code, rest) = match text.trim_prefix('-').split_once(' ') {
         Some(split) => split,
         None => return false,
     };

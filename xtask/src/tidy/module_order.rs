@@ -27,7 +27,7 @@ fn check_crate(src: &Path, sources: &[Source], findings: &mut Vec<Finding>) {
     let mut unused = order.clone();
     for source in sources.iter().filter(|source| source.path != root) {
         let mut report = |line, text| findings.push(Finding::new(&source.path, line, text));
-        let path = module_path(source.path.strip_prefix(src).unwrap_or(&source.path));
+        let path = module_path(source.path.trim_prefix(src));
         let own = &*path[0];
         unused.retain(|listed| *listed != own);
         if rank(own).is_none() {

@@ -133,7 +133,7 @@ impl Node {
 
     fn parse_slots(&mut self, word: &str) {
         if let Some(open) = word.strip_prefix('[') {
-            let open = open.strip_suffix(']').unwrap_or(open);
+            let open = open.trim_suffix(']');
             if let Some((slot, to)) = open.split_once("->-") {
                 self.migrating.extend(Slot::parse(slot).map(|slot| (slot, NodeId::new(to))));
             } else if let Some((slot, from)) = open.split_once("-<-") {

@@ -81,7 +81,7 @@ fn a_layout_that_cannot_be_repaired_is_left_alone() {
 
 #[test]
 fn five_hundred_shards_move_no_more_primaries_than_needed() {
-    let shards = |zones: [&str; 2]| Vec::from_iter((0..500).map(|n| format!("p{n}@a r{n}@{}", zones[n % 2]))).join(",");
+    let shards = |zones: [&str; 2]| Vec::from_fn(500, |n| format!("p{n}@a r{n}@{}", zones[n % 2])).join(",");
     assert_eq!(cluster(&shards(["b", "c"])).spread_primaries().len(), 251);
     check_plan(&shards(["b", "b"]), &[]);
 }

@@ -378,7 +378,7 @@ fn finish_text(prefix: u8, mut text: Vec<u8>) -> Result<Value, DecodeError> {
 
 /// Integers of replies may carry a plus sign.
 fn parse_integer(body: &[u8]) -> Option<i64> {
-    integer::parse(body.strip_prefix(b"+").unwrap_or(body))
+    integer::parse(body.trim_prefix(b"+"))
 }
 
 #[cfg(test)]

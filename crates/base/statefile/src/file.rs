@@ -82,7 +82,7 @@ impl StateFile {
     /// Whether a file name fits. The name of a file that is itself configured can be any.
     pub fn matches(&self, name: &[u8]) -> bool {
         let (prefix, suffix) = self.affixes();
-        let placeholder = name.strip_prefix(prefix.as_bytes()).and_then(|rest| rest.strip_suffix(suffix.as_bytes()));
+        let placeholder = name.strip_circumfix(prefix.as_bytes(), suffix.as_bytes());
         placeholder.is_some_and(|it| {
             it.is_empty() != self.name.contains('<') && (!self.name.contains(PORT) || it.iter().all(u8::is_ascii_digit))
         })

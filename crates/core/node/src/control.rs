@@ -279,7 +279,7 @@ impl Control {
 
     /// Shows the authority the role, the loading state and the cluster view. It is done for every value that is published.
     pub(crate) fn update_authority(&mut self) {
-        let cluster = self.cluster.as_ref().map(|view| view.state()).unwrap_or_default();
+        let cluster = self.cluster.as_ref().map_or_default(|view| view.state());
         self.authority.follow(Situation { is_replica: self.is_replica(), is_loading: self.loading, cluster });
     }
 

@@ -135,6 +135,6 @@ impl Host for Loading<'_> {
     fn log_effects(&mut self, _: bool) {}
 
     fn go_on(&mut self) -> Result<(), Ended> {
-        if self.platform.clock.nanos() < self.until { Ok(()) } else { Err(Ended) }
+        (self.platform.clock.nanos() < self.until).ok_or(Ended)
     }
 }

@@ -25,7 +25,7 @@ pub struct Staging {
 impl Staging {
     /// Nothing yet. `map` and `databases` are those of the keyspace that it is to replace.
     pub fn new(map: ShardMap, databases: usize) -> Self {
-        let mut shards: Vec<_> = (0..map.shards()).map(|_| Shard::new(databases, map)).collect();
+        let mut shards = Vec::from_fn(map.shards(), |_| Shard::new(databases, map));
         let names = NameTable::default();
         shards.iter_mut().for_each(|shard| shard.keep_names_in(&names));
         Staging { map, shards, names }

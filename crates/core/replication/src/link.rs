@@ -608,7 +608,7 @@ mod tests {
         let (id, mut out) = (ReplId::parse(ID.as_bytes()).expect("an id"), Vec::new());
         let sent = |out: &mut Vec<Action>| -> String {
             let bytes = out.drain(..).filter_map(|it| if let Action::Send(bytes) = it { Some(bytes) } else { None });
-            let text = String::from_utf8_lossy(&bytes.collect::<Vec<_>>().concat()).into_owned();
+            let text = String::from_utf8_lossy_owned(bytes.collect::<Vec<_>>().concat());
             text.split("\r\n").filter(|line| !line.starts_with(['*', '$'])).collect::<Vec<_>>().join(" ")
         };
         let mut main = Link::connected(Settings { dual_channel: true, ..Settings::default() }, &mut out);
@@ -635,7 +635,7 @@ mod tests {
             let mut out = Vec::new();
             Link::connected(Settings { logins, ..Settings::default() }, &mut out).handle(primary.as_bytes(), &mut out);
             match out.pop() {
-                Some(Action::Send(bytes)) => String::from_utf8_lossy(&bytes).into_owned(),
+                Some(Action::Send(bytes)) => String::from_utf8_lossy_owned(bytes),
                 other => format!("{other:?}"),
             }
         };

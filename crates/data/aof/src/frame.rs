@@ -200,7 +200,7 @@ pub fn is_partial_trailer(bytes: &[u8]) -> bool {
 
 fn is_partial(bytes: &[u8], name: &[u8]) -> bool {
     let is_text = |fields: &[u8]| fields.iter().all(|byte| byte.is_ascii_hexdigit() || b" ,:-".contains(byte));
-    name.starts_with(bytes) || bytes.strip_suffix(b"\r").unwrap_or(bytes).strip_prefix(name).is_some_and(is_text)
+    name.starts_with(bytes) || bytes.trim_suffix(b"\r").strip_prefix(name).is_some_and(is_text)
 }
 
 fn check(text: &[u8], seed: u64) -> u64 {

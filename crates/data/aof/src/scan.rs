@@ -278,7 +278,7 @@ impl Scanner {
             self.good_up_to = self.base + self.at as u64;
         }
         let text = &self.buffer[start + 1..start + end];
-        let annotation = Annotation::parse(text.strip_suffix(b"\r").unwrap_or(text));
+        let annotation = Annotation::parse(text.trim_suffix(b"\r"));
         Ok(Some(Item::Annotation(annotation)))
     }
 

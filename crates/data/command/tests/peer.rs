@@ -372,8 +372,8 @@ fn peer_grammar(args: &Value) -> String {
         let spec = field(arg, "key_spec_index").and_then(Value::as_int);
         line +=
             &format!(" {spec:?} {:?} {:?} {:?}", optional("token"), optional("since"), optional("deprecated_since"));
-        line += &format!(" {:?}", field(arg, "flags").map(texts).unwrap_or_default());
-        line + &format!(" [{}]", field(arg, "arguments").map(peer_grammar).unwrap_or_default())
+        line += &format!(" {:?}", field(arg, "flags").map_or_default(texts));
+        line + &format!(" [{}]", field(arg, "arguments").map_or_default(peer_grammar))
     });
     shown.collect::<Vec<_>>().join("; ")
 }
@@ -399,17 +399,17 @@ fn collect_docs(registry: &Registry, docs: &Value, ours: &mut BTreeSet<String>, 
             grammar(row.args)
         ));
         let optional = |name: &str| field(doc, name).map(text);
-        let changes = field(doc, "history").map(items).unwrap_or_default();
+        let changes = field(doc, "history").map_or_default(items);
         let history: Vec<_> = changes.iter().map(|change| text(&items(change)[0])).collect();
         theirs.insert(format!(
             "{name} {} {} {:?} {:?} {:?} {:?} ({})",
             optional("since").unwrap_or_default(),
             optional("group").unwrap_or_default(),
-            field(doc, "doc_flags").map(texts).unwrap_or_default(),
+            field(doc, "doc_flags").map_or_default(texts),
             optional("deprecated_since"),
             optional("replaced_by"),
             history,
-            field(doc, "arguments").map(peer_grammar).unwrap_or_default()
+            field(doc, "arguments").map_or_default(peer_grammar)
         ));
         if let Some(subcommands) = field(doc, "subcommands") {
             collect_docs(registry, subcommands, ours, theirs);

@@ -91,7 +91,7 @@ pub(crate) struct Remembered<'a>(pub &'a Sources);
 
 impl Surroundings for Remembered<'_> {
     fn include(&mut self, path: &[u8]) -> Result<Vec<Included>, Reason> {
-        Ok(self.0.included.iter().find(|(known, _)| known == path).map(|(_, files)| files.clone()).unwrap_or_default())
+        Ok(self.0.included.iter().find(|(known, _)| known == path).map_or_default(|(_, files)| files.clone()))
     }
 
     fn enter(&mut self, path: &[u8]) -> Result<Vec<u8>, Reason> {

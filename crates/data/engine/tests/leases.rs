@@ -300,12 +300,10 @@ fn explore(shards: usize, workers: &'static [&'static [Work]], check: fn(&Engine
 fn explore_with(shards: usize, workers: &'static [&'static [Work]], beside: fn(&Engine), check: fn(&Engine)) {
     let scenario = move || {
         let engine = Engine::new(workers.len() + 1, shards);
-        let mut threads: Vec<_> = (0..workers.len())
-            .map(|me| {
-                let engine = engine.clone();
-                shuttle::thread::spawn(move || worker(&engine, me as u16, workers[me], false))
-            })
-            .collect();
+        let mut threads = Vec::from_fn(workers.len(), |me| {
+            let engine = engine.clone();
+            shuttle::thread::spawn(move || worker(&engine, me as u16, workers[me], false))
+        });
         let last = engine.clone();
         threads.push(shuttle::thread::spawn(move || beside(&last)));
         threads.into_iter().for_each(|thread| thread.join().expect("a thread that panics ends the schedule"));

@@ -88,7 +88,7 @@ impl Space<'_> {
     pub fn divide(&mut self, groups: Groups) -> Vec<Space<'_>> {
         let Space { map, db, now, clock, tells_all, on_expired, ends_keys, lookup, overwriting, .. } = *self;
         let each = self.shards.len() / groups.count;
-        let mut lists: Vec<_> = (0..groups.count).map(|_| SmallVec::with_capacity(each)).collect();
+        let mut lists = Vec::from_fn(groups.count, |_| SmallVec::with_capacity(each));
         self.shards_mut().for_each(|(id, shard)| lists[groups.of_shard(id)].push((id, shard)));
         let view = |shards| {
             let mut space = Space::new(map, shards, db, now);

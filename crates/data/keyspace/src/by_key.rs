@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn keys_of_one_slot_spread_over_the_table_which_shrinks_after_them() {
-        let names: Vec<String> = (0..1000).map(|n| format!("{{tag}}{n}")).collect();
+        let names = Vec::from_fn(1000, |n| format!("{{tag}}{n}"));
         let keys: Vec<Key<'_>> = names.iter().map(|name| crate::ShardMap::by_slot(16).key(name.as_bytes())).collect();
         let buckets: std::collections::BTreeSet<u64> =
             keys.iter().map(|key| table_hash(DbIndex(0), key.hash) % 1024).collect();

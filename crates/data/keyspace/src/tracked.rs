@@ -223,7 +223,7 @@ mod tests {
     #[test]
     fn any_key_may_be_drawn_and_the_others_stay() {
         let mut tracked = Tracked::default();
-        let names: Vec<String> = (0..100).map(|n| n.to_string()).collect();
+        let names = Vec::from_fn(100, |n| n.to_string());
         names.iter().for_each(|name| tracked.add(name.as_bytes(), 7, |_| true));
         let mut drawn = Vec::new();
         for n in 0..60u64 {

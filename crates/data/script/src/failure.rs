@@ -32,7 +32,7 @@ pub fn write(run: &mut Run<'_>, reply: &mut Reply) -> Result<Outcome, Ended> {
 
 /// What Lua calls the source of a chunk: a name after `@`, or the text of what was compiled by `loadstring`.
 fn source(chunk: &[u8]) -> Vec<u8> {
-    match chunk.strip_prefix(b"[string \"").and_then(|text| text.strip_suffix(b"\"]")) {
+    match chunk.strip_circumfix(b"[string \"", b"\"]") {
         Some(text) => text.to_vec(),
         None => [b"@", chunk].concat(),
     }

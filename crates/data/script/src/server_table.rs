@@ -103,7 +103,7 @@ fn error_reply(run: &mut Run<'_>, arguments: Arguments) -> Returned {
 
 /// An error's text with its code: a text of one word has none of its own.
 pub fn with_code(text: &[u8]) -> Vec<u8> {
-    let text = text.strip_prefix(b"-").unwrap_or(text);
+    let text = text.trim_prefix(b"-");
     let is_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
     let (code, message) = match memchr::memchr(b' ', text) {
         Some(space) => (&text[..space], &text[space + 1..]),

@@ -121,7 +121,7 @@ impl<'b> Reader<'b> {
                 let text = self.text(count().unwrap_or(0));
                 let (format, text) = text.split_at(text.len().min(4));
                 let inner = run.make_table(0, 2);
-                let (format, text) = (run.text(format.strip_suffix(b":").unwrap_or(format)), run.text(text));
+                let (format, text) = (run.text(format.trim_suffix(b":")), run.text(text));
                 run.set_field(inner, "format", format);
                 run.set_field(inner, "string", text);
                 single(run, "verbatim_string", inner)

@@ -65,7 +65,7 @@ pub(crate) fn read_base(
         checksum.update(&bytes);
         each(&bytes);
     }
-    if checksum.finish() == info.checksum { Ok(()) } else { Err(Error::damaged(&key, "its checksum does not match")) }
+    (checksum.finish() == info.checksum).ok_or_else(|| Error::damaged(&key, "its checksum does not match"))
 }
 
 pub(crate) fn segment(store: &dyn Store, (history, log, size): (&History, Log, u64)) -> Result<Segment, Error> {

@@ -57,7 +57,7 @@ const CLOCKS: [&str; 3] = ["%H:%M:%S%.f", "%H:%M", "%I:%M:%S %p"];
 /// are dropped.
 pub fn parse<Zone: TimeZone>(text: &str, now: i64, local: Option<&Local<'_, Zone>>) -> Result<i64, BadTime> {
     let text = text.trim().to_ascii_uppercase().replace(", ", " ").replace(',', ".");
-    if let Some(time) = unix_seconds(text.strip_prefix('@').unwrap_or(&text)).or_else(|| unix_millis(&text)) {
+    if let Some(time) = unix_seconds(text.trim_prefix('@')).or_else(|| unix_millis(&text)) {
         return Ok(time);
     }
     let text = text.replace("UTC", "Z").replace("GMT", "Z");

@@ -41,7 +41,7 @@ impl NewerList {
         let newest = reports.filter(is_informed).max_by_key(|it| it.version).map(|it| (it.version, it.list.clone()));
         self.found = newest.or(self.found.take()).filter(|(version, _)| *version > own.version);
         let growing = growing_server(now, polls, own).filter(|it| self.found.is_none() && is_listed(it));
-        self.own_members = growing.map(|_| own.list.members.clone()).unwrap_or_default();
+        self.own_members = growing.map_or_default(|_| own.list.members.clone());
         growing.map_or(self.lasting(own), |it| &it.list).clone()
     }
 

@@ -74,7 +74,7 @@ impl Stored {
         let quoted = |bytes: &Vec<u8>| {
             let mut text = Vec::new();
             inline::quote(&mut text, bytes);
-            String::from_utf8_lossy(&text).into_owned()
+            String::from_utf8_lossy_owned(text)
         };
         let flag = |is_set: bool| is_set.then(|| "yes".to_owned());
         let items = [

@@ -46,7 +46,7 @@ fn cost(keyspace: &mut Keyspace, line: &str) -> (String, usize) {
 }
 
 fn large_document() -> String {
-    let list = |item: fn(usize) -> String| (0..100_000).map(item).collect::<Vec<_>>().join(",");
+    let list = |item: fn(usize) -> String| Vec::from_fn(100_000, item).join(",");
     let (rows, users) = (list(|n| format!(r#"{{"n":{n},"t":true}}"#)), list(|n| format!(r#""u{n}":[{n}]"#)));
     format!(r#"{{"rows":[{rows}],"users":{{{users}}},"text":"{}"}}"#, "x".repeat(2 << 20))
 }

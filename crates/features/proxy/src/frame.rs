@@ -148,7 +148,7 @@ pub(crate) fn words(request: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 pub(crate) fn int(frame: &[u8]) -> Option<i64> {
-    integer::parse(frame.strip_prefix(b":")?.strip_suffix(b"\r\n")?)
+    integer::parse(frame.strip_circumfix(b":", b"\r\n")?)
 }
 
 /// The text of an error reply.

@@ -135,8 +135,8 @@ impl Sentinel {
             is_watching: self.member_group().is_some_and(is_watching),
             roster: self.record_of(given.list.name.as_bytes()).and_then(Record::roster).cloned(),
             unreached: self.unreached(),
-            others: self.member_group().map(|id| self.other_sentinels(id)).unwrap_or_default(),
-            ready: self.member_group().map(|id| self.ready_members(id, given)).unwrap_or_default(),
+            others: self.member_group().map_or_default(|id| self.other_sentinels(id)),
+            ready: self.member_group().map_or_default(|id| self.ready_members(id, given)),
         })
     }
 

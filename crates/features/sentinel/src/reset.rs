@@ -178,7 +178,7 @@ impl Sentinel {
         let servers = group.replicas.values().chain([&group.primary]).map(|id| self.instance(*id));
         let (promoted, replicas): (Vec<_>, Vec<_>) =
             servers.map(|server| (server.addr.clone(), server.identity.clone())).partition(|(at, _)| at.same(&addr));
-        let identity = promoted.into_iter().next().map(|(_, identity)| identity).unwrap_or_default();
+        let identity = promoted.into_iter().next().map_or_default(|(_, identity)| identity);
         let replaced =
             (group.succession.verdict == Verdict::Stale).then(|| (self.primary_of(id).addr.clone(), self.now));
         self.reset_group(id, false, out);

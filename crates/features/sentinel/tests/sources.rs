@@ -40,7 +40,7 @@ fn send(it: &mut Universe, node: usize, from: IpAddr, line: &str) {
 fn fails_over(it: &mut Universe) {
     it.server(1).hung = true;
     it.run_until(8_000, |it| {
-        let named = Vec::from_iter((0..3).map(|node| it.primary_of(node, "m")));
+        let named = Vec::from_fn(3, |node| it.primary_of(node, "m"));
         named.iter().all(|it| *it == named[0] && *it != Some(host(1)))
     });
 }

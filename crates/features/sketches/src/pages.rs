@@ -262,7 +262,7 @@ mod tests {
             len in 1usize..700,
             writes in proptest::collection::vec((any::<usize>(), 0usize..12, any::<u16>()), 0..20),
         ) {
-            let mut model: Vec<Wide> = (0..len).map(|at| [at as u16; 500]).collect();
+            let mut model = Vec::from_fn(len, |at| [at as u16; 500]);
             let mut pages = Pages::from_slice(&model);
             let before = (pages.clone(), model.clone());
             for (at, count, value) in writes {

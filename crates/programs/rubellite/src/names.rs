@@ -41,7 +41,7 @@ pub fn link(mut arguments: Arguments) -> Result<(), Failure> {
 fn make_all(folder: Option<PathBuf>, out: &mut dyn Write) -> Result<(), String> {
     let program = std::env::current_exe().and_then(fs::canonicalize);
     let program = program.map_err(|error| format!("cannot locate this executable: {error}"))?;
-    let folder = folder.unwrap_or_else(|| program.parent().map(PathBuf::from).unwrap_or_default());
+    let folder = folder.unwrap_or_else(|| program.parent().map_or_default(PathBuf::from));
     let cannot_create = |path: &Path, error| format!("cannot create {}: {error}", path.display());
     fs::create_dir_all(&folder).map_err(|error| cannot_create(&folder, error))?;
     let mut taken = Vec::new();
@@ -55,7 +55,7 @@ fn make_all(folder: Option<PathBuf>, out: &mut dyn Write) -> Result<(), String> 
         }
     }
     let _ = writeln!(out, "In your shell: export PATH={}:$PATH", folder.display());
-    if taken.is_empty() { Ok(()) } else { Err(taken.join("\n")) }
+    taken.is_empty().ok_or_else(|| taken.join("\n"))
 }
 
 fn make(program: &Path, path: &Path) -> io::Result<Made> {

@@ -86,7 +86,7 @@ fn note_newest(directory: &Path, name: &str) -> io::Result<()> {
 
 /// Retention may delete a file at any time.
 fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
-    result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+    result.or_else(|error| (error.kind() == ErrorKind::NotFound).ok_or(error))
 }
 
 impl Store for Directory {

@@ -38,8 +38,7 @@ fn limits_in(mount: &Path, membership: &str, meminfo: &str) -> Option<MemoryLimi
     // Version 1 limits the sum of memory and swap.
     let sum = lowest("memory.memsw.limit_in_bytes", Some("hierarchical_memsw_limit "));
     let allowed = lowest("memory.swap.max", None).or(sum.map(|sum| sum.saturating_sub(memory)));
-    let total =
-        meminfo.lines().find_map(|line| line.strip_prefix("SwapTotal:")?.strip_suffix("kB")?.trim().parse().ok());
+    let total = meminfo.lines().find_map(|line| line.strip_circumfix("SwapTotal:", "kB")?.trim().parse().ok());
     Some(MemoryLimits { memory, swap: total.unwrap_or(0u64).saturating_mul(1024).min(allowed.unwrap_or(u64::MAX)) })
 }
 

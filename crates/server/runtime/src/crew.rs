@@ -179,7 +179,7 @@ mod tests {
             for _ in 0..2 {
                 scope.spawn(|| {
                     for parts in (0..2000).map(|round| round % 9) {
-                        let runs: Vec<_> = (0..parts).map(|_| AtomicUsize::new(0)).collect();
+                        let runs = Vec::from_fn(parts, |_| AtomicUsize::new(0));
                         crew.run(parts, &|part| {
                             std::thread::yield_now();
                             runs[part].fetch_add(1, Ordering::Relaxed);

@@ -285,7 +285,7 @@ impl Thread {
         };
         *lines += 1;
         if *lines <= MOST_LINES {
-            let shown = |address: Option<std::net::SocketAddr>| address.map(|a| a.to_string()).unwrap_or_default();
+            let shown = |address: Option<std::net::SocketAddr>| address.map_or_default(|a| a.to_string());
             log::warning(process::not_accepted(why, &shown(place.info.peer), &shown(place.info.local)));
         }
     }

@@ -194,7 +194,7 @@ fn resolve(name: &str, port: u16) -> Result<SocketAddr, Failure> {
     let found = (name, port).to_socket_addrs().map_err(|e| {
         // The resolver's own words stand behind the library's prefix.
         let text = e.to_string();
-        let text = text.strip_prefix("failed to lookup address information: ").unwrap_or(&text).to_owned();
+        let text = text.trim_prefix("failed to lookup address information: ").to_owned();
         Failure { text, code: e.raw_os_error() }
     })?;
     found

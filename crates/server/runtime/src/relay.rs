@@ -438,7 +438,7 @@ mod tests {
     fn a_slow_reader_stops_its_sender_and_no_other_connection() {
         let mut relay = Relay::new().unwrap().0;
         let (mut slow, mut server) = connect(&mut relay);
-        let block: Vec<u8> = (0..251 * 512).map(|at| (at % 251) as u8).collect();
+        let block: Vec<u8> = Vec::from_fn(251 * 512, |at| (at % 251) as u8);
         let mut sent = 0;
         loop {
             let written = server.write(&block[sent % 251..]).unwrap_or(0);

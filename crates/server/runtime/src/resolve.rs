@@ -60,7 +60,7 @@ impl Answers {
 
     fn get(&self, name: &[u8], now: Instant) -> Vec<SocketAddr> {
         let answer = self.latest.get(name).filter(|answer| now < answer.expiry || self.is_pinned(name));
-        answer.map(|answer| answer.addresses.clone()).unwrap_or_default()
+        answer.map_or_default(|answer| answer.addresses.clone())
     }
 
     fn is_pinned(&self, name: &[u8]) -> bool {

@@ -31,7 +31,7 @@ pub(crate) fn check_chown() -> io::Result<()> {
         Some(known) => *known,
         None => probe_chown().map(|found| *SURVIVES.get_or_init(|| found))?,
     };
-    if survives { Ok(()) } else { Err(io::Error::from_raw_os_error(libc::EPERM)) }
+    survives.ok_or_else(|| io::Error::from_raw_os_error(libc::EPERM))
 }
 
 /// Makes both calls in a child process, with arguments that change nothing, and returns whether it survived.

@@ -128,7 +128,7 @@ fn what_other_threads_free_is_subtracted() {
 
 fn more_threads_than_counters_are_counted() {
     let before = alloc::used();
-    let blocks: Vec<_> = (0..300).map(|_| std::thread::spawn(|| vec![1u8; BIG / 64]).join().unwrap()).collect();
+    let blocks = Vec::from_fn(300, |_| std::thread::spawn(|| vec![1u8; BIG / 64]).join().unwrap());
     assert_grown(300 * (BIG / 64), before);
     blocks.into_iter().for_each(|block| std::thread::spawn(move || drop(block)).join().unwrap());
     assert_grown(0, before);

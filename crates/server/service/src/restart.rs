@@ -43,7 +43,7 @@ pub struct Report {
 
 impl Report {
     pub(crate) fn require(&self) -> Done {
-        if self.result == "ok" { Ok(()) } else { Err(cannot_restart(&self.reason)) }
+        (self.result == "ok").ok_or_else(|| cannot_restart(&self.reason))
     }
 }
 

@@ -505,7 +505,7 @@ impl<'s> Node<'s> {
     pub fn told(&mut self, who: Peer) -> String {
         let socket = self.client(who).map_or(0, |client| client.info.fd);
         let told = self.notes.sent.lock().as_mut().and_then(|sent| sent.remove(&socket)).unwrap_or_default();
-        String::from_utf8_lossy(&told).into_owned()
+        String::from_utf8_lossy_owned(told)
     }
 
     /// What a replica is sent of the stream, once all before it has been heard.
@@ -519,7 +519,7 @@ impl<'s> Node<'s> {
                 client.out.bytes.clear();
             }
         }
-        String::from_utf8_lossy(&all).into_owned()
+        String::from_utf8_lossy_owned(all)
     }
 
     /// Turns all workers until none has a message left, then closes whom the server wants closed.

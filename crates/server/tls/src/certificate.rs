@@ -326,7 +326,7 @@ pub fn validity(der: &[u8]) -> Option<Validity> {
 
 /// The names in a certificate.
 pub fn names(der: &[u8]) -> Names {
-    Certificate::parse(der).map(|certificate| certificate.names()).unwrap_or_default()
+    Certificate::parse(der).map_or_default(|certificate| certificate.names())
 }
 
 #[cfg(test)]

@@ -174,5 +174,5 @@ impl Purpose {
 }
 
 fn require(holds: bool, error: impl Into<CertificateError>) -> Result<(), CertificateError> {
-    if holds { Ok(()) } else { Err(error.into()) }
+    holds.ok_or_else(|| error.into())
 }

@@ -74,7 +74,7 @@ fn both_ends_hear_each_other() {
     assert_eq!(talk(&mut client, &mut server), [Ok(vec![]), Ok(vec![])]);
     assert!(client.is_open() && server.is_open());
     assert_eq!(server.peer().unwrap().common.as_deref(), Some(&b"Client-only"[..]));
-    let bytes: Vec<u8> = (0..50_000).map(|i| i as u8).collect();
+    let bytes: Vec<u8> = Vec::from_fn(50_000, |i| i as u8);
     let (first, second) = bytes.split_at(10);
     assert_eq!(client.put(&[IoSlice::new(first), IoSlice::new(second)]).unwrap(), bytes.len());
     client.end();

@@ -299,7 +299,7 @@ fn a_script_that_was_killed_has_never_run(values: Values) {
     let mut observer = Observer::attach(court.server.port(), &mut control).unwrap();
     let mut script = court.server.connect();
     for round in 0..60 {
-        let commands: Vec<_> = (0..1 + round % 40).map(|_| court.workload.any().words).collect();
+        let commands = Vec::from_fn(1 + round % 40, |_| court.workload.any().words);
         let counted = |words: &Vec<Vec<u8>>| [vec![words.len().to_string().into_bytes()], words.clone()].concat();
         let eval = [&b"EVAL"[..], SCRIPT.as_bytes(), b"0"].map(<[u8]>::to_vec);
         let shown: Vec<String> = commands.iter().map(|words| words::join(words)).collect();
@@ -446,7 +446,7 @@ fn histories_of_several_connections_replay_to_the_same_data(values: Values) {
                     let mut workload = workload(round * 100 + seed, flags).only(|form| values.concern(form));
                     let mut client = server.connect();
                     for batch in 0..20 {
-                        let mut commands: Vec<_> = (0..100).map(|_| workload.any().words).collect();
+                        let mut commands = Vec::from_fn(100, |_| workload.any().words);
                         if batch % 2 == 0 {
                             commands.insert(0, vec![b"MULTI".to_vec()]);
                             commands.push(vec![b"EXEC".to_vec()]);
@@ -546,20 +546,16 @@ fn assert_serializable(values: Values, model: &Program) {
     let mut compared = 0;
     for round in 0..scale() {
         let clients: Vec<Vec<Transaction>> = std::thread::scope(|scope| {
-            let workers: Vec<_> = (0..CLIENTS)
-                .map(|client| {
-                    let server = &court.server;
-                    scope.spawn(move || {
-                        let workload =
-                            Workload::new((round * CLIENTS + client) as u64, |name| flags.contains_key(name));
-                        // To a peer's SORT a word ends at a zero byte, and so its order is a matter of chance.
-                        let exact =
-                            |form: &Form| form.comparison != Comparison::Chance && !form.name().starts_with("SORT");
-                        let workload = workload.only(|form| exact(form) && values.concern(form));
-                        transactions(values, &mut server.connect(), workload, client, TRANSACTIONS)
-                    })
+            let workers = Vec::from_fn(CLIENTS, |client| {
+                let server = &court.server;
+                scope.spawn(move || {
+                    let workload = Workload::new((round * CLIENTS + client) as u64, |name| flags.contains_key(name));
+                    // To a peer's SORT a word ends at a zero byte, and so its order is a matter of chance.
+                    let exact = |form: &Form| form.comparison != Comparison::Chance && !form.name().starts_with("SORT");
+                    let workload = workload.only(|form| exact(form) && values.concern(form));
+                    transactions(values, &mut server.connect(), workload, client, TRANSACTIONS)
                 })
-                .collect();
+            });
             workers.into_iter().map(|worker| worker.join().unwrap()).collect()
         });
         let seen = observer.look(&mut control).unwrap();

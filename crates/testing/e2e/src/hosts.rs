@@ -188,6 +188,6 @@ fn ip_tool(words: &[&str]) -> Result<(), String> {
 fn run(tool: &str, words: &[&str]) -> Result<(), String> {
     let output = Command::new(tool).args(words).stdin(Stdio::null()).output();
     let Output { status, stderr, .. } = output.map_err(|error| format!("{tool}: {error}"))?;
-    let said = String::from_utf8_lossy(&stderr).into_owned();
-    if status.success() { Ok(()) } else { Err(format!("{tool} {}: {said}", words.join(" "))) }
+    let said = String::from_utf8_lossy_owned(stderr);
+    status.success().ok_or_else(|| format!("{tool} {}: {said}", words.join(" ")))
 }

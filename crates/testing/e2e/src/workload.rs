@@ -132,7 +132,7 @@ mod tests {
     fn equal_seeds_give_equal_streams() {
         let stream = |seed| {
             let mut workload = Workload::new(seed, |_| true);
-            (0..500).map(|_| workload.any().words).collect::<Vec<_>>()
+            Vec::from_fn(500, |_| workload.any().words)
         };
         assert_eq!(stream(7), stream(7));
         assert_ne!(stream(7), stream(8));

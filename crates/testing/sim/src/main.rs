@@ -179,7 +179,7 @@ fn report(arguments: &Arguments, scenario: &Scenario, template: &Template, seed:
     let orders = Orders { seed, keep: arguments.keep.clone(), loud: false };
     let (keep, small) = shrink(scenario, template, &orders, outcome);
     let numbers: Vec<String> = keep.iter().map(usize::to_string).collect();
-    let what = small.violation.map(|violation| violation.to_string()).unwrap_or_default();
+    let what = small.violation.map_or_default(|violation| violation.to_string());
     println!(
         "seed {seed} with {} faults: {what}\n  cargo run -p sim -- --scenario {} --seed {seed} --keep {} --loud",
         keep.len(),

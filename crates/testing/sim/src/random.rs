@@ -71,7 +71,7 @@ mod tests {
     fn equal_seeds_repeat_and_others_do_not() {
         let row = |seed| {
             let mut random = Random::new(seed);
-            (0..100).map(|_| random.between(3, 7)).collect::<Vec<_>>()
+            Vec::from_fn(100, |_| random.between(3, 7))
         };
         assert_eq!(row(1), row(1));
         assert_ne!(row(1), row(2));

@@ -26,7 +26,7 @@ fn journal() -> Arc<Journal> {
 
 fn manifest(disk: &SimDisk) -> Manifest {
     let bytes = disk.look(&Path::new(DIR).join("appendonly.aof.manifest"));
-    bytes.map(|bytes| Manifest::parse(&bytes).expect("a manifest")).unwrap_or_default()
+    bytes.map_or_default(|bytes| Manifest::parse(&bytes).expect("a manifest"))
 }
 
 fn found(disk: &SimDisk) -> Found {

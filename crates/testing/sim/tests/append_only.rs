@@ -68,7 +68,7 @@ fn named_in(disk: &SimDisk, folder: &str) -> Option<String> {
     let files = manifest.base().into_iter().chain(manifest.increments());
     let read =
         |name: &[u8]| disk.look(&folder.join(String::from_utf8_lossy(name).as_ref())).expect("the file is there");
-    Some(files.map(|file| String::from_utf8_lossy(&read(&file.name)).into_owned()).collect())
+    Some(files.map(|file| String::from_utf8_lossy_owned(read(&file.name))).collect())
 }
 
 /// A life that ended before the manifest named its new increment has left a file of that name.

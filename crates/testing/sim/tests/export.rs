@@ -393,7 +393,7 @@ fn a_slot_export_fails_on_what_its_receiver_cannot_get() {
             world.ask(SOURCE, after);
             world.drain(&mut export, &mut Vec::new())
         });
-        result.err().map(|error| error.to_string()).unwrap_or_default()
+        result.err().map_or_default(|error| error.to_string())
     };
     assert_eq!(outcome("XADD {c}s * f v", "APPEND {c}1 x"), "");
     assert_eq!(outcome("PING", "APPEND {b}1 x"), "the receiver does not support 'APPEND'");

@@ -143,7 +143,7 @@ fn nothing_is_lost_and_all_agree_in_the_end(file: &str) {
         }
         let (keep, small) = shrink(&scenario, &template, &orders, outcome);
         let keep: Vec<String> = keep.iter().map(usize::to_string).collect();
-        let what = small.violation.map(|violation| violation.what).unwrap_or_default();
+        let what = small.violation.map_or_default(|violation| violation.what);
         failures.push(format!(
             "{what}\n  cargo run -p sim -- --scenario crates/testing/sim/scenarios/{file} --seed {seed} --keep {} --loud",
             keep.join(",")

@@ -52,7 +52,7 @@ pub fn findings(deployment: &Deployment, request: &Request) -> Vec<Finding> {
             findings.extend(configuration(server, &request.access));
             findings.extend(unix_socket(server, request.drops_socket));
             let link = Link::open(&request.access, &server.address);
-            let modules = link.map(|mut link| modules(&mut link)).unwrap_or_default();
+            let modules = link.map_or_default(|mut link| modules(&mut link));
             findings.extend((server.program().0 != "Rubellite").then(|| way_back(server, &modules)));
         }
         findings.extend(owner(server));

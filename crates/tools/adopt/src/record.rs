@@ -212,7 +212,7 @@ impl Record {
 }
 
 fn lines(pair: &Pair) -> String {
-    let host = pair.host.as_ref().map(|host| format!("host {host}\n")).unwrap_or_default();
+    let host = pair.host.as_ref().map_or_default(|host| format!("host {host}\n"));
     format!("pair {} {}\n{host}", pair.old, pair.port)
 }
 

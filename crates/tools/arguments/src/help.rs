@@ -19,7 +19,7 @@ pub(crate) fn describe<D>(parts: &[&[Flag<D>]], words: &[(&str, &str)]) -> Strin
     let (missing, flags): (Vec<_>, Vec<_>) =
         parts.iter().copied().flatten().partition(|flag| matches!(flag.action, Action::Missing(_)));
     for flag in flags {
-        let argument = flag.argument.map(|argument| format!(" {argument}")).unwrap_or_default();
+        let argument = flag.argument.map_or_default(|argument| format!(" {argument}"));
         let help = words.iter().fold(flag.help.to_owned(), |help, (name, word)| help.replace(name, word));
         wrap(&mut text, &format!("  {}{argument}", flag.names.join(", ")), &help);
     }

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 /// What the user typed to start `program`: a link's name (`redis-cli`), or the binary and its subcommand (`rubellite cli`).
 /// `args` begins with the name that the process was started by.
 pub fn invocation(args: &[OsString], program: &str) -> String {
-    let name = args.first().map(|name| name.to_string_lossy()).unwrap_or_default();
+    let name = args.first().map_or_default(|name| name.to_string_lossy());
     if name.ends_with(program) { name.into_owned() } else { format!("{name} {program}") }
 }
 

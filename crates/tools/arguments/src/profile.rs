@@ -89,7 +89,7 @@ impl Profile {
             let file = if let Place::Included { path, .. } = &error.place { as_path(path) } else { path };
             let number = error.line.as_ref().map(|(number, _)| *number);
             invalid.extend(number.map(|number| (file.to_owned(), number)));
-            let line = number.map(|number| format!(", line {number}")).unwrap_or_default();
+            let line = number.map_or_default(|number| format!(", line {number}"));
             format!("{}{line}: {}", file.display(), error.reason)
         })?;
         let profile = Profile { files: includes.files, config: loaded.config };
@@ -409,8 +409,8 @@ mod tests {
             let (directory, profile) = read(&[&[("p", &*format!("{GROUP}{TLS}{more}"))], beside].concat());
             let server = completed(&profile.unwrap(), Server::default());
             assert!(server.is_secure());
-            let short = |path: PathBuf| path.strip_prefix(&directory).unwrap_or(&path).display().to_string();
-            [server.tls.ca_file, server.tls.key_file].map(|path| path.map(short).unwrap_or_default())
+            let short = |path: PathBuf| path.trim_prefix(&directory).display().to_string();
+            [server.tls.ca_file, server.tls.key_file].map(|path| path.map_or_default(short))
         };
         assert_eq!(files("", &[]), ["/hosts/ca.crt", "n.key"]);
         assert_eq!(files("", &[("tls/ca.crt", ""), ("tls/b/node.key", "")]), ["tls/ca.crt", "tls/b/node.key"]);

@@ -65,7 +65,7 @@ pub fn run(options: &Options, fuzz: Fuzz, entry: &Address, seed: u64, screen: &m
                 result.map(|()| session.told)
             })
         };
-        let threads: Vec<_> = (0..clients).map(one).collect();
+        let threads = Vec::from_fn(clients, one);
         let gone = |_| Err(failure("Error: a thread ended without a result"));
         threads.into_iter().map(|thread| thread.join().unwrap_or_else(gone)).collect()
     });

@@ -79,7 +79,7 @@ fn refused(text: &[u8], line: String) -> Failure {
 
 /// Runs the tool: `args` begins with the name it was called by. The result is the exit code.
 pub fn main(args: &[OsString]) -> i32 {
-    let called = args.first().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+    let called = args.first().map_or_default(|name| name.to_string_lossy().into_owned());
     let name = called.rsplit('/').next().unwrap_or_default();
     let tool = if name.starts_with("redis") {
         "redis-benchmark"

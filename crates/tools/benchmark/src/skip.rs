@@ -99,7 +99,7 @@ impl Skipper {
 
     #[inline]
     fn header(&mut self, line: &[u8], seen: &mut Seen) -> Result<(), Malformed> {
-        let line = line.strip_suffix(b"\r").unwrap_or(line);
+        let line = line.trim_suffix(b"\r");
         let Some((&kind, text)) = line.split_first() else { return Err(Malformed(unknown(b'\r'))) };
         let outermost = self.lacking == 0;
         if outermost {

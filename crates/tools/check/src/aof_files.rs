@@ -137,7 +137,7 @@ impl Check<'_, '_> {
                 return self.abort(&format!("\n*** FATAL AOF MANIFEST FILE ERROR ***\n\n{error}"));
             }
         };
-        let folder = path.parent().map(Path::to_path_buf).unwrap_or_default();
+        let folder = path.parent().map_or_default(Path::to_path_buf);
         let place = |name: &[u8]| -> (String, PathBuf) {
             let name = OsString::from_vec(name.to_vec());
             (String::from_utf8_lossy(name.as_bytes()).into_owned(), folder.join(name))
@@ -297,7 +297,7 @@ impl Check<'_, '_> {
                         && let Err(error) =
                             node::import::knows(&self.registry, &service::commands::ALL, &mut renamed, &args)
                     {
-                        let error = String::from_utf8_lossy(&error).into_owned();
+                        let error = String::from_utf8_lossy_owned(error);
                         self.unknown = Some((start, log_text::aof::unreadable(name, start, &error)));
                     }
                     self.checksums.add(scanner.bytes_since(start));

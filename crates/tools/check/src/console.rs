@@ -49,5 +49,5 @@ impl Console<'_> {
 pub fn tested(input: &str, f: impl FnOnce(&mut Console<'_>) -> i32) -> (i32, String) {
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let code = f(&mut Console { out: &mut out, err: &mut err, input: &mut input.as_bytes() });
-    (code, String::from_utf8_lossy(&out).into_owned())
+    (code, String::from_utf8_lossy_owned(out))
 }

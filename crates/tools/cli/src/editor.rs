@@ -175,7 +175,7 @@ struct Names(Arc<CommandTable>);
 
 impl Completer for Names {
     fn complete(&mut self, line: &str, pos: usize) -> CompletionResult {
-        let names = line.get(..pos).map(|typed| self.0.completions(typed)).unwrap_or_default();
+        let names = line.get(..pos).map_or_default(|typed| self.0.completions(typed));
         let suggestion =
             |value| Suggestion { value, span: Span::new(0, pos), append_whitespace: true, ..Suggestion::default() };
         CompletionResult::fresh(Vec::from_iter(names.into_iter().map(suggestion)))

@@ -70,7 +70,7 @@ use vocabulary::Vocabulary;
 /// Runs the tool: `args` begins with the name it was called by, which chooses its vocabulary. The
 /// result is the exit code.
 pub fn main(args: &[OsString]) -> i32 {
-    let program = args.first().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+    let program = args.first().map_or_default(|name| name.to_string_lossy().into_owned());
     let vocabulary = Vocabulary::of(&program);
     match flags::parse(args.get(1..).unwrap_or_default(), &vocabulary, screen::is_for_people()) {
         Err(line) => {

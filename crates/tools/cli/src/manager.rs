@@ -229,7 +229,7 @@ impl Manager {
     }
 
     fn word(&self, at: usize) -> String {
-        self.request.words.get(at).map(|word| String::from_utf8_lossy(word).into_owned()).unwrap_or_default()
+        self.request.words.get(at).map_or_default(|word| String::from_utf8_lossy(word).into_owned())
     }
 
     /// A plan before it is executed: kept in a file where that is wished, printed in a dry run. Whether to go on.

@@ -203,5 +203,5 @@ fn human_bytes(n: i64) -> String {
 fn quoted(key: &[u8]) -> String {
     let mut text = Vec::new();
     resp::inline::quote(&mut text, key);
-    String::from_utf8_lossy(&text).into_owned()
+    String::from_utf8_lossy_owned(text)
 }

@@ -157,7 +157,7 @@ fn obey(
 /// `5 incr x` runs a command five times. `None` when the number is no count.
 fn split_repeat(words: &[Vec<u8>]) -> Option<(i64, &[Vec<u8>])> {
     let text = std::str::from_utf8(&words[0]).unwrap_or_default();
-    let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let digits = text.trim_prefix(['-', '+']);
     let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
     if words.len() < 2 || !is_number {
         return Some((1, words));

@@ -65,7 +65,7 @@ impl std::error::Error for Error {
 /// remark that it was a host name that failed.
 pub fn os_text(error: &io::Error) -> String {
     let text = error.to_string();
-    let text = text.strip_prefix("failed to lookup address information: ").unwrap_or(&text);
+    let text = text.trim_prefix("failed to lookup address information: ");
     match text.rfind(" (os error ") {
         Some(end) => text[..end].to_owned(),
         None => text.to_owned(),

@@ -325,7 +325,7 @@ mod tests {
         for (a, b) in (0..4).flat_map(|a| (0..4).map(move |b| (a, b))).filter(|(a, b)| a != b) {
             picture.set_known(&id(a), &id(b));
         }
-        let mut steps: Vec<Step> = (0..3).map(|n| Step::Forget { at: id(n), node: id(3) }).collect();
+        let mut steps = Vec::from_fn(3, |n| Step::Forget { at: id(n), node: id(3) });
         steps.push(Step::Reset { at: id(3) });
         let plan = Plan::new("del-node", &picture, steps);
         let mut resharded = picture.clone();

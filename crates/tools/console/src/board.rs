@@ -231,7 +231,7 @@ impl Board {
     fn role(&self, info: &Fields) -> Role {
         match info.kind() {
             Some(Kind::Primary) => Role::Primary,
-            Some(Kind::Replica) => Role::Replica(info.primary().map(|it| self.place(&it)).unwrap_or_default()),
+            Some(Kind::Replica) => Role::Replica(info.primary().map_or_default(|it| self.place(&it))),
             Some(Kind::Sentinel) => Role::Sentinel,
             Some(Kind::Proxy) => Role::Proxy,
             None => Role::Unknown,

@@ -57,7 +57,7 @@ pub fn apply(link: &mut Link, edit: &Edit<'_>) -> Result<(), Error> {
             let seconds = std::str::from_utf8(&edit.value).ok().and_then(|text| text.parse::<i64>().ok());
             seconds.filter(|seconds| *seconds > 0).ok_or(Error::InvalidTtl)?;
             let is_set = link.ask(&edit.command("EXPIRE", &[&edit.value]))?.as_int() == Some(1);
-            if is_set { Ok(()) } else { Err(Error::KeyChanged) }
+            is_set.ok_or(Error::KeyChanged)
         }
         _ => {
             for attempt in 1..=ATTEMPTS {

@@ -98,7 +98,7 @@ fn tell(cause: Cause, growth: Growth) -> Finding {
         Cause::Replicas => "replica output buffers".to_owned(),
         Cause::Backlog => "the replication backlog, which is limited by repl-backlog-size".to_owned(),
     };
-    let who = growth.who.map(|who| format!("; {who}")).unwrap_or_default();
+    let who = growth.who.map_or_default(|who| format!("; {who}"));
     let until =
         growth.rest.map(|rest| format!(" At this rate maxmemory is reached in {}.", seconds((rest * 1000.0) as u64)));
     let text = format!(

@@ -100,7 +100,7 @@ impl Permit {
 
     /// For what the page does without a command of the reader's.
     pub fn insist(&self) -> Result<(), Error> {
-        if self.may_write { Ok(()) } else { Err(Error::ReadOnly(self.remedy)) }
+        self.may_write.ok_or(Error::ReadOnly(self.remedy))
     }
 
     /// The row of a command; `None` for one that the table does not have.
@@ -117,11 +117,7 @@ impl Permit {
     pub fn judge(&self, words: &[Vec<u8>]) -> Result<(), Error> {
         let name = String::from_utf8_lossy(words.first().map_or(b"", Vec::as_slice)).to_uppercase();
         let Some(row) = self.row(words) else {
-            return if self.may_write {
-                Ok(())
-            } else {
-                Err(Error::NeedsWrite(name, "is not a known read command", self.remedy))
-            };
+            return self.may_write.ok_or(Error::NeedsWrite(name, "is not a known read command", self.remedy));
         };
         if is_lasting(row) {
             return Err(if row.fullname == "select" { Error::Select } else { Error::NeedsConnection(name) });

@@ -100,7 +100,7 @@ impl Plans {
         let mut last = self.last();
         refuse_two(&mut last)?;
         let work = last.as_mut().filter(|work| work.plan.is_some()).ok_or(Error::NoPlan)?;
-        let plan = work.plan.as_ref().map(Plan::to_string).unwrap_or_default();
+        let plan = work.plan.as_ref().map_or_default(Plan::to_string);
         let words = ["--cluster", "apply", "/dev/stdin", "--cluster-yes"].map(str::to_owned);
         work.manager = Some(manager(watch, words.into_iter(), &plan)?);
         (work.phase, work.began) = (Phase::Running, now());
@@ -326,7 +326,7 @@ fn said(output: &File) -> String {
     let mut bytes = vec![0; (length - from) as usize];
     // A file that grows is as long as it was at least.
     match output.read_exact_at(&mut bytes, from) {
-        Ok(()) => String::from_utf8_lossy(&bytes).into_owned(),
+        Ok(()) => String::from_utf8_lossy_owned(bytes),
         Err(_) => String::new(),
     }
 }

@@ -97,7 +97,7 @@ impl<'a> Purge<'a> {
         if self.scope.is_empty() {
             self.scope.clone_from(&scope);
         }
-        if self.scope == scope { Ok(()) } else { Err(Error::NodesChanged) }
+        (self.scope == scope).ok_or(Error::NodesChanged)
     }
 
     /// Counts the names, or sends `command` for each.

@@ -291,7 +291,7 @@ fn account(seen: u64, suspected: Option<u64>, failed: Option<u64>, end: u64, it:
     let failed = failed.unwrap_or(suspected).max(suspected);
     // Who closes its connections is suspected at once.
     let patience = it.patience.filter(|(_, time)| suspected.saturating_sub(seen) >= time - time / 5);
-    let patience = patience.map(|(name, time)| format!(" ({name} is {})", seconds(time))).unwrap_or_default();
+    let patience = patience.map_or_default(|(name, time)| format!(" ({name} is {})", seconds(time)));
     // Epochs that were skipped prove nothing by themselves. An election is given up after twice the node timeout.
     let had_time = it.patience.is_some_and(|(_, time)| end.saturating_sub(failed) >= time.saturating_mul(2));
     let elections = if it.elections > 1 && had_time {

@@ -62,7 +62,7 @@ pub fn address_of(node: &Node) -> Address {
 
 /// Gives the nodes of a cluster those names, also the ones that are down.
 pub(crate) fn name_nodes(picture: &mut Picture) {
-    let nodes = picture.data().find(|it| !it.nodes.is_empty()).map(|it| it.nodes.clone()).unwrap_or_default();
+    let nodes = picture.data().find(|it| !it.nodes.is_empty()).map_or_default(|it| it.nodes.clone());
     for node in nodes {
         let (announced, named) = (Address::tcp(&node.host, node.port), address_of(&node));
         if let Some(server) = picture.servers.iter_mut().find(|it| it.address == announced && named != announced) {

@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn files_of_the_kernel_are_read() {
-        let stat = format!("12 (a ) b) S {} 7700 0", (0..18).map(|n| n.to_string()).collect::<Vec<_>>().join(" "));
+        let stat = format!("12 (a ) b) S {} 7700 0", Vec::from_fn(18, |n| n.to_string()).join(" "));
         assert_eq!(began(&stat), Some(7700));
         assert_eq!(open_files("Limit  Soft\nMax open files            1024      4096  files\n"), Some(1024));
         assert_eq!(open_files("Max open files            unlimited   unlimited  files"), None);

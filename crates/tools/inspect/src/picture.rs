@@ -269,13 +269,13 @@ impl Server {
         if self.lacks_login() {
             return Some(Failure::PasswordWithheld);
         }
-        let error = || self.unseen.first().map(|(_, error)| error.clone()).unwrap_or_default();
+        let error = || self.unseen.first().map_or_default(|(_, error)| error.clone());
         self.away.clone().or_else(|| self.info.is_empty().then(|| Failure::Info(error())))
     }
 
     /// Its failure, safe for a terminal.
     pub fn silence(&self) -> String {
-        self.failure().map(|failure| shown(&failure.to_string())).unwrap_or_default()
+        self.failure().map_or_default(|failure| shown(&failure.to_string()))
     }
 
     pub fn addresses(&self) -> impl Iterator<Item = &Address> {

@@ -69,7 +69,7 @@ impl Link {
     /// The state and the figures, safe for a terminal.
     pub fn describe(&self) -> String {
         let lag = if self.lag_ms < 10_000 { format!("{} ms", self.lag_ms) } else { span((self.lag_ms / 1000) as i64) };
-        let reason = self.down.as_ref().map(|reason| format!(": {}", shown(reason))).unwrap_or_default();
+        let reason = self.down.as_ref().map_or_default(|reason| format!(": {}", shown(reason)));
         format!("{}, lag {lag}, {} pending{reason}", self.state(), count(self.pending as f64))
     }
 }

@@ -67,7 +67,7 @@ impl ConfigFile {
 pub fn quoted(word: &[u8]) -> String {
     let mut text = Vec::new();
     inline::word(&mut text, word);
-    String::from_utf8_lossy(&text).into_owned()
+    String::from_utf8_lossy_owned(text)
 }
 
 /// The lines of a text that are neither empty nor comments.

@@ -133,7 +133,7 @@ pub fn ask(link: &mut Link, is_here: bool) -> Result<Told> {
                 let mut lines = told.file.arguments("loadmodule").filter_map(<[_]>::split_first);
                 let line =
                     lines.find(|(path, _)| Family::of_library(path).is_some_and(|it| it.module == family.module));
-                line.map(|(_, arguments)| arguments.to_vec()).unwrap_or_default()
+                line.map_or_default(|(_, arguments)| arguments.to_vec())
             }
         };
         told.modules.push((family.module.to_owned(), arguments));
@@ -221,7 +221,7 @@ pub fn translate(told: &Told) -> Settings {
     let users = Generated { option: b"user".to_vec(), lines: users };
     let text = config::rewrite(b"", &config, &[users], Mode::Server, false);
     // The folder is told in every file; ours has another.
-    let lines = String::from_utf8_lossy(&text).into_owned();
+    let lines = String::from_utf8_lossy_owned(text);
     let lines = lines.lines().filter(|line| !line.starts_with("dir ") && !line.starts_with('#'));
     let mut text: String = lines.map(|line| format!("{line}\n")).collect();
     let (renames, about_renames) = renames::translate(&told.file, told.hidden.as_ref());
@@ -326,7 +326,7 @@ fn users(told: &[Vec<u8>]) -> (Vec<Vec<u8>>, Vec<Finding>) {
     let (mut lines, mut findings) = (Vec::new(), Vec::new());
     for line in told {
         let words: Vec<Vec<u8>> = line.split(|byte| *byte == b' ').skip(1).map(<[u8]>::to_vec).collect();
-        let name = shown_bytes(words.first().map(Vec::as_slice).unwrap_or_default());
+        let name = shown_bytes(words.first().map_or_default(Vec::as_slice));
         let Ok(mut user) = Declared::parse(&words, known) else {
             findings.push(Finding::blocker(
                 format!("the user {name}"),

@@ -128,7 +128,7 @@ fn read_settings(host: &str, mount: &Path) -> Result<Settings, Error> {
 fn read_previous(path: &Path) -> Result<Option<String>, Error> {
     let Some(text) = read_optional(path)? else { return Ok(None) };
     let copy = fs::read(statefile::SENTINEL_SAVED.beside(path)).ok().filter(|copy| sentinel::is_cut(&text, copy));
-    Ok(Some(String::from_utf8_lossy(&copy.unwrap_or(text)).into_owned()))
+    Ok(Some(String::from_utf8_lossy_owned(copy.unwrap_or(text))))
 }
 
 /// The lines to keep of the previous configuration, which may be that of another deployment.

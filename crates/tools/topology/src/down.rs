@@ -26,7 +26,7 @@ pub fn run(path: &Path) -> Result<(), Error> {
             Err(error) => failed.push(error),
         }
     }
-    if failed.is_empty() { Ok(()) } else { Err(Error::Several(failed)) }
+    failed.is_empty().ok_or(Error::Several(failed))
 }
 
 /// Returns what happened, for the output.

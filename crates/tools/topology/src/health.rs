@@ -91,7 +91,7 @@ mod tests {
             let recipe = shape.recipe();
             let nodes = (recipe.nodes)(&Sizes { replicas: 0, ..recipe.sizes }).unwrap();
             let lack = lack(recipe, 0, &nodes, &[answer(fields)]);
-            assert_eq!(lack.map(|lack| lack.to_string()).unwrap_or_default(), expected, "{fields}");
+            assert_eq!(lack.map_or_default(|lack| lack.to_string()), expected, "{fields}");
         }
     }
 

@@ -282,7 +282,7 @@ impl Raising<'_> {
                 folder.note_members(nodes.len())?;
                 return Ok(Seen::NotYet("the cluster has grown".to_owned()));
             }
-            let lacks: Vec<_> = (0..count).map(|at| health::lack(recipe, at, all, &answers)).collect();
+            let lacks = Vec::from_fn(count, |at| health::lack(recipe, at, all, &answers));
             for (at, lack) in lacks.iter().enumerate() {
                 if answers[at].is_none() {
                     it.topology.check_alive(at, changed)?;

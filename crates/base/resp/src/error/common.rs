@@ -22,7 +22,7 @@ pub fn expected_dollar(got: u8) -> Error {
 
 /// What such an error complains of, as a log tells it: the text behind its name.
 pub fn protocol_complaint(error: &Error) -> &[u8] {
-    error.text().strip_prefix(b"ERR Protocol error: ").unwrap_or(error.text())
+    error.text().trim_prefix(b"ERR Protocol error: ")
 }
 
 // --- which command

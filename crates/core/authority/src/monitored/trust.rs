@@ -194,7 +194,7 @@ impl Monitored {
     /// primary have to find this replica.
     pub fn may_ask(&self, now: i64, has_sentinel_client: bool) -> Result<(), Refusal> {
         let is_due = self.trust.refused.is_none_or(|last| now - last >= RETRY_MS);
-        if is_due { Ok(()) } else { Err(Refusal { is_restart: !has_sentinel_client, ..UNRELATED }) }
+        is_due.ok_or(Refusal { is_restart: !has_sentinel_client, ..UNRELATED })
     }
 
     /// Judges a primary that forbids INFO by the position of its snapshot.

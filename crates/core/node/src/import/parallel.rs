@@ -204,8 +204,7 @@ impl<'a> Plan<'a> {
         if self.joined.iter().any(crosses) {
             shared.extend(self.joined.iter().map(|(_, hash)| *hash));
         }
-        let mut by_group: Vec<_> =
-            (0..groups.count()).map(|_| Vec::with_capacity(2 * count / groups.count())).collect();
+        let mut by_group = Vec::from_fn(groups.count(), |_| Vec::with_capacity(2 * count / groups.count()));
         let mut rest = Vec::new();
         for (position, Command { hash, .. }) in self.commands.iter().enumerate() {
             let list = if shared.contains(hash) { &mut rest } else { &mut by_group[groups.of(*hash)] };

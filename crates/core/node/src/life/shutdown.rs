@@ -126,6 +126,6 @@ impl Shutdown {
 
     /// Gives the shutdown up, and returns the clients that wait for it.
     pub fn cancel(&self) -> Vec<Waiter> {
-        self.0.lock().take().map(|(_, waiters)| waiters).unwrap_or_default()
+        self.0.lock().take().map_or_default(|(_, waiters)| waiters)
     }
 }

@@ -152,7 +152,7 @@ impl Server {
         let (is_primary, file) = (!control.is_replica(), text.map(|text| (name, text)));
         let loaded = history.second().map(|(_, end)| (history.last_written(end), end));
         self.persistence.note_loaded_file(loaded.filter(|_| is_primary && !control.config.aof.appendonly));
-        let position = loaded.map(watched::position).unwrap_or_default();
+        let position = loaded.map_or_default(watched::position);
         let start = Start { is_primary, is_in_cluster, has_keys, position, file };
         self.watched.with(|monitored| monitored.start(self.sentinel_time(), start))
     }

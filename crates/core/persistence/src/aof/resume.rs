@@ -144,7 +144,7 @@ pub(crate) fn conclude<E: From<DiskError>>(
         is_kept: position.is_some(),
         history: recovered.as_ref().map(|it| it.history),
         is_past_checkpoint: verifier.end != verifier.checkpoint.map(|(_, point)| point),
-        synced: synced.map(|it| Prefix { len: it.stream.start, digest: it.digest.clone() }).unwrap_or_default(),
+        synced: synced.map_or_default(|it| Prefix { len: it.stream.start, digest: it.digest.clone() }),
         digest: verifier.digest,
         index: Index(kept.0.into_iter().chain(verifier.index.0).collect()),
     };

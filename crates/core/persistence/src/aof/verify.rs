@@ -277,7 +277,7 @@ impl<'d> Verifier<'d> {
         (self.len, self.synced, self.matched, self.header) = (0, 0, (0, self.digest.clone()), None);
         self.missed = None;
         let position = self.position.as_ref().filter(|_| !self.increments.is_empty());
-        self.ahead = position.map(|position| position.checkpoints.clone()).unwrap_or_default();
+        self.ahead = position.map_or_default(|position| position.checkpoints.clone());
         self.ahead.sort_by_key(|checkpoint| std::cmp::Reverse((checkpoint.len, checkpoint.offset)));
     }
 

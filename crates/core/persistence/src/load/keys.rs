@@ -124,12 +124,12 @@ impl Rules {
         let groups = Groups::new(self.map, run.slices.len().min(4 * host.parallelism().threads));
         let db = space.db;
         let decoded = map_in_parallel(host, &run.slices, |slice| {
-            let mut entries: Vec<_> = (0..groups.count()).map(|_| Vec::new()).collect();
+            let mut entries: Vec<_> = Vec::from_fn(groups.count(), |_| Vec::new());
             let mut findings = Findings::default();
             let result = self.decode(slice, db, &mut findings, |entry| entries[groups.of(entry.hash())].push(entry));
             (entries, findings, result)
         });
-        let mut lists: Vec<_> = (0..groups.count()).map(|_| Vec::with_capacity(decoded.len())).collect();
+        let mut lists = Vec::from_fn(groups.count(), |_| Vec::with_capacity(decoded.len()));
         let mut last_db = Ok(db);
         for (entries, mut found, result) in decoded {
             lists.iter_mut().zip(entries).for_each(|(list, entries)| list.push(entries));

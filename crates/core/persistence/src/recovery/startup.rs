@@ -110,7 +110,7 @@ impl RecoveryLog {
 
     /// The path of a file of the chain.
     pub(crate) fn path_of(&self, number: u64) -> PathBuf {
-        self.writer.lock().present_directory().map(|directory| directory.log(number)).unwrap_or_default()
+        self.writer.lock().present_directory().map_or_default(|directory| directory.log(number))
     }
 
     /// Runs a replay. The next start knows if the process is killed meanwhile.

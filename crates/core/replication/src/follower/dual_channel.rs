@@ -117,7 +117,7 @@ impl<L: Local> Follower<'_, L> {
     /// Handles what came over the channel before `+CONTINUE`.
     pub(super) fn catch_up_channel(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
         let channel = self.session()?.channel.as_mut().filter(|channel| channel.is_resumed);
-        let deferred = channel.map(|channel| std::mem::take(&mut channel.deferred)).unwrap_or_default();
+        let deferred = channel.map_or_default(|channel| std::mem::take(&mut channel.deferred));
         self.act_for_channel(deferred, line)
     }
 

@@ -75,5 +75,5 @@ fn number(item: Item<'_>) -> Option<Extended> {
 fn as_double(text: &[u8]) -> Option<f64> {
     let double = number::parse_f64(text).filter(|double| double.to_bits() % 4 == 0)?;
     let is_fraction = text.contains(&b'.') && !text.contains(&b'e');
-    (is_fraction && *number::double(double) == *text.strip_suffix(b".0").unwrap_or(text)).then_some(double)
+    (is_fraction && *number::double(double) == *text.trim_suffix(b".0")).then_some(double)
 }

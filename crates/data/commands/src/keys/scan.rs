@@ -292,7 +292,7 @@ mod tests {
         let mut cursor = "0".to_string();
         loop {
             let reply = s.run(&format!("SCAN {cursor} {options}"));
-            let inner = reply.strip_prefix('[').and_then(|r| r.strip_suffix(']')).expect("an array of two");
+            let inner = reply.strip_circumfix('[', ']').expect("an array of two");
             let (next, names) = inner.split_once(' ').expect("a cursor and keys");
             cursor = next.trim_matches('"').to_string();
             found.extend(

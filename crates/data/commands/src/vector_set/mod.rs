@@ -51,7 +51,7 @@ pub(crate) const TABLE: &[Binding] = &[
 
 /// Whether there are as many arguments as may be, the name included.
 fn count_args(ctx: &Context<'_, '_>, allowed: std::ops::RangeInclusive<usize>) -> Result<(), Error> {
-    if allowed.contains(&ctx.args.len()) { Ok(()) } else { Err(error::vector_set::wrong_arity(ctx.row.fullname)) }
+    allowed.contains(&ctx.args.len()).ok_or_else(|| error::vector_set::wrong_arity(ctx.row.fullname))
 }
 
 /// A vector among the arguments, and where those behind it begin.

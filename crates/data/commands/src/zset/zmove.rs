@@ -109,7 +109,7 @@ fn transfer(ctx: &mut Context<'_, '_>, choose: impl FnOnce(&Zset, Option<&Zset>)
     let mut members = Members::new();
     if is_there(&from)? && from.bytes != to.bytes {
         let destination = if is_there(&to)? { ctx.space.read_again(&to) } else { None };
-        members = ctx.space.read_again(&from).map(|source| choose(source, destination)).unwrap_or_default();
+        members = ctx.space.read_again(&from).map_or_default(|source| choose(source, destination));
     }
     let Some(longest) = members.iter().map(|(member, _)| member.len()).max() else {
         ctx.reply.null_array();

@@ -141,11 +141,11 @@ fn fits_nodes_file(text: &[u8]) -> bool {
 }
 
 fn node_name(name: &[u8]) -> Result<(), Reason> {
-    if fits_nodes_file(name) { Ok(()) } else { Err(reason::NODE_NAME) }
+    fits_nodes_file(name).ok_or(reason::NODE_NAME)
 }
 
 fn zone(name: &[u8]) -> Result<(), Reason> {
-    if fits_nodes_file(name) { Ok(()) } else { Err(reason::ZONE) }
+    fits_nodes_file(name).ok_or(reason::ZONE)
 }
 
 fn announced_address(address: &[u8]) -> Result<(), Reason> {

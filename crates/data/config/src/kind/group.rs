@@ -106,7 +106,7 @@ impl Kind for List {
     }
 
     fn show(&self, list: &Self::Value) -> Vec<u8> {
-        list.as_ref().map(GroupList::to_string).unwrap_or_default().into_bytes()
+        list.as_ref().map_or_default(GroupList::to_string).into_bytes()
     }
 
     fn lines(&self, name: &str, list: &Self::Value, _: &Self::Value) -> Vec<RewriteLine> {

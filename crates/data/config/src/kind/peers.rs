@@ -88,7 +88,7 @@ mod tests {
 
     fn parse(text: &str) -> Result<String, Reason> {
         let value = Peers.parse(&[text.into()], Given { current: &Vec::new(), again: false })?;
-        Ok(String::from_utf8_lossy(&Peers.show(&value)).into_owned())
+        Ok(String::from_utf8_lossy_owned(Peers.show(&value)))
     }
 
     #[test]

@@ -231,7 +231,7 @@ fn what_has_changed_since_wins_over_included_files() {
             text = rewrite(&text, &config, &[], Mode::Server, false);
             let read = load(&text, Mode::Server, &mut Files(INCLUDED)).unwrap().config;
             for directive in directives::all() {
-                let shown = |config| String::from_utf8_lossy(&directive.show(config)).into_owned();
+                let shown = |config| String::from_utf8_lossy_owned(directive.show(config));
                 assert_eq!(shown(&read), shown(&config), "{}", String::from_utf8_lossy(&text));
             }
             assert_eq!(read.clients, config.clients);
@@ -294,7 +294,7 @@ proptest! {
         if directive.set(&mut config, &words).is_ok() {
             let text = rewrite(old.as_bytes(), &config, &[], Mode::Server, false);
             let read = load(&text, Mode::Server, &mut Nowhere).map(|loaded| loaded.config);
-            let text = String::from_utf8_lossy(&text).into_owned();
+            let text = String::from_utf8_lossy_owned(text);
             prop_assert_eq!(read.map_err(|why| format!("{why} in {text}")), Ok(config));
         }
     }

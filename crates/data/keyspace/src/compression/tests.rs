@@ -109,7 +109,7 @@ fn a_pass_waits_until_a_value_is_idle() {
 fn an_incompressible_value_is_tried_once_until_it_is_overwritten() {
     for len in [300, 3000] {
         let (mut it, mut random) = (Fixture::new(ShardMap::new(1)), Random::new(1));
-        it.set("k", &(0..len).map(|_| random.draw() as u8).collect::<Vec<_>>());
+        it.set("k", &Vec::from_fn(len, |_| random.draw() as u8));
         it.pass(ANY);
         let key = it.shard.map.key(b"k");
         it.space().set_expire(&key, Some(UnixMillis(1 << 40)));
@@ -145,7 +145,7 @@ fn an_edited_string_is_compressed_again_however_often_it_was_edited() {
 fn one_operation_that_edits_everything_stays_near_the_limit() {
     for has_undo in [false, true] {
         let mut it = Fixture::new(ShardMap::new(1));
-        let names = Vec::from_iter((0..100).map(|name| name.to_string()));
+        let names = Vec::from_fn(100, |name| name.to_string());
         names.iter().for_each(|name| it.set(name, &[b'a'; 10_000]));
         it.pass(ANY);
         it.shard.compression.configure(true, 200_000);
@@ -183,7 +183,7 @@ fn a_sweep_goes_on_only_while_it_saves_memory() {
         let (mut it, mut random) = (Fixture::new(ShardMap::new(1)), Random::new(1));
         it.sweep();
         for name in 0..200 {
-            let bytes = Vec::from_iter((0..1000).map(|_| if is_compressible { b'a' } else { random.draw() as u8 }));
+            let bytes = Vec::from_fn(1000, |_| if is_compressible { b'a' } else { random.draw() as u8 });
             it.set(&name.to_string(), &bytes);
         }
         it.shard.compression.sweep.grant(10_000);

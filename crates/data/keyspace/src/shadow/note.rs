@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_long_update_is_split_and_a_damaged_one_is_refused() {
-        let names: Vec<String> = (0..5000).map(|n| format!("field {n}")).collect();
+        let names = Vec::from_fn(5000, |n| format!("field {n}"));
         let mut writer = NoteWriter::new(b"key");
         names.iter().for_each(|name| writer.add(name.as_bytes(), name.ends_with('0').then_some(b"value")));
         let notes: Vec<_> = writer.finish().collect();

@@ -9,7 +9,7 @@ fn number(text: &str) -> Option<f64> {
 }
 
 fn chain(count: usize, operator: &str, operand: impl Fn(usize) -> String) -> String {
-    (0..count).map(operand).collect::<Vec<_>>().join(operator)
+    Vec::from_fn(count, operand).join(operator)
 }
 
 #[test]

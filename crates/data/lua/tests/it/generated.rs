@@ -59,7 +59,7 @@ impl Writer {
 
     fn list(&mut self, depth: usize) -> String {
         let count = self.chance.below(4);
-        (0..count).map(|_| self.expression(depth)).collect::<Vec<_>>().join(", ")
+        Vec::from_fn(count, |_| self.expression(depth)).join(", ")
     }
 
     fn expression(&mut self, depth: usize) -> String {

@@ -184,8 +184,7 @@ impl Archive {
         };
         let age = |time: Option<i64>| (now - time.unwrap_or(now)).max(0) / 1000;
         let outcome = |error: Option<&Error>| if error.is_some() { "err" } else { "ok" }.to_owned();
-        let text =
-            |error: Option<&Error>| error.map(Error::to_string).unwrap_or_default().replace(char::is_control, " ");
+        let text = |error: Option<&Error>| error.map_or_default(Error::to_string).replace(char::is_control, " ");
         let url = control.config.archive.url.as_deref().unwrap_or_default();
         vec![
             ("archive_state", name.to_owned()),

@@ -306,11 +306,11 @@ fn failure(failures: &[(Endpoint, String)], status: &Status) -> Option<String> {
 }
 
 fn log(host: &dyn Host, status: &Status, cause: Option<String>) {
-    let primary = status.primary.as_ref().map(|primary| format!(", and the primary is {primary}")).unwrap_or_default();
+    let primary = status.primary.as_ref().map_or_default(|primary| format!(", and the primary is {primary}"));
     let state = format!("Group: the state is {}{primary}", status.state.name());
     let Some(reason) = status.reason else { return host.log(LogLevel::Notice, &state) };
     let concerned: String = status.concerned.iter().map(|address| format!(" {address}")).collect();
-    let detail = cause.map(|why| format!(": {why}")).unwrap_or_default();
+    let detail = cause.map_or_default(|why| format!(": {why}"));
     let level =
         if status.state == State::Unlisted && detail.is_empty() { LogLevel::Verbose } else { LogLevel::Warning };
     host.log(level, &format!("{state}. Reason: {}{concerned}. {}{detail}", reason.name(), reason.text()));

@@ -23,7 +23,7 @@ pub fn command(router: &mut Router, client: &mut Client, row: &'static Row, args
             answer(client, |reply| reply.integer(id))
         }
         "getname" => {
-            let name = router.shared.infos.lock().get(&client.id).map(|info| info.name.clone()).unwrap_or_default();
+            let name = router.shared.infos.lock().get(&client.id).map_or_default(|info| info.name.clone());
             answer(client, |reply| if name.is_empty() { reply.null() } else { reply.bulk(&name) })
         }
         "setname" if !is_printable(&args[2]) => reject(client, &client_errors::NAME),

@@ -247,8 +247,7 @@ impl Rig {
 
     fn write(&mut self, token: usize) {
         let Some(socket) = self.sockets.get_mut(&token) else { return };
-        let bytes =
-            self.worker.output(token).filter(|_| !socket.is_full).map(|output| output.copy_from(0)).unwrap_or_default();
+        let bytes = self.worker.output(token).filter(|_| !socket.is_full).map_or_default(|output| output.copy_from(0));
         self.worker.sent(token, bytes.len());
         if !matches!(self.worker.verdict(token), Verdict::Keep | Verdict::EndOutput) {
             self.last_output.insert(token, [&socket.output[..], &bytes].concat());

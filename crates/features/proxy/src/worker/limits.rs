@@ -61,7 +61,7 @@ impl Worker {
     fn evict(&mut self, key: Key, directive: &str) {
         let Some(id) = self.connections.get(key).map(|connection| connection.client.id) else { return };
         let shared = &self.router.shared;
-        let address = shared.infos.lock().get(&id).map(|info| info.peer.address.clone()).unwrap_or_default();
+        let address = shared.infos.lock().get(&id).map_or_default(|info| info.peer.address.clone());
         shared
             .process
             .log(LogLevel::Warning, &format!("Closing client id={id} addr={address}, which exceeds {directive}"));

@@ -314,7 +314,7 @@ impl SentinelHost {
                     if std::mem::replace(&mut state.requested, generation) == state.ended {
                         state.saving_since = now;
                     }
-                    let failure = state.save.take().map(|older| older.failure).unwrap_or_default();
+                    let failure = state.save.take().map_or_default(|older| older.failure);
                     state.save = Some(Save { lines, failure, pass: server.disk_thread.request() });
                 }
                 Action::SaveWitness { bytes } => {

@@ -479,12 +479,12 @@ impl Universe {
                     self.tell(node, Event::Saved { generation, result });
                 }
                 Action::Publish { channel, text } => {
-                    let words = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
+                    let words = |bytes: Vec<u8>| String::from_utf8_lossy_owned(bytes);
                     let now = self.now;
                     self.nodes[node].events.push((now, words(channel), words(text)));
                 }
                 Action::Log { text, .. } => {
-                    self.nodes[node].logs.push(String::from_utf8_lossy(&text).into_owned());
+                    self.nodes[node].logs.push(String::from_utf8_lossy_owned(text));
                 }
                 Action::SaveWitness { .. } if self.nodes[node].disk_is_full => {}
                 Action::SaveWitness { .. } => self.post_event(node, Event::WitnessSaved { result: Ok(()) }),

@@ -72,7 +72,7 @@ impl Chain {
             && (1..=MOST_HASHES).contains(&layer.hashes)
             && (1..=layer.bytes).contains(&layer.bits.div_ceil(8));
         self.layers.push(layer);
-        if is_valid { Ok(()) } else { Err(DAMAGED) }
+        is_valid.ok_or(DAMAGED)
     }
 }
 

@@ -48,7 +48,7 @@ fn a_header_is_checked_before_its_filter_is_allocated() {
 
 #[test]
 fn items_that_a_limit_refuses_do_not_reach_a_replica() {
-    let many = (0..400).map(|item| item.to_string()).collect::<Vec<_>>().join(" ");
+    let many = Vec::from_fn(400, |item| item.to_string()).join(" ");
     for (insert, error) in [
         ("BF.INSERT k CAPACITY 10 ITEMS", TOO_LARGE),
         ("CF.INSERT k CAPACITY 64 ITEMS", TOO_LARGE),

@@ -81,7 +81,7 @@ fn propagate_creation(ctx: &mut Context<'_, '_>, key: &Key<'_>, series: &Series)
     }
     let Settings { retention_ms, chunk_size, encoding, duplicates, ignore_ms, ignore_value } = series.settings;
     let (encoding, policy) =
-        (encoding.name(), duplicates.map(|it| format!("DUPLICATE_POLICY {} ", it.name())).unwrap_or_default());
+        (encoding.name(), duplicates.map_or_default(|it| format!("DUPLICATE_POLICY {} ", it.name())));
     let options = format!(
         "RETENTION {retention_ms} CHUNK_SIZE {chunk_size} ENCODING {encoding} {policy}IGNORE {ignore_ms} {ignore_value:?} LABELS"
     );

@@ -56,7 +56,7 @@ pub fn value(word: &[u8]) -> Result<f64, Error> {
     if is_nan(word) {
         return Ok(f64::NAN);
     }
-    let digits = word.strip_prefix(b"-").unwrap_or(word);
+    let digits = word.trim_prefix(b"-");
     let is_json = match digits.split_at(digits.iter().take_while(|byte| byte.is_ascii_digit()).count()) {
         ([] | [b'0', _, ..], _) => false,
         (_, [b'.', fraction @ ..]) => fraction.first().is_some_and(u8::is_ascii_digit),

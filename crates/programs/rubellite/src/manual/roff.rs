@@ -60,7 +60,7 @@ pub fn configuration() -> String {
     for directive in config::directives::all().filter(|directive| !directive.flags.hidden) {
         let names: Vec<&str> = directive.names().collect();
         let doc: String = directive.doc.iter().map(|line| line.trim()).collect::<Vec<_>>().join(" ");
-        let value = String::from_utf8_lossy(&directive.show(&default)).into_owned();
+        let value = String::from_utf8_lossy_owned(directive.show(&default));
         let value = if value.is_empty() { "\"\"".to_owned() } else { value };
         page.push_str(&format!(".TP\n.B {}\n{}\n", text(&names.join(", ")), text(&doc)));
         page.push_str(&format!("Default: {}.\n", text(&value)));

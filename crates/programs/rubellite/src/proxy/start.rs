@@ -68,7 +68,7 @@ Examples:
 
 /// Runs the proxy with these arguments, its name first.
 pub fn main(args: &[OsString]) -> ExitCode {
-    let name = args.first().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+    let name = args.first().map_or_default(|name| name.to_string_lossy().into_owned());
     let line = CommandLine::parse(&Vec::from_iter(args.iter().skip(1).flat_map(|word| split_flag(word.as_bytes()))));
     alloc::begin();
     // Before `dir` changes the working directory.

@@ -42,7 +42,7 @@ impl IoThread {
 
 impl Connections for IoThread {
     fn accepted(&mut self, token: usize, info: ConnInfo) -> bool {
-        let path = info.path.map(|path| format!("{}:0", path.display())).unwrap_or_default();
+        let path = info.path.map_or_default(|path| format!("{}:0", path.display()));
         let text =
             |address: Option<std::net::SocketAddr>| address.map_or_else(|| path.clone(), |address| address.to_string());
         let is_local = info.peer.is_none_or(|peer| peer.ip().to_canonical().is_loopback());

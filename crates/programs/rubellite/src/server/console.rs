@@ -73,7 +73,7 @@ fn itself(config: &Config) -> Server {
 
 /// An address of this machine at which the server listens.
 fn host(bind: &[Vec<u8>]) -> String {
-    let names = || bind.iter().map(|name| name.strip_prefix(b"-").unwrap_or(name));
+    let names = || bind.iter().map(|name| name.trim_prefix(b"-"));
     let is_everywhere = |name: &[u8]| matches!(name, b"*" | b"0.0.0.0" | b"127.0.0.1" | b"localhost");
     if names().any(is_everywhere) {
         return "127.0.0.1".to_owned();

@@ -84,7 +84,7 @@ impl ProcessHost {
             pid: std::process::id(),
             os: usage::system_name(),
             compiler: format!("rustc-{}", env!("CARGO_PKG_RUST_VERSION")),
-            executable: std::env::current_exe().map(|path| path.display().to_string()).unwrap_or_default(),
+            executable: std::env::current_exe().map_or_default(|path| path.display().to_string()),
             config_file,
             allocator: format!("jemalloc-{}", alloc::version()),
             poll: "epoll".to_owned(),

@@ -121,7 +121,7 @@ fn connect(peer: &Peer) -> io::Result<Client> {
             return Ok(client);
         }
         let Value::Error(text) = client.log_in(&peer.context, login).map_err(io_error)? else { return Ok(client) };
-        refusal.get_or_insert(String::from_utf8_lossy(&text).into_owned());
+        refusal.get_or_insert(String::from_utf8_lossy_owned(text));
     }
     refusal.map_or(Ok(client), |why| Err(io::Error::new(io::ErrorKind::PermissionDenied, why)))
 }

@@ -312,7 +312,7 @@ impl Title {
         if !config.process.set_proc_title {
             return None;
         }
-        let bind = config.network.bind.first().map(|b| String::from_utf8_lossy(b)).unwrap_or_default();
+        let bind = config.network.bind.first().map_or_default(|b| String::from_utf8_lossy(b));
         let socket = config.network.unixsocket.as_deref().map(String::from_utf8_lossy);
         let listen_addr = match &socket {
             Some(path) if config.main_port() == 0 => format!("unixsocket:{path}"),

@@ -38,7 +38,7 @@ pub fn sentinel_main(args: &[OsString]) -> ExitCode {
 }
 
 fn start(args: &[OsString], mode: CommandMode) -> ExitCode {
-    let name = args.first().map(|a| a.to_string_lossy().into_owned()).unwrap_or_default();
+    let name = args.first().map_or_default(|a| a.to_string_lossy().into_owned());
     let name = name.as_str();
     let mut arguments: Vec<Vec<u8>> = args.iter().skip(1).map(|a| a.as_bytes().to_vec()).collect();
     alloc::begin();

@@ -222,7 +222,7 @@ impl Keys {
     /// The CAs, in DER, if they accept this server's own certificates. Other nodes presumably trust the same.
     pub fn shared_authorities(&self) -> Vec<Vec<u8>> {
         let present = self.present.lock();
-        present.as_ref().filter(|it| it.is_accepted()).map(|it| it.credentials.authorities()).unwrap_or_default()
+        present.as_ref().filter(|it| it.is_accepted()).map_or_default(|it| it.credentials.authorities())
     }
 
     /// Why a node with the same files would reject this server's certificates, or else one that trusts `authorities`.

@@ -63,7 +63,7 @@ mod tests {
         // The temporary directory may be in memory, and older kernels have no direct I/O there.
         let dir = tempfile::tempdir_in(std::env::current_exe().unwrap().parent().unwrap()).unwrap();
         for len in [3 * ALIGN + 77, 3 * ALIGN + 512, 3 * ALIGN] {
-            let (path, bytes) = (dir.path().join("file"), Vec::from_iter((0..len).map(|at| (at % 251) as u8)));
+            let (path, bytes) = (dir.path().join("file"), Vec::from_fn(len, |at| (at % 251) as u8));
             std::fs::write(&path, &bytes).unwrap();
             let file = DirectFile::open(&path).unwrap();
             for (offset, wanted) in [(0, 1), (1, ALIGN), (ALIGN - 1, 2), (5, 4 * ALIGN), (len, 9), (len + 3, 9)] {

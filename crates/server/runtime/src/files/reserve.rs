@@ -152,7 +152,7 @@ mod tests {
         let (dir, reserve) = (tempfile::tempdir().unwrap(), Reserve::new());
         let (path, target) = (dir.path().join("reserve"), dir.path().join("file"));
         let len = || std::fs::metadata(&path).unwrap().len();
-        let fits_at = |left: u64| move || if len() <= left { Ok(()) } else { Err(ErrorKind::StorageFull.into()) };
+        let fits_at = |left: u64| move || (len() <= left).ok_or_else(|| ErrorKind::StorageFull.into());
         reserve.keep(&path, 1 << 20, 0);
         assert!(reserve.cover(Path::new("/proc/elsewhere"), Need::Append(1), fits_at(0)).is_err());
         assert_eq!((len(), reserve.is_in_use()), (MIN_SIZE, false));

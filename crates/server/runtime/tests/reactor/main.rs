@@ -678,7 +678,7 @@ fn port_of(listeners: &[runtime::listen::Listener]) -> u16 {
 
 impl Server {
     fn start(threads: usize) -> Self {
-        let reactors: Vec<_> = (0..threads).map(|_| Reactor::new().unwrap()).collect();
+        let reactors = Vec::from_fn(threads, |_| Reactor::new().unwrap());
         let inboxes: Vec<_> = reactors.iter().map(|r| r.inbox().clone()).collect();
         let acceptor = runtime::accept::Acceptor::start(inboxes.clone(), 300).unwrap();
         let mut over = Vec::new();
@@ -730,7 +730,7 @@ fn connections_are_dealt_evenly() {
     let listeners = listen(0);
     let port = port_of(&listeners);
     server.acceptor().open("tcp", listeners).unwrap();
-    let mut clients: Vec<_> = (0..30).map(|_| TcpStream::connect(("127.0.0.1", port)).unwrap()).collect();
+    let mut clients = Vec::from_fn(30, |_| TcpStream::connect(("127.0.0.1", port)).unwrap());
     for client in &mut clients {
         assert_eq!(ask(client, b"hello\n"), b"hello\n");
     }

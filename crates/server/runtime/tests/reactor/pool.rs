@@ -29,15 +29,14 @@ impl DiskWork for NoDisk {
 #[test]
 fn a_thread_serves_the_connections_of_all_its_loops_in_the_order_of_arrival() {
     let (executed, lines) = sync_channel(0);
-    let pool =
-        Pool::new(Vec::from_iter((0..3).map(|_| Lines { executed: Some(executed.clone()), ..Lines::default() })));
+    let pool = Pool::new(Vec::from_fn(3, |_| Lines { executed: Some(executed.clone()), ..Lines::default() }));
     let pool = pool.unwrap();
     let inboxes = pool.inboxes();
-    let mut clients = Vec::from_iter((0..9).map(|number| {
+    let mut clients = Vec::from_fn(9, |number| {
         let (ours, theirs) = pair();
         deal(&inboxes[number % 3], theirs, "socket");
         ours
-    }));
+    });
     let order = [5, 2, 1, 3, 8, 7, 6, 4];
     let (served, knows_when_alone) = std::thread::scope(|scope| {
         scope.spawn(|| pool.run(0, &NoDisk, || 0).unwrap());

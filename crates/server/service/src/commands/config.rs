@@ -154,7 +154,7 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     } else {
         None
     };
-    let checked = call.file_input().map(drop).map_err(|why| Reason::new(String::from_utf8_lossy(&why).into_owned()));
+    let checked = call.file_input().map(drop).map_err(|why| Reason::new(String::from_utf8_lossy_owned(why)));
     let _blocking = update.touches("dir").then(|| moves::leave_directory(server));
     let mut changed = server.host.config_changed(&control.config, &mut update.config, &update.changed);
     if changed.is_ok()

@@ -191,7 +191,7 @@ fn hello(call: &mut Call<'_, '_>) -> Done {
 
 /// Names must survive CLIENT LIST: no spaces, no control characters.
 pub(crate) fn check_name(name: &[u8]) -> Result<(), Error> {
-    if name.iter().all(|b| (b'!'..=b'~').contains(b)) { Ok(()) } else { Err(error::client::NAME) }
+    name.iter().all(|b| (b'!'..=b'~').contains(b)).ok_or(error::client::NAME)
 }
 
 fn quit(call: &mut Call<'_, '_>) -> Done {

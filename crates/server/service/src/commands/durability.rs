@@ -216,7 +216,7 @@ fn witness(call: &mut Call<'_, '_>) -> Done {
         None => out.null(),
     }
     if reports.is_some() {
-        out.bulk(report.map(|report| report.to_string()).unwrap_or_default().as_bytes());
+        out.bulk(report.map_or_default(|report| report.to_string()).as_bytes());
     }
     unlisted.iter().for_each(|address| out.bulk(address.as_bytes()));
     Ok(())

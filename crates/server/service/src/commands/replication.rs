@@ -316,7 +316,7 @@ fn take_over(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Don
             history.second().is_some_and(|(second, _)| second == id) && server.journal.can_continue(&id, from)
         });
         let has_taken_over = has_taken_over || call.client.request.is_replicated() && server.durability.is_on();
-        return if has_taken_over { Ok(()) } else { Err(error::replication::PSYNC_FAILOVER_PRIMARY) };
+        return has_taken_over.ok_or(error::replication::PSYNC_FAILOVER_PRIMARY);
     }
     if ReplId::parse(id) != Some(history.id) {
         return Err(error::replication::PSYNC_FAILOVER_REPLID);

@@ -131,7 +131,7 @@ pub fn is_removed(server: &Server) -> bool {
 
 /// Whether a replica belongs to another cluster or shard, and has reached this node at its primary's old address.
 fn belongs_elsewhere(view: &View, info: &ClientInfo, announced: &Announced) -> bool {
-    let ip = info.addr.map(|addr| addr.ip().to_canonical().to_string()).unwrap_or_default();
+    let ip = info.addr.map_or_default(|addr| addr.ip().to_canonical().to_string());
     let is_caller = |node: &&ViewNode| match announced.node_id {
         Some(id) => *node.id.as_bytes() == id,
         None => announced.port != 0 && node.ip == ip.as_bytes() && [node.port, node.tls_port].contains(&announced.port),

@@ -94,7 +94,7 @@ fn verify_start(server: &Server, own: &Dataset, primary: &Dataset) -> Result<(),
     let has_position = own.end > 0 || own.was_linked || server.persistence.loading.figures().data_offset.is_some();
     let end = has_position.then(|| own.end.saturating_sub(server.replication.keepalive_bytes()));
     let is_accepted = server.replication.with(|state| state.guard.accepts_by_default(own, end, primary));
-    if is_accepted { Ok(()) } else { Err(log_text::replica::primary_started_empty(&host, port)) }
+    is_accepted.ok_or_else(|| log_text::replica::primary_started_empty(&host, port))
 }
 
 /// The value of `repl_sync_guard` in INFO.
@@ -148,5 +148,5 @@ pub fn may_serve_replica(
     if !is_admitted && !had_refused {
         server.host.log(LogLevel::Warning, log_text::primary::SYNC_GUARDED);
     }
-    if is_admitted { Ok(()) } else { Err(error::replication::SYNC_GUARDED) }
+    is_admitted.ok_or(error::replication::SYNC_GUARDED)
 }

@@ -78,7 +78,7 @@ fn keep_within(
 
 /// The lines of a directory's record of lost writes.
 pub(crate) fn losses(disk: &dyn Disk, directory: &Path) -> Result<String, DiskError> {
-    Ok(String::from_utf8_lossy(&disk.read(&directory.join(RECORD))?.unwrap_or_default()).into_owned())
+    Ok(String::from_utf8_lossy_owned(disk.read(&directory.join(RECORD))?.unwrap_or_default()))
 }
 
 /// Where the next files go. Recorded ones are never replaced, so after one loss that is the subdirectory `2`, and so on.

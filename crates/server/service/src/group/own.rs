@@ -110,7 +110,7 @@ pub(crate) fn has_data(server: &Server) -> bool {
 
 /// The listed addresses, each with the Sentinel that it reports, or else the one that this member's Sentinel remembers.
 pub(super) fn listed(group: &Group, decision: &Decision) -> Vec<Listed> {
-    let stored = group.sentinel().map(|sentinel| sentinel.others).unwrap_or_default();
+    let stored = group.sentinel().map_or_default(|sentinel| sentinel.others);
     let describe = |address: &Endpoint| {
         let reported = decision.members.iter().find(|(it, _)| it.is(address)).and_then(|(_, id)| id.as_ref());
         let sentinel = reported.or_else(|| stored.iter().find(|(it, _)| it.is(address)).map(|(_, id)| id)).cloned();

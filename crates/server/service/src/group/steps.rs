@@ -99,7 +99,7 @@ fn follow(executor: &mut Executor<'_>, leader: &Endpoint, has_served_group: bool
 pub(crate) fn enter(executor: &mut Executor<'_>, is_commanded: bool) {
     let (server, control) = (executor.server, executor.control());
     let (Some(group), Some(list)) = (server.features.get::<Group>(), &control.config.group.list) else { return };
-    let items = SharedConfig::of(server).map(|shared| shared.value().items()).unwrap_or_default();
+    let items = SharedConfig::of(server).map_or_default(|shared| shared.value().items());
     let lineage = server.durability.with(|state, _| state.member.roster().map(|roster| roster.group)).flatten();
     let is_standalone = lineage.is_none() && !control.is_replica();
     let mut files = server.files.stored.lock();
@@ -135,7 +135,7 @@ pub(crate) fn enter(executor: &mut Executor<'_>, is_commanded: bool) {
 pub(crate) fn warn_of_weak_values(host: &dyn platform::Host, config: &Config) {
     let (topic, kind) = if config.cluster.enabled { ("Cluster", "named cluster") } else { ("Group", "group") };
     for name in config.weaker_than_group_defaults() {
-        let value = config::directives::find(name.as_bytes()).map(|it| it.show(config)).unwrap_or_default();
+        let value = config::directives::find(name.as_bytes()).map_or_default(|it| it.show(config));
         let value = String::from_utf8_lossy(&value);
         host.log(LogLevel::Warning, &format!("{topic}: '{name} {value}' is weaker than the default of a {kind}"));
     }

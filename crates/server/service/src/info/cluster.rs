@@ -14,7 +14,7 @@ pub(super) fn write(page: &mut Page<'_>) {
         let damage = crate::group::Damage::of(page.server).filter(|_| control.is_damaged);
         page.field("cluster_name", name.escape_ascii().to_string());
         page.field("cluster_weakened", control.config.weaker_than_group_defaults().join(","));
-        page.field("cluster_damaged_files", damage.map(|it| it.files()).unwrap_or_default());
+        page.field("cluster_damaged_files", damage.map_or_default(|it| it.files()));
         page.field(
             "cluster_node_state",
             if crate::durability::sync_checks::is_removed(page.server) { "removed" } else { "" },

@@ -55,8 +55,8 @@ pub(super) fn write(page: &mut Page<'_>) {
     for (n, (replica, ack, fsync_ms)) in acks.into_iter().enumerate() {
         let (ip, port) = (replica.ip(), replica.announced().port);
         let member = u8::from(status.members.iter().any(|(copy, _)| *copy == ack.copy));
-        let fsync = fsync_ms.map(|ms| format!(",fsync_ms={ms}")).unwrap_or_default();
-        let time = replica.ack_micros().map(|micros| format!(",ack_usec={micros}")).unwrap_or_default();
+        let fsync = fsync_ms.map_or_default(|ms| format!(",fsync_ms={ms}"));
+        let time = replica.ack_micros().map_or_default(|micros| format!(",ack_usec={micros}"));
         let text = format!("ip={ip},port={port},copy={},member={member},offset={}{fsync}{time}", ack.copy, ack.offset);
         page.field(&format!("durability_replica{n}"), text);
     }

@@ -26,7 +26,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("group_name", list.map_or("", |list| &list.name));
     page.field("group_address", joined(&decision.address));
     if embedded.is_some() {
-        return page.field("group_server_run_id", report.map(|report| report.run_id).unwrap_or_default());
+        return page.field("group_server_run_id", report.map_or_default(|report| report.run_id));
     }
     page.field("group_members", joined(list.into_iter().flat_map(|list| &list.members)));
     page.field("group_port", config.group_port().unwrap_or_default());
@@ -40,9 +40,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("group_stale_standbys", joined(stale.unwrap_or_default().addresses()));
     let weakened = config.membership.as_ref().map(|_| crate::group::weakened(server, &page.control));
     page.field("group_weakened", weakened.unwrap_or_default().join(","));
-    page.field("group_damaged_files", crate::group::Damage::of(server).map(|it| it.files()).unwrap_or_default());
+    page.field("group_damaged_files", crate::group::Damage::of(server).map_or_default(|it| it.files()));
     page.field("group_relayed_clients", crate::group::port::relayed_clients(server));
-    page.field("group_sentinel_id", group.sentinel().map(|sentinel| sentinel.id).unwrap_or_default());
+    page.field("group_sentinel_id", group.sentinel().map_or_default(|sentinel| sentinel.id));
     page.field("group_login", if config.login_context().may_fall_back() { "optional" } else { "challenge" });
-    page.field("group_report", report.map(|report| report.to_string()).unwrap_or_default());
+    page.field("group_report", report.map_or_default(|report| report.to_string()));
 }

@@ -17,8 +17,8 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("site_sent_bytes", report.sent_bytes);
     page.field("site_dropped_messages", report.dropped_messages);
     for PeerReport { name, down, lag_ms, pending, state, protocol } in report.peers {
-        let state = state.map(|state| format!(",state={state}")).unwrap_or_default();
-        let protocol = protocol.map(|protocol| format!(",protocol={protocol}")).unwrap_or_default();
+        let state = state.map_or_default(|state| format!(",state={state}"));
+        let protocol = protocol.map_or_default(|protocol| format!(",protocol={protocol}"));
         let (link, reason) = down.map_or(("up", String::new()), |reason| ("down", format!(",reason={reason}")));
         page.field(
             &format!("site_peer_{name}"),

@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn a_slow_batch_is_rolled_back_and_applied_one_by_one() {
-        let stream: Vec<_> = (0..400).map(|n| format!("INCR n{}", n % 50)).collect();
+        let stream = Vec::from_fn(400, |n| format!("INCR n{}", n % 50));
         let [(fast, divided), (slow, none)] = [0, 2].map(|millis| observed_at(millis, "", "PING", &stream, 400));
         assert_eq!((divided, none), (400, 0));
         // Up to the digest; the statistics that follow include times.

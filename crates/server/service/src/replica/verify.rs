@@ -56,7 +56,7 @@ impl Check {
             Check::Data { .. } => &[&["INFO"]],
             Check::Cluster => &sync_checks::PROBES,
         };
-        let report = greeting.map(|_| ("durability-copy", report.map(Report::to_string).unwrap_or_default()));
+        let report = greeting.map(|_| ("durability-copy", report.map_or_default(Report::to_string)));
         let forms = greeting.into_iter().flat_map(Greeting::forms).map(|form| ("durability", form));
         let handshake =
             report.into_iter().chain(forms).map(|(name, it)| vec!["REPLCONF".to_owned(), name.to_owned(), it]);

@@ -193,7 +193,7 @@ impl Baseline {
         if self.is_provisional {
             value::line(&mut text, "read set", PROVISIONAL, &[]);
         }
-        String::from_utf8_lossy(&text).into_owned()
+        String::from_utf8_lossy_owned(text)
     }
 
     /// Reads such a text. It skips the directives of later releases.

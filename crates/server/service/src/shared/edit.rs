@@ -53,7 +53,7 @@ pub(crate) fn check_reserved(config: &Config, old: &Users, new: &Users) -> Resul
 /// Fails if a change restricts the default user, as which the nodes may log in to each other.
 pub(super) fn check_lock_out(config: &Config, old: &Users, new: &Users) -> Result<(), Error> {
     let is_safe = config.security.member_password.is_some() || new.default_user().allows_all_of(old.default_user());
-    if is_safe { Ok(()) } else { Err(error::LOCK_OUT) }
+    is_safe.ok_or(error::LOCK_OUT)
 }
 
 impl Edit {

@@ -57,7 +57,7 @@ pub(crate) fn question(known: Option<Version>, purpose: Purpose) -> Words {
         Purpose::Change => b"change".to_vec(),
         Purpose::Start => b"start".to_vec(),
     };
-    vec![b"REPLCONF".to_vec(), OPTION.to_vec(), known.map(Version::stamp).unwrap_or_default(), b"for".to_vec(), purpose]
+    vec![b"REPLCONF".to_vec(), OPTION.to_vec(), known.map_or_default(Version::stamp), b"for".to_vec(), purpose]
 }
 
 /// Whether these are the arguments of such a `REPLCONF`.

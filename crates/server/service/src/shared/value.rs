@@ -200,7 +200,7 @@ impl Value {
         settings.extend(self.unknown.iter().map(|(name, value)| (name.as_slice(), value)));
         settings.into_iter().for_each(|(name, value)| line(&mut text, "set", name, std::slice::from_ref(value)));
         self.users.iter().for_each(|user| line(&mut text, "user", &user.name, &user.rules));
-        String::from_utf8_lossy(&text).into_owned()
+        String::from_utf8_lossy_owned(text)
     }
 
     /// Reads a text that [`Value::encode`] has made. [`Value::apply`] checks the values and rules.

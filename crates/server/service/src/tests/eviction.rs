@@ -84,7 +84,7 @@ fn order(policy: &str, pause: i64, fill: &[(u32, &str)]) -> Vec<String> {
 
 #[test]
 fn few_keys_with_an_end_go_in_the_order_of_their_ends() {
-    let mut fill: Vec<(u32, String)> = (0..500).map(|n| (0, format!("SET k{n} v"))).collect();
+    let mut fill: Vec<(u32, String)> = Vec::from_fn(500, |n| (0, format!("SET k{n} v")));
     fill.extend((0..12).map(|n| (n % 3, format!("SET e{n:02} v EX {}", 1000 - 10 * n))));
     let fill: Vec<(u32, &str)> = fill.iter().map(|(db, line)| (*db, line.as_str())).collect();
     let expected: Vec<String> = (0..12).rev().map(|n| format!("{}e{n:02}", n % 3)).collect();
@@ -102,7 +102,7 @@ fn only_changes_keep_a_key_under_lrm() {
 
 #[test]
 fn chance_takes_from_every_database() {
-    let lines: Vec<String> = (0..60).map(|n| format!("SET k{n} v")).collect();
+    let lines = Vec::from_fn(60, |n| format!("SET k{n} v"));
     let fill: Vec<(u32, &str)> = lines.iter().enumerate().map(|(n, line)| (n as u32 % 3, line.as_str())).collect();
     let gone = order("allkeys-random", 0, &fill);
     assert_eq!(gone.len(), 60);

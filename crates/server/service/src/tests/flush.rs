@@ -209,6 +209,6 @@ fn a_log_that_replaces_another_during_its_fsync_syncs_its_own_file() {
     );
     node.say(writer, "SET after v");
     aof.write_and_sync(&config).expect("the disk works");
-    let synced = String::from_utf8_lossy(&disk.last_synced()).into_owned();
+    let synced = String::from_utf8_lossy_owned(disk.last_synced());
     assert!(synced.contains("after") && !synced.contains("before"), "{synced}");
 }

@@ -99,7 +99,7 @@ fn a_group_cannot_be_told_from_requests_one_by_one() {
         let among = if random.below(3) == 0 { REQUESTS.len() } else { 8 };
         REQUESTS[random.below(among)]
     };
-    let pipelines: Vec<Vec<u8>> = (0..200).map(|_| encode((0..24).map(|_| request()))).collect();
+    let pipelines: Vec<Vec<u8>> = Vec::from_fn(200, |_| encode((0..24).map(|_| request())));
     for (config, expected) in [
         ("", &["NOPERM", "NOREPLICAS", "QUEUED", "WRONGTYPE", "invalidate", "MULTI\r\n*2\r\n$6\r\nUNLINK"][..]),
         ("notify-keyspace-events EA\nrename-command incr plus", &["pmessage"]),
@@ -138,7 +138,7 @@ fn a_transaction_from_the_plan_cannot_be_told_from_a_queued_one() {
         }
         encode(requests)
     };
-    let pipelines: Vec<Vec<u8>> = (0..30).map(|_| pipeline()).collect();
+    let pipelines: Vec<Vec<u8>> = Vec::from_fn(30, |_| pipeline());
     for (config, shards) in [("notify-keyspace-events EA", 1), ("", 8)] {
         let planned = outcome(&pipelines, config, shards);
         let queued = outcome(&pipelines, &format!("{config}\nprefetch-batch-max-size 1"), shards);
@@ -211,7 +211,7 @@ fn a_group_appends_once_whatever_the_settings() {
         let appends = Arc::new(AtomicUsize::new(0));
         let count = appends.clone();
         node.server.journal.keep_marks(Box::new(move || count.fetch_add(1, Ordering::Relaxed) as i64));
-        let requests: Vec<_> = (0..16).map(|n| format!("{} k{n}", ["INCR", "EXISTS"][n % 2])).collect();
+        let requests = Vec::from_fn(16, |n| format!("{} k{n}", ["INCR", "EXISTS"][n % 2]));
         let (_, heard) = ask(&mut node, &requests.iter().map(String::as_str).collect::<Vec<_>>());
         assert_eq!((heard, appends.load(Ordering::Relaxed)), (":1\r\n:0\r\n".repeat(8), 1), "{config} {setup}");
     }

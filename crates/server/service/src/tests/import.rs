@@ -34,7 +34,7 @@ fn import(node: &Node, source: Source, lines: &[&str]) -> (Vec<Refused>, String)
     executor.lease.release();
     assert!(client.out.is_empty());
     let journaled = server.journal.read(start, usize::MAX).expect("it is awake").pieces.concat();
-    (refusals, String::from_utf8_lossy(&journaled).into_owned())
+    (refusals, String::from_utf8_lossy_owned(journaled))
 }
 
 #[test]

@@ -65,7 +65,7 @@ fn a_pipeline_keeps_the_global_lock_while_it_needs_it_and_for_a_bounded_time() {
 #[test]
 fn the_thread_that_gets_the_global_lock_serves_all_its_clients_that_wait_for_it() {
     let mut node = Node::with_threads("", 2, 8);
-    let clients: Vec<_> = (0..6).map(|n| node.connect_to(n % 2, "127.0.0.1:7000")).collect();
+    let clients = Vec::from_fn(6, |n| node.connect_to(n % 2, "127.0.0.1:7000"));
     let mut other = Executor::new(node.server, crate::commands::table(), 2);
     assert_eq!(other.lease.enter(&mut other.new_attempt(OwnTask::Load)), Taken::Yes);
     for client in &clients {

@@ -11,7 +11,7 @@ fn random_keys_are_equally_likely_however_they_lie_in_the_shards() {
         node.say(client, &format!("SET k{n} v"));
     }
     let all: String = (0..5000).map(|_| node.say(client, "RANDOMKEY")).collect();
-    let counts: Vec<usize> = (0..10).map(|n| all.matches(&format!("k{n}")).count()).collect();
+    let counts = Vec::from_fn(10, |n| all.matches(&format!("k{n}")).count());
     assert!(counts.iter().all(|count| (380..620).contains(count)), "{counts:?}");
     assert!(node.say(client, "INFO commandstats").contains("cmdstat_randomkey:calls=5001,"));
 }

@@ -212,7 +212,7 @@ fn many_movers_are_served_in_order_and_along_their_chains() {
     let mut node = Node::with_threads("", 2, 64);
     let (pusher, last) = (node.connect(), node.connect());
     node.say(last, "BLPOP elsewhere own:150 0");
-    let movers: Vec<Peer> = (0..200).map(|n| node.connect_to(n % 2, "127.0.0.1:7000")).collect();
+    let movers = Vec::from_fn(200, |n| node.connect_to(n % 2, "127.0.0.1:7000"));
     for (n, mover) in movers.iter().enumerate() {
         node.say(*mover, &format!("BLMOVE jobs own:{n} LEFT LEFT 0"));
     }

@@ -73,7 +73,7 @@ fn the_size_of_all_other_types_does_not_depend_on_their_history() {
 #[test]
 fn the_field_names_of_a_flushed_keyspace_do_not_count_while_it_is_freed() {
     Instance::lend(8, |server| {
-        let writes: Vec<_> = (0..100).map(|n| format!("HSET {n} first_name_{n} 1 second_name_{n} 2")).collect();
+        let writes = Vec::from_fn(100, |n| format!("HSET {n} first_name_{n} 1 second_name_{n} 2"));
         server.run(&writes);
         let (before, flushed) = (server.memory(), server.flush());
         assert_eq!(server.memory(), 0);
@@ -89,7 +89,7 @@ fn a_list_of_field_names_counts_once_however_it_arrives() {
     for (lists, expected) in [(1, 0..20_000), (200, 200 * 240..200 * 400)] {
         let hset = |n: usize| format!("HSET {n} a{name}{} 1 b{name} 2 c{name} 3 d{name} 4", n % lists);
         Instance::lend(8, |source| {
-            source.run(&(0..200).map(hset).collect::<Vec<_>>());
+            source.run(&Vec::from_fn(200, hset));
             assert!(expected.contains(&source.memory()), "{lists} lists: {}", source.memory());
             for route in Route::ALL {
                 let memory = source.memory_of_copy(route, 16);

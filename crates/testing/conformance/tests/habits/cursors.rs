@@ -8,7 +8,7 @@ use super::Subject;
 
 /// Runs `command` so many times, with a number in place of `#`.
 pub fn fill(client: &mut Connection, command: &str, count: usize) {
-    let lines = Vec::from_iter((0..count).map(|n| command.replace('#', &n.to_string())));
+    let lines = Vec::from_fn(count, |n| command.replace('#', &n.to_string()));
     assert!(!client.run_all(&lines).unwrap().iter().any(Reply::is_error));
 }
 

@@ -79,7 +79,7 @@ pub fn messages_lost(subject: &Subject<'_>) -> u64 {
 }
 
 pub fn workers_in_turn(subject: &Subject<'_>) -> u64 {
-    let mut workers = Vec::from_iter((0..8).map(|_| subject.connect()));
+    let mut workers = Vec::from_fn(8, |_| subject.connect());
     for (count, worker) in (1..).zip(&mut workers) {
         send(worker, "BLPOP jobs 0");
         subject.server.wait_for_info("blocked_clients", &count.to_string());
@@ -90,7 +90,7 @@ pub fn workers_in_turn(subject: &Subject<'_>) -> u64 {
 }
 
 pub fn writes_before_close(subject: &Subject<'_>) -> u64 {
-    let clients = Vec::from_iter((0..20).map(|_| subject.connect()));
+    let clients = Vec::from_fn(20, |_| subject.connect());
     subject.while_stopped(|| clients.into_iter().for_each(|mut client| send(&mut client, "RPUSH written 1")));
     let mut reader = subject.connect();
     (0..20).take_while(|_| reader.run("BLPOP written 30").to_string() != "(nil)").count() as u64

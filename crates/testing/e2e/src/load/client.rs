@@ -274,7 +274,7 @@ fn first_error(reply: &Reply) -> Option<String> {
 }
 
 fn classify(error: String) -> Failure {
-    let cause = error.strip_prefix("EXECABORT Transaction discarded because of: ").unwrap_or(&error).to_owned();
+    let cause = error.trim_prefix("EXECABORT Transaction discarded because of: ").to_owned();
     if cause.contains("The outcome is unknown") {
         Failure::Unknown(cause)
     } else if cause.split(' ').next().is_some_and(|code| REFUSALS.contains(&code)) || cause.contains(SCRIPT_REFUSAL) {

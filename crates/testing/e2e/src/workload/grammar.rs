@@ -57,7 +57,7 @@ fn sequence(tokens: &[&'static str], at: &mut usize, until: Option<&str>) -> Vec
                 continue;
             }
             _ if Some(token) == until => return alternatives,
-            _ => match token.strip_prefix('<').and_then(|rest| rest.strip_suffix('>')) {
+            _ => match token.strip_circumfix('<', '>') {
                 Some(hole) => Node::Hole(hole),
                 None => Node::Word(token),
             },

@@ -153,7 +153,7 @@ fn a_flush_of_many_pieces_is_loaded_whole_or_not_at_all() {
     let set = |name: &str, n| words(&format!("SET {name}:{n} {value}"));
     for threads in ["1", "2"] {
         let mut server = Server::start(&[&AOF[..], &["--appendfsync", "always", "--threads", threads]].concat());
-        let mut commands = Vec::from_iter((0..5).map(|n| set("alone", n)));
+        let mut commands = Vec::from_fn(5, |n| set("alone", n));
         commands.extend([words("MULTI")].into_iter().chain((0..16).map(|n| set("inside", n))).chain([words("EXEC")]));
         server.connect().pipeline(&commands).expect("the server answers");
         let digest = dataset::digest(&server);

@@ -37,7 +37,7 @@ fn a_cluster_backup_has_the_keys_that_move_and_a_doubtful_one_replaces_none() {
         (Builder::ours().config("rdbcompression no").cluster(3, 0), tempfile::tempdir().unwrap());
     let [first, later] = ["a", "b"].map(|key| &cluster.nodes[cluster.owner(key)]);
     let files = || {
-        let read = |entry: fs::DirEntry| String::from_utf8_lossy(&fs::read(entry.path()).unwrap()).into_owned();
+        let read = |entry: fs::DirEntry| String::from_utf8_lossy_owned(fs::read(entry.path()).unwrap());
         Vec::from_iter(fs::read_dir(&directory).unwrap().flatten().filter(|it| it.path().is_file()).map(read))
     };
     later.run("SET b moved-value");

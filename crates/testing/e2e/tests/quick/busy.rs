@@ -27,7 +27,7 @@ fn others_are_answered_and_the_unit_can_be_killed() {
     for threads in ["1", "3"] {
         let (server, mut spinner) = busy_server(threads);
         // Enough of them that with three threads each has some.
-        let mut others: Vec<Connection> = (0..8).map(|_| server.connect()).collect();
+        let mut others = Vec::from_fn(8, |_| server.connect());
         wait_for_busy(&mut others[0]);
         for other in &mut others {
             for line in ["GET before", "PING", "SET k v", "INFO", "SHUTDOWN", "SHUTDOWN SAVE", "FLUSHALL"] {
@@ -64,7 +64,7 @@ fn others_are_answered_and_the_unit_can_be_killed() {
 fn a_long_script_keeps_only_its_keys() {
     for threads in ["1", "3"] {
         let server = Server::start(&["--threads", threads, "--busy-reply-threshold", "50"]);
-        let mut others: Vec<Connection> = (0..8).map(|_| server.connect()).collect();
+        let mut others = Vec::from_fn(8, |_| server.connect());
         others[0].expect("SET before old", "OK");
         let mut script = server.connect();
         script.send(&["EVAL", "redis.call('SET', KEYS[1], 'new') while true do end", "1", "before"]).unwrap();
@@ -114,7 +114,7 @@ fn a_killed_script_is_in_no_file_no_replica_and_no_local_cache() {
 fn commands_that_waited_already_are_answered_too() {
     for threads in ["1", "3"] {
         let (server, spinner) = busy_server(threads);
-        let mut others: Vec<Connection> = (0..6).map(|_| server.connect()).collect();
+        let mut others = Vec::from_fn(6, |_| server.connect());
         std::thread::scope(|scope| {
             for other in &mut others {
                 scope.spawn(|| wait_for_busy(other));

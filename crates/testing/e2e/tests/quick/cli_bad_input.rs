@@ -255,7 +255,7 @@ fn an_argument_that_the_server_does_not_take_is_not_sent() {
         let mut command = tool("valkey-cli");
         let output =
             command.args(["-p", &port, "-x", "set", "key"]).stdin(std::fs::File::open(file).unwrap()).output().unwrap();
-        (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
+        (output.status.code(), String::from_utf8_lossy_owned(output.stderr))
     };
     let why = "Not sent: argument 2 has 2097153 bytes, and the server's proto-max-bulk-len is 2097152.\n";
     assert_eq!(set(2 << 20), (Some(0), String::new()));

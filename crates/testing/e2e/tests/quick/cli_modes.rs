@@ -148,7 +148,7 @@ fn until_shown(mut command: Command, text: &str, meanwhile: impl Fn()) -> (Strin
     let pid = rustix::process::Pid::from_child(&child);
     rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
     stdout.read_to_end(&mut seen).unwrap();
-    (String::from_utf8_lossy(&seen).into_owned(), child.wait().unwrap())
+    (String::from_utf8_lossy_owned(seen), child.wait().unwrap())
 }
 
 #[test]

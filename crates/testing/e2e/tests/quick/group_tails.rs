@@ -18,7 +18,7 @@ fn group() -> (Members, [usize; 3]) {
 
 fn aof(server: &Server, directory: &str) -> String {
     let files = fs::read_dir(server.file(directory)).unwrap().flat_map(|entry| fs::read(entry.unwrap().path()));
-    files.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).collect()
+    files.map(String::from_utf8_lossy_owned).collect()
 }
 
 /// A full sync would change one.

@@ -5,7 +5,7 @@ use e2e::{Connection, Server, wait};
 /// Sets `count` keys of 1,000 bytes.
 fn fill(client: &mut Connection, count: usize) {
     let value = "x".repeat(1000);
-    let sets: Vec<Vec<String>> = (0..count).map(|i| vec!["SET".into(), format!("k{i}"), value.clone()]).collect();
+    let sets: Vec<Vec<String>> = Vec::from_fn(count, |i| vec!["SET".into(), format!("k{i}"), value.clone()]);
     client.pipeline(&sets).expect("replies");
 }
 
@@ -98,7 +98,7 @@ fn large_values_do_not_outrun_the_eviction_of_small_ones() {
         let mut client = server.connect();
         client.expect("DEBUG POPULATE 30000 small 200", "OK");
         let value = "x".repeat(200_000);
-        let sets: Vec<Vec<String>> = (0..100).map(|i| vec!["SET".into(), format!("large{i}"), value.clone()]).collect();
+        let sets: Vec<Vec<String>> = Vec::from_fn(100, |i| vec!["SET".into(), format!("large{i}"), value.clone()]);
         assert!(client.pipeline(&sets).expect("replies").iter().all(|reply| reply.to_string() == "OK"));
         let (used, peak) = (number(&server, "used_memory"), number(&server, "used_memory_peak"));
         assert!(used < 12 << 20 && peak < 15 << 20, "{threads} threads: {used} bytes in use, {peak} at the peak");
@@ -187,7 +187,7 @@ fn hashes_with_the_same_fields_take_less_memory_and_look_the_same() {
     let mut add = |prefix: &str, name: &dyn Fn(usize) -> String| {
         let before = number(&server, "mem_keyspace");
         let line = |n| format!("HSET {prefix}{n} {} a last_seen_at 007 number_of_visits {n}", name(n));
-        let commands: Vec<Vec<String>> = (0..5000).map(|n| line(n).split(' ').map(String::from).collect()).collect();
+        let commands: Vec<Vec<String>> = Vec::from_fn(5000, |n| line(n).split(' ').map(String::from).collect());
         client.pipeline(&commands).expect("replies");
         number(&server, "mem_keyspace") - before
     };
@@ -216,7 +216,7 @@ fn a_small_cache_works_with_any_number_of_threads() {
     for threads in ["1", "2", "8", "16"] {
         let server = Server::start(&["--threads", threads, "--maxmemory", "2mb", "--maxmemory-policy", "allkeys-lru"]);
         assert!(number(&server, "used_memory") < 2 << 20, "{threads} threads");
-        let sets: Vec<String> = (0..1000).map(|n| format!("SET page:{n} {}", "x".repeat(100))).collect();
+        let sets = Vec::from_fn(1000, |n| format!("SET page:{n} {}", "x".repeat(100)));
         let replies = server.connect().run_all(&sets).expect("replies");
         assert!(!replies.iter().any(|reply| reply.is_error()), "{threads} threads");
         assert_eq!(server.run("DBSIZE").integer(), 1000, "{threads} threads");

@@ -27,7 +27,7 @@ fn who_watches_reads_metrics_health_and_readiness() {
     assert!(ask(port, "POST /metrics HTTP/1.0\r\n\r\n").starts_with("HTTP/1.1 405 "));
     assert!(ask(port, "HEAD /healthz HTTP/1.0\n\n").ends_with("\r\n\r\n"));
     // Unfinished requests delay no other: the first of them has not timed out when the probe is answered.
-    let slow: Vec<TcpStream> = (0..32).map(|_| TcpStream::connect(("127.0.0.1", port)).expect("a line")).collect();
+    let slow = Vec::from_fn(32, |_| TcpStream::connect(("127.0.0.1", port)).expect("a line"));
     slow.iter().for_each(|mut line| line.write_all(b"GET /met").expect("sent"));
     assert!(get(port, "/healthz").contains("200 OK"));
     (&slow[0]).write_all(b"rics HTTP/1.0\n\n").expect("sent");

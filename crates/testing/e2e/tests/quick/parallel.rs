@@ -117,11 +117,7 @@ fn a_replica_that_catches_up_copies_no_filter() {
     dataset::wait_until_equal(&primary, &replica);
     let peak = || replica.info("used_memory_peak").parse::<usize>().expect("a number");
     let before = peak();
-    build_backlog(
-        &primary,
-        &replica,
-        &(0..20_000).map(|n| words(format!("BF.ADD f{} {n}", n % 8))).collect::<Vec<_>>(),
-    );
+    build_backlog(&primary, &replica, &Vec::from_fn(20_000, |n| words(format!("BF.ADD f{} {n}", n % 8))));
     replica.connect().expect("CLIENT UNPAUSE", "OK");
     dataset::wait_until_equal(&primary, &replica);
     assert_eq!(replica.info("repl_parallel_commands"), "0");
@@ -132,7 +128,7 @@ fn a_replica_that_catches_up_copies_no_filter() {
 fn a_set_that_is_sorted_by_equal_weights_is_stored_in_one_order() {
     let primary = Server::start(&[]);
     let replica = Builder::ours().arguments(&[]).replica_of(&primary);
-    let members: Vec<String> = (0..300).map(|n| format!("m{n}")).collect();
+    let members = Vec::from_fn(300, |n| format!("m{n}"));
     primary.run(&format!("SADD s {}", members.join(" ")));
     primary.connect().expect("SORT s BY missing* ALPHA STORE list", "(integer) 300");
     wait::until("the list", || replica.run("LLEN list").to_string() == "(integer) 300");
@@ -167,7 +163,7 @@ fn concurrent_writes_to_several_databases_reach_the_replica_and_the_aof() {
         .server();
     let replica = Builder::ours().online_replica_of(&primary);
     primary.wait_for_info("threads_in_use", "16");
-    let clients: Vec<_> = (0..32).map(|_| primary.connect()).collect();
+    let clients = Vec::from_fn(32, |_| primary.connect());
     std::thread::scope(|scope| {
         for (writer, mut client) in clients.into_iter().enumerate() {
             scope.spawn(move || {

@@ -203,7 +203,7 @@ fn the_connected_clients_must_be_able_to_return() {
         let base = format!("{sharing}\nunixsocket own.sock\nuser idle on >word");
         let user = format!("{base}\nuser app on >old +@all");
         let server = start(&user);
-        let mut clients = Vec::from_iter((0..5).map(|_| server.connect()));
+        let mut clients = Vec::from_fn(5, |_| server.connect());
         clients.iter_mut().for_each(|client| client.expect("AUTH app old", "OK"));
         clients[0].expect("ACL SETUSER default", "OK");
         clients[0].expect("CONFIG SET maxclients-per-user 0", "OK");

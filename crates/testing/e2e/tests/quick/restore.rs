@@ -263,7 +263,7 @@ fn a_running_cluster_gets_keys_back_while_a_slot_moves() {
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn shards_that_are_restored_separately_form_a_cluster_at_new_addresses() {
     let (archive, _old, time) = archived_cluster();
-    let mut nodes = Vec::from_iter((0..3).map(|_| Server::prepare(&Program::ours(), NODE)));
+    let mut nodes = Vec::from_fn(3, |_| Server::prepare(&Program::ours(), NODE));
     let addresses =
         Vec::from_iter(nodes.iter().zip(1..).map(|(node, at)| format!("--address={at}={}", node.address())));
     for (node, number) in nodes.iter_mut().zip(["1", "2", "3"]) {

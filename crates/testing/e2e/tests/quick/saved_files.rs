@@ -33,7 +33,7 @@ fn pipe(server: &Server, words: &[&str], input: &[u8]) -> (Option<i32>, String) 
     let _ = cli.stdin.take().unwrap().write_all(input);
     let output = cli.wait_with_output().unwrap();
     let text = [output.stdout, output.stderr].concat();
-    (output.status.code(), String::from_utf8_lossy(&text).into_owned())
+    (output.status.code(), String::from_utf8_lossy_owned(text))
 }
 
 #[test]

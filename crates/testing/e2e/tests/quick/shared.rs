@@ -105,7 +105,7 @@ fn hashes_are_in_the_private_state_file_and_nowhere_else() {
         server.connect().expect("SAVE", "OK");
         let aof = fs::read_dir(server.file("appendonlydir")).unwrap().map(|entry| entry.unwrap().path());
         let files = aof.chain([server.file("dump.rdb")]).filter_map(|path| fs::read(path).ok());
-        seen.extend(files.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()));
+        seen.extend(files.map(String::from_utf8_lossy_owned));
         seen += &(server.run("SLOWLOG GET -1").to_string() + &server.log());
         let state = server.file("shared.state");
         assert!(fs::read_to_string(&state).unwrap().contains(&hash));

@@ -253,7 +253,7 @@ fn a_key_expires_only_when_no_peer_can_have_extended_it() {
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_restored_site_catches_up_and_brings_nothing_back() {
     let Some(mut sites) = Sites::start(2, &["--site-settle-time", "0", "--save", ""]) else { return };
-    let members: Vec<String> = (0..3000).map(|n| n.to_string()).collect();
+    let members = Vec::from_fn(3000, |n| n.to_string());
     for line in ["SET deleted v", "INCRBY counter 5", &format!("SADD set {}", members.join(" "))] {
         sites.servers[0].run(line);
     }

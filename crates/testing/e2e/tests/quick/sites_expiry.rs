@@ -42,7 +42,7 @@ fn keys_that_were_dropped_for_memory_return_with_their_extension() {
     let [eu, us, _] = &sites.servers[..] else { unreachable!() };
     run(us, "SET string v; SETRANGE long 900 v; INCRBY counter 5; HSET hash a 1; HSETEX hash EX 900 FIELDS 1 b 2");
     run(us, "SADD set a b; ZADD zset 1 a; RPUSH list a b; XADD stream 1-0 f v; JSON.SET json $ 7; SET gone v");
-    run(us, &format!("SADD many {}", Vec::from_iter((0..200).map(|n| n.to_string())).join(" ")));
+    run(us, &format!("SADD many {}", Vec::from_fn(200, |n| n.to_string()).join(" ")));
     let expected = run(us, READS);
     expire_extended(&sites, &["string", "long", "counter", "hash", "set", "zset", "list", "stream", "json", "many"]);
     run(eu, "PEXPIRE gone 1; CONFIG SET maxmemory 1");

@@ -8,7 +8,7 @@ use crate::support::http;
 use crate::support::sites::{Sites, pass_deadlines, words};
 
 fn for_each(server: &Server, count: usize, line: impl Fn(usize) -> String) {
-    let commands: Vec<Vec<String>> = (0..count).map(|n| line(n).split(' ').map(str::to_owned).collect()).collect();
+    let commands: Vec<Vec<String>> = Vec::from_fn(count, |n| line(n).split(' ').map(str::to_owned).collect());
     server.connect().pipeline(&commands).unwrap().iter().for_each(|reply| assert!(!reply.is_error(), "{reply}"));
 }
 

@@ -20,7 +20,7 @@ fn transactions_arrive_whole_and_before_the_messages_that_follow_them() {
     let Some(sites) = Sites::start(2, &["--io-threads", "2"]) else { return };
     let [eu, us] = &sites.servers[..] else { unreachable!() };
     let (mut writer, mut reader, mut subscriber) = (eu.connect(), us.connect(), us.connect());
-    let keys: Vec<String> = (0..40).map(|n| format!("k{n}")).collect();
+    let keys = Vec::from_fn(40, |n| format!("k{n}"));
     subscriber.run("SUBSCRIBE done");
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -51,7 +51,7 @@ fn small_changes_of_a_long_string_are_sent_as_patches_and_conflicts_as_values() 
     let Some(sites) = Sites::start(2, &["--appendonly", "yes"]) else { return };
     let [eu, us] = &sites.servers[..] else { unreachable!() };
     eu.connect().call(&[&b"SET"[..], b"big", &noise(200_000)]).unwrap();
-    eu.run(&format!("PFADD hll {}", (0..5000).map(|n| n.to_string()).collect::<Vec<_>>().join(" ")));
+    eu.run(&format!("PFADD hll {}", Vec::from_fn(5000, |n| n.to_string()).join(" ")));
     sites.sync();
     let before = sent_bytes(eu) + sent_bytes(us);
     let lines = [
@@ -87,7 +87,7 @@ fn concurrent_additions_to_a_hyperloglog_send_their_changes_and_a_missed_patch_s
     for (key, len) in [("big", 500_000), ("small", 1000)] {
         eu.connect().call(&[&b"SET"[..], key.as_bytes(), &noise(len)]).unwrap();
     }
-    let elements = (0..20_000).map(|n| n.to_string()).collect::<Vec<_>>().join(" ");
+    let elements = Vec::from_fn(20_000, |n| n.to_string()).join(" ");
     ["hll", "expected"].iter().for_each(|key| drop(eu.run(&format!("PFADD {key} {elements}"))));
     sites.sync();
     // The writes of `us` stay there, so they are concurrent with those of `eu`.
@@ -171,7 +171,7 @@ fn flushes_reach_all_sites_and_obey_the_acl() {
     let Some(sites) = Sites::start(2, &[]) else { return };
     let [eu, us] = &sites.servers[..] else { unreachable!() };
     let mut client = eu.connect();
-    let members = (0..100).map(|n| n.to_string()).collect::<Vec<_>>().join(" ");
+    let members = Vec::from_fn(100, |n| n.to_string()).join(" ");
     for (flush, left) in [
         ("FLUSHDB", 1),
         ("MULTI; FLUSHDB ASYNC; EXEC", 1),

@@ -77,7 +77,7 @@ fn entries_that_name_only_their_time_all_stay() {
 #[test]
 fn streams_that_are_created_again_take_their_new_last_id() {
     let Some(sites) = Sites::start(2, &["--site-settle-time", "0", "--threads", "2"]) else { return };
-    let for_all = |command: &str| Vec::from_iter((0..300).map(|n| command.replace('#', &n.to_string()))).join("; ");
+    let for_all = |command: &str| Vec::from_fn(300, |n| command.replace('#', &n.to_string())).join("; ");
     run(&sites.servers[0], &for_all("XADD s# 9-0 f a"));
     concurrently(&sites, &format!("DEL {}; {}", for_all("s#").replace(';', ""), for_all("XADD s# 1-0 f b")), "PING");
     run(&sites.servers[1], &for_all("XADD s# 2-0 f c"));

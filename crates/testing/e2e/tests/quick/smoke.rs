@@ -67,7 +67,7 @@ fn a_cluster_redirects_replicates_and_fails_over_on_request() {
     let cluster = Builder::ours().failure_timeout_ms(600_000).cluster(3, 1);
     let primary = &cluster.nodes[0];
     let mut client = Client::new(Endpoint::servers([primary]));
-    let keys: Vec<String> = (0..30).map(|n| format!("key:{n}")).collect();
+    let keys = Vec::from_fn(30, |n| format!("key:{n}"));
     keys.iter().for_each(|key| client.set(key, key));
     assert!((1..30).contains(&primary.run("DBSIZE").integer()), "the keys are spread over the shards");
 

@@ -365,7 +365,7 @@ fn an_empty_server_runs_the_first_command_after_its_port_opens() {
 #[test]
 fn a_long_load_answers_loading() {
     let mut server = Server::start(&["--loading-process-events-interval-bytes", "1024", "--rdbcompression", "no"]);
-    let sets: Vec<String> = (0..10_000).map(|n| format!("SET key:{n} {n:0100}")).collect();
+    let sets = Vec::from_fn(10_000, |n| format!("SET key:{n} {n:0100}"));
     server.connect().run_all(&sets).unwrap();
     server.shut_down("SAVE");
     server.add_arguments(&["--key-load-delay", "50000"]);

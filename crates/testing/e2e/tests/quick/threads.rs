@@ -18,7 +18,7 @@ fn a_long_command_gets_a_thread_of_its_own() {
         wait::until(&line, || http::get(metrics, "/metrics").contains(&line));
     };
     // Each goes to the loop with the fewest connections, so both loops have some.
-    let mut clients: Vec<_> = (0..4).map(|_| server.connect()).collect();
+    let mut clients = Vec::from_fn(4, |_| server.connect());
     wait_for_threads(1);
     let mut spinner = server.connect();
     spinner.send(&["DEBUG", "SPIN", "600000"]).unwrap();
@@ -55,7 +55,7 @@ fn a_stalled_write_of_the_aof_delays_only_the_replies_that_need_it() {
 fn a_worker_that_has_had_jobs_gets_none_after_it_has_closed() {
     e2e::rubellite_only!("the check of a blocked client's socket");
     let server = Server::start(&["--threads", "2"]);
-    let (mut producer, mut workers) = (server.connect(), Vec::from_iter((0..4).map(|_| server.connect())));
+    let (mut producer, mut workers) = (server.connect(), Vec::from_fn(4, |_| server.connect()));
     while !workers.is_empty() {
         for worker in &mut workers {
             worker.send(&["BLPOP", "jobs", "0"]).unwrap();

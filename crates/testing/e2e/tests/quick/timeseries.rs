@@ -192,9 +192,7 @@ fn the_console_gets_a_bounded_chart_and_names_as_text() {
     let mut client = server.connect();
     client.expect("TS.CREATE a LABELS <b> <script>", "OK");
     client
-        .pipeline(&Vec::from_iter(
-            (0..2000).map(|n| vec!["TS.ADD".into(), "a".into(), n.to_string(), (n % 4).to_string()]),
-        ))
+        .pipeline(&Vec::from_fn(2000, |n| vec!["TS.ADD".into(), "a".into(), n.to_string(), (n % 4).to_string()]))
         .unwrap();
     let console = Console::start(&[&server.port().to_string()]);
     wait::until("the server on the page", || console.get("api/state").contains("\"state\":\"up\""));

@@ -164,7 +164,7 @@ fn clients_with_unread_records_may_end_each_other() {
     let (server, port) = server(&[]);
     let filler = "x".repeat(20_000);
     let requests = [vec!["SET", "k", &filler], vec!["CLIENT", "KILL", "TYPE", "normal"], vec!["SET", "k", &filler]];
-    let mut clients: Vec<Client> = (0..8).map(|_| connect(port)).collect();
+    let mut clients = Vec::from_fn(8, |_| connect(port));
     clients.iter_mut().for_each(|client| drop(client.call(&["PING"]).unwrap()));
     std::thread::scope(|scope| {
         for client in &mut clients {
@@ -182,7 +182,7 @@ fn who_has_not_begun_his_handshake_is_not_pushed_out_by_a_crowd() {
     let (server, port) = server(&[]);
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
-    let mut silent: Vec<_> = (0..1200).map(|_| TcpStream::connect(("127.0.0.1", port)).unwrap()).collect();
+    let mut silent = Vec::from_fn(1200, |_| TcpStream::connect(("127.0.0.1", port)).unwrap());
     assert_eq!(call(port, Some("client"), &["PING"]), simple("PONG"));
     silent[0].write_all(b"PING\r\n").unwrap();
     server.wait_for_log("plaintext connection to a TLS port");

@@ -56,7 +56,7 @@ fn time_is_told_in_microseconds() {
         let part = |at: usize| reply.items()[at].text().parse::<i64>().unwrap();
         part(0) * 1_000_000 + part(1)
     };
-    let times: Vec<i64> = (0..200).map(|_| micros(&client.run("TIME"))).collect();
+    let times: Vec<i64> = Vec::from_fn(200, |_| micros(&client.run("TIME")));
     assert!(times.is_sorted(), "time does not go back");
 }
 

@@ -93,7 +93,7 @@ fn a_new_entry_costs_the_same_lookups_with_few_claiming_consumers_and_with_many(
             server.wait_for_info("blocked_clients", &(n + 1).to_string());
             client
         };
-        let mut clients: Vec<_> = (0..consumers).map(block).collect();
+        let mut clients = Vec::from_fn(consumers, block);
         server.run("CONFIG RESETSTAT");
         for client in &mut clients[..2] {
             let id = server.run("XADD s * f v").text();
@@ -121,7 +121,7 @@ fn a_half_closed_client_gets_a_job_that_is_larger_than_its_socket() {
 fn a_half_closed_client_gets_the_reply_to_a_slow_command() {
     let (mut server, target) =
         (Server::start(&["--save", "3600 1", "--rdb-key-save-delay", "1000"]), Server::start(&[]));
-    let sets: Vec<String> = (0..50).map(|n| format!("SET key:{n} {n}")).collect();
+    let sets = Vec::from_fn(50, |n| format!("SET key:{n} {n}"));
     server.connect().run_all(&sets).unwrap();
     // What `echo SAVE | nc -N host port` prints.
     let piped = |line: &str| {
@@ -142,7 +142,7 @@ fn a_half_closed_client_gets_the_reply_to_a_slow_command() {
 #[test]
 fn a_signal_lets_a_running_save_finish() {
     let mut server = Server::start(&["--save", "", "--rdb-key-save-delay", "5000"]);
-    let sets: Vec<String> = (0..200).map(|n| format!("SET key:{n} {n}")).collect();
+    let sets = Vec::from_fn(200, |n| format!("SET key:{n} {n}"));
     let mut client = server.connect();
     client.run_all(&sets).unwrap();
     client.send(&["SAVE"]).unwrap();

@@ -21,7 +21,7 @@ pub fn value(number: u64) -> String {
         let state = ["ordered", "paid", "shipped", "returned"][random.random_range(0..4)];
         format!(r#"{{"id":"{id:032x}","state":"{state}","total":{{"cents":{cents},"currency":"EUR"}},"gift":false}}"#)
     };
-    format!("[{}]", Vec::from_iter((0..18).map(order)).join(","))
+    format!("[{}]", Vec::from_fn(18, order).join(","))
 }
 
 pub fn store(server: &Server, count: u64) {

@@ -21,11 +21,9 @@ pub fn move_all(from: &Server, to: &Server, prefix: &str, keys: usize) {
 }
 
 pub fn fill(server: &Server, prefix: &str, keys: usize) {
-    let commands: Vec<Vec<String>> = (0..keys)
-        .map(|i| {
-            let words = ["RPUSH".to_string(), format!("{prefix}:{i}"), i.to_string(), "x".repeat(i % 300)];
-            words.to_vec()
-        })
-        .collect();
+    let commands = Vec::from_fn(keys, |i| {
+        let words = ["RPUSH".to_string(), format!("{prefix}:{i}"), i.to_string(), "x".repeat(i % 300)];
+        words.to_vec()
+    });
     server.connect().pipeline(&commands).unwrap();
 }

@@ -62,8 +62,7 @@ pub fn migrate(source: &Server, target: &Server, slot: u16, mut between: impl Fn
 
 /// Moves the slots back and forth under pipelined writes. Every write is applied exactly once, and the only error is `MOVED`.
 pub fn move_under_load(nodes: [&Server; 2], keys: usize, moves: usize) {
-    let sets: Vec<_> =
-        (0..keys).map(|n| vec!["SET".to_owned(), format!("{{{}}}{n}", n % 500), "v".repeat(50)]).collect();
+    let sets = Vec::from_fn(keys, |n| vec!["SET".to_owned(), format!("{{{}}}{n}", n % 500), "v".repeat(50)]);
     sets.chunks(1000).for_each(|sets| assert!(!nodes[0].connect().pipeline(sets).unwrap().iter().any(Reply::is_error)));
     let pairs = Job::new(load::keys("pair", TAGS), Trace::None, "MSET $KEY $ID $KEY:twin $ID");
     let jobs = [Job::append(load::keys("list", TAGS)), Job::transaction(load::keys("counted", TAGS)), pairs];

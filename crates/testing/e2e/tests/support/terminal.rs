@@ -139,7 +139,7 @@ impl Drop for Terminal {
 
 /// Whether a line is like `(0.52s)`. A session prints one behind a command that was slow, and on a busy machine any may be.
 pub fn tells_a_time(line: &str) -> bool {
-    let seconds = line.trim_end().strip_prefix('(').and_then(|rest| rest.strip_suffix("s)"));
+    let seconds = line.trim_end().strip_circumfix('(', "s)");
     seconds.is_some_and(|seconds| seconds.parse::<f64>().is_ok())
 }
 

@@ -116,7 +116,7 @@ impl Appender {
         serial: u64,
     ) -> Result<(), Failure> {
         let (key, queue) = (list_key(&self.tags[list]), queue_key(&self.tags[list]));
-        let values: Vec<String> = (0..3).map(|n| format!("{}.{serial}.{n}", self.number)).collect();
+        let values = Vec::from_fn(3, |n| format!("{}.{serial}.{n}", self.number));
         let push = |n: usize| words(&["RPUSH", &key, &values[n]]);
         let (multi, exec, llen) = (words(&["MULTI"]), words(&["EXEC"]), words(&["LLEN", &key]));
         let kind = if self.number == 1 { self.random.below(2) } else { self.random.below(10) };

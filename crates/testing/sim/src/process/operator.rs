@@ -229,7 +229,7 @@ impl Operator {
 
     async fn tell<S: AsRef<[u8]> + Clone>(&self, hand: &Hand, to: Pid, words: &[S]) -> Result<Value, Halt> {
         match hand.call(to, words, PATIENCE).await? {
-            Value::Error(text) => Err(Halt::Refused(String::from_utf8_lossy(&text).into_owned())),
+            Value::Error(text) => Err(Halt::Refused(String::from_utf8_lossy_owned(text))),
             value => Ok(value),
         }
     }

@@ -202,7 +202,7 @@ impl ProxyProgram {
             }
             return self.worker.closed(token);
         }
-        let bytes = self.worker.output(token).map(|output| output.copy_from(0)).unwrap_or_default();
+        let bytes = self.worker.output(token).map_or_default(|output| output.copy_from(0));
         if let Some(index) = self.tokens.iter().position(|&own| own == token) {
             self.worker.sent(token, bytes.len());
             self.clients[index].received(&bytes, u.now);

@@ -745,7 +745,7 @@ impl<'s> ServerProgram<'s> {
             }
         }
         let Some(client) = self.threads.of(LOCAL).client(LOCAL) else { return String::new() };
-        let text = String::from_utf8_lossy(&client.out.bytes.copy_from(0)).into_owned();
+        let text = String::from_utf8_lossy_owned(client.out.bytes.copy_from(0));
         client.out.bytes.clear();
         text
     }

@@ -142,6 +142,6 @@ impl<'s> Threads<'s> {
         };
         let shards = [(id, shard.expect("only the slow command holds shards between events"))].into_iter().collect();
         let space = Space::new(engine.map, shards, DbIndex(0), engine.now());
-        space.glance(&engine.map.key(key)).map(|view| view.collection::<value::List>().map(read).unwrap_or_default())
+        space.glance(&engine.map.key(key)).map(|view| view.collection::<value::List>().map_or_default(read))
     }
 }

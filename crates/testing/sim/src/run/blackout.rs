@@ -20,7 +20,7 @@ impl World<'_> {
             return Ok(());
         }
         self.end_faults()?;
-        let all = Vec::from_iter((0..self.servers).map(|n| Pid(n as u16)));
+        let all = Vec::from_fn(self.servers, |n| Pid(n as u16));
         let [lost, restored] = [(); 2].map(|()| *self.u.random.pick(&all));
         let image = self.await_health(REST).map(|()| self.processes[restored.index()].disk.image())?;
         let age = self.u.random.between(SLICE, 1_000_000);

@@ -74,7 +74,7 @@ impl Watch {
 
     /// The servers of the group in which this one last ran.
     pub fn group_of(&self, pid: Pid) -> Vec<Pid> {
-        self.copies.get(&pid).map(|(.., group)| self.servers_of(*group)).unwrap_or_default()
+        self.copies.get(&pid).map_or_default(|(.., group)| self.servers_of(*group))
     }
 
     fn servers_of(&self, group: GroupId) -> Vec<Pid> {

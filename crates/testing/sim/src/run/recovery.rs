@@ -30,7 +30,7 @@ impl World<'_> {
 
     /// The other servers of its group lose their power too, and all return.
     pub(super) fn end_power_in_turn(&mut self, primary: Pid) {
-        let group = self.durable.as_ref().map(|watch| watch.group_of(primary)).unwrap_or_default();
+        let group = self.durable.as_ref().map_or_default(|watch| watch.group_of(primary));
         group.iter().for_each(|pid| self.power_off_idle(*pid));
         group.into_iter().chain([primary]).for_each(|pid| self.revive(pid));
     }

@@ -26,8 +26,8 @@ pub(super) fn describe(shard: &Shard, key: &[u8], value: &Value) -> Result<(usiz
         }
         Value::Extension(_) => {
             check_folded(shadow)?;
-            let text = json::read::root(value).map(json::read::compact).unwrap_or_default();
-            Ok((shadow.element_count(), String::from_utf8_lossy(&text).into_owned()))
+            let text = json::read::root(value).map_or_default(json::read::compact);
+            Ok((shadow.element_count(), String::from_utf8_lossy_owned(text)))
         }
         Value::Set(set) => Ok((cells(&|member| set.contains(member)), String::new())),
         Value::Zset(zset) => Ok((cells(&|member| zset.score(member).is_some()), String::new())),

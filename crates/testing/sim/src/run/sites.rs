@@ -215,7 +215,7 @@ impl World<'_> {
         if view_of(server).is_some_and(|view| !view.is_ok()) {
             return Err(format!("server {} says that the cluster is down", pid.0));
         }
-        let report = site::driver::site(&server.server.features).map(|site| site.report()).unwrap_or_default();
+        let report = site::driver::site(&server.server.features).map_or_default(|site| site.report());
         let is_quiet = match server.follows() {
             Some((_, is_online)) => is_online,
             None => report.unsettled == 0 && report.peers.iter().all(|peer| peer.down.is_none() && peer.pending == 0),

@@ -268,7 +268,7 @@ impl World<'_> {
     /// The text of a Sentinel's first file.
     pub(super) fn first_paper(&self, primary: Pid, sentinels: usize) -> Vec<u8> {
         let member = self.scenario.server.lines().find(|line| line.starts_with("member-password"));
-        let member = member.map(|line| format!("{line}\n")).unwrap_or_default();
+        let member = member.map_or_default(|line| format!("{line}\n"));
         format!("port {PORT}\nprotected-mode no\n{member}{}", self.monitor_lines(GROUP, primary, sentinels))
             .into_bytes()
     }

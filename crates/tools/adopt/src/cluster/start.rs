@@ -45,7 +45,7 @@ fn configuration(work: &Work, pair: &Pair) -> Result<Settings> {
     let taken = inherit::settings(work, &pair.old, true)?;
     // It is on the same machine, so whoever reaches the old node there reaches ours.
     let host = work.connect(&pair.old)?.setting("cluster-announce-ip")?.filter(|host| !host.is_empty());
-    let host = host.map(|host| format!("cluster-announce-ip {host}\n")).unwrap_or_default();
+    let host = host.map_or_default(|host| format!("cluster-announce-ip {host}\n"));
     Ok(Settings { text: format!("{}\n{}{host}", taken.text, node_lines(work, pair.port)?), ..taken })
 }
 

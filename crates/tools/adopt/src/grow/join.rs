@@ -38,7 +38,7 @@ impl Step for Join {
         forbid_failover(work, "yes")?;
         let mut admin = Admin::connect(&work.access, &nodes)?;
         let count = shards(&work.record);
-        let shards = Vec::from_iter((0..count).map(|shard| Vec::from_iter((shard..nodes.len()).step_by(count))));
+        let shards = Vec::from_fn(count, |shard| Vec::from_iter((shard..nodes.len()).step_by(count)));
         let cluster = admin.converge(&shards, next).map_err(Error::NotJoined)?;
         if let Some(node) = lost(&cluster) {
             return Err(Error::ShardLost(node.id.to_string()));

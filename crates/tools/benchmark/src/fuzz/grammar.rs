@@ -248,7 +248,7 @@ mod tests {
     fn what_is_dangerous_is_never_sent() {
         for words in commands(&Grammar::new(None, false), 5000) {
             let name = words[0].to_lowercase();
-            let both = format!("{name}|{}", words.get(1).map(|word| word.to_lowercase()).unwrap_or_default());
+            let both = format!("{name}|{}", words.get(1).map_or_default(|word| word.to_lowercase()));
             assert!(!NEVER.contains(&name.as_str()) && !NEVER_SUB.contains(&both.as_str()), "{words:?}");
             assert!(!name.ends_with("subscribe") && name != "blpop" && name != "wait", "{words:?}");
         }

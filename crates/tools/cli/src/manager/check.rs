@@ -30,7 +30,7 @@ pub fn run(manager: &Manager, fixes: bool) -> Result<(), Failure> {
     let mut cluster = Cluster::load(manager, &host, port, false)?;
     cluster.show_info()?;
     let is_good = if fixes { cluster.fix()? } else { cluster.check(false)? & cluster.check_serving()? };
-    if is_good { Ok(()) } else { Err(FAILED) }
+    is_good.ok_or(FAILED)
 }
 
 impl Cluster<'_> {

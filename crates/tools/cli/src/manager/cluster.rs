@@ -82,7 +82,7 @@ impl Manager {
 
     /// The address that `CLUSTER MEET` wants in place of a host name.
     pub fn resolve(&self, host: &str) -> Option<String> {
-        let found: Vec<SocketAddr> = (host, 0).to_socket_addrs().map(Iterator::collect).unwrap_or_default();
+        let found: Vec<SocketAddr> = (host, 0).to_socket_addrs().map_or_default(Iterator::collect);
         let is_wanted = |address: &&SocketAddr| match self.options.family {
             Some(Family::V4) => address.is_ipv4(),
             Some(Family::V6) => address.is_ipv6(),
@@ -161,7 +161,7 @@ impl<'a> Cluster<'a> {
             return Ok(None);
         }
         let Some(mut link) = self.manager.connect(&friend.host, friend.port) else { return Ok(None) };
-        let nodes = call(&mut link, &["CLUSTER", "NODES"]).map(|reply| Node::parse_valid(&reply)).unwrap_or_default();
+        let nodes = call(&mut link, &["CLUSTER", "NODES"]).map_or_default(|reply| Node::parse_valid(&reply));
         let Some(own) = nodes.into_iter().find(|node| node.has_flag("myself")) else {
             self.manager.error(&format!("[ERR] Unable to load info for node {}\n", friend.address()))?;
             return Ok(None);

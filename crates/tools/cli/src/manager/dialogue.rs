@@ -51,5 +51,5 @@ fn read_line() -> Result<Option<String>, Failure> {
         }
     }
     let line = String::from_utf8_lossy(&line);
-    Ok(Some(line.strip_suffix('\r').unwrap_or(&line).to_owned()))
+    Ok(Some(line.trim_suffix('\r').to_owned()))
 }

@@ -111,7 +111,7 @@ impl Probe<'_> {
     }
 
     fn info(&mut self) -> Result<Fields, BalanceError> {
-        Ok(self.ask(0, vec![words(&["INFO"])])?.first().map(Fields::of_info).unwrap_or_default())
+        Ok(self.ask(0, vec![words(&["INFO"])])?.first().map_or_default(Fields::of_info))
     }
 
     /// Runs commands in a database. A key that has left a half-moved slot is not an error.

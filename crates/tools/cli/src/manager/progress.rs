@@ -59,7 +59,7 @@ impl View<'_> {
         match event {
             Event::Started(_) if self.style == Style::Slots => (),
             Event::Started(Transfer { from, to, slots }) => {
-                let [from, to] = [from, to].map(|id| self.picture.node(id).map(|it| it.address()).unwrap_or_default());
+                let [from, to] = [from, to].map(|id| self.picture.node(id).map_or_default(|it| it.address()));
                 self.end_line()?;
                 manager.print(&format!("Moving {} slots from {from} to {to}\n", slots.len()))?;
             }

@@ -48,7 +48,7 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
     let Planned { transfers, shards, sizes, is_even } = planned.or_else(|error| manager.abort(error))?;
     cluster.warn_of_missing_users(&transfers)?;
     let plan = Plan::new("rebalance", &cluster.picture, transfers.iter().flat_map(Transfer::steps).collect());
-    let proceeds = manager.announce_with(&plan, shards.as_ref().map(Shards::json).unwrap_or_default())?;
+    let proceeds = manager.announce_with(&plan, shards.as_ref().map_or_default(Shards::json))?;
     let threshold = weights.threshold;
     if transfers.is_empty() {
         return manager.warn(&match is_even {
@@ -84,7 +84,7 @@ pub fn spread_by_memory(server: &Server, progress: &mut dyn FnMut(usize, usize))
         }
         Ok(())
     })?;
-    Ok(shards.map(|shards| shards.hot_slots()).unwrap_or_default())
+    Ok(shards.map_or_default(|shards| shards.hot_slots()))
 }
 
 /// Fails if [`spread_by_memory`] could not begin: a node is unreachable, or a target lacks the memory for its share.
@@ -198,7 +198,7 @@ impl Cluster<'_> {
             let loads = self.memory_loads()?;
             let leveling = if loads.total() < LITTLE_DATA {
                 manager.warn("*** The cluster has very little data, so slots are counted instead.\n")?;
-                let transfers = Rebalance::of(&self.picture, weights).map(|it| it.transfers).unwrap_or_default();
+                let transfers = Rebalance::of(&self.picture, weights).map_or_default(|it| it.transfers);
                 Leveling { transfers, hot: Vec::new(), is_even: true }
             } else {
                 Leveling::of(&self.picture, weights, &loads)
@@ -226,8 +226,8 @@ impl Cluster<'_> {
 /// A weight or a threshold. Redis reads a word that is no number as 0, which would drain the node.
 pub fn amount(text: &[u8]) -> Option<f32> {
     let digits = text.trim_ascii_start();
-    let digits = digits.strip_prefix(b"+").unwrap_or(digits);
-    let is_number = digits.strip_prefix(b".").unwrap_or(digits).first().is_some_and(u8::is_ascii_digit);
+    let digits = digits.trim_prefix(b"+");
+    let is_number = digits.trim_prefix(b".").first().is_some_and(u8::is_ascii_digit);
     Some(leading_float(text) as f32).filter(|amount| is_number && *amount < 1e30)
 }
 

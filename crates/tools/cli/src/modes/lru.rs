@@ -26,10 +26,9 @@ pub fn run(session: &mut Session, keys: u64) -> Result<(), Failure> {
         let (mut hits, mut misses) = (0u64, 0u64);
         let begin = Instant::now();
         while begin.elapsed() < SECOND {
-            let writes: Vec<_> =
-                (0..BATCH).map(|_| vec![b"SET".to_vec(), key(&mut random, keys), value(&mut random)]).collect();
+            let writes = Vec::from_fn(BATCH, |_| vec![b"SET".to_vec(), key(&mut random, keys), value(&mut random)]);
             ask_all(session, &writes)?;
-            let reads: Vec<_> = (0..BATCH).map(|_| vec![b"GET".to_vec(), key(&mut random, keys)]).collect();
+            let reads = Vec::from_fn(BATCH, |_| vec![b"GET".to_vec(), key(&mut random, keys)]);
             for reply in ask_all(session, &reads)? {
                 match reply {
                     Value::Error(text) => complain!("{}", String::from_utf8_lossy(&text)),
@@ -79,7 +78,7 @@ mod tests {
     #[test]
     fn a_fifth_of_the_keys_takes_most_requests() {
         let mut random = Random::new(7);
-        let drawn: Vec<u64> = (0..10_000).map(|_| power_law(fraction(&mut random), 1000)).collect();
+        let drawn: Vec<u64> = Vec::from_fn(10_000, |_| power_law(fraction(&mut random), 1000));
         assert!(drawn.iter().all(|n| (1..=1000).contains(n)));
         let few = drawn.iter().filter(|n| **n <= 200).count();
         assert!((7_500..8_500).contains(&few), "{few}");

@@ -75,7 +75,7 @@ impl<T: Transport> Executor<'_, T> {
         commands.push(vec![&b"INFO"[..], b"memory"]);
         let replies = self.send_in(batch.from, batch.db, &commands).await.unwrap_or_default();
         let bytes = replies.iter().filter_map(Value::as_int).map(i64::unsigned_abs).fold(0, u64::saturating_add);
-        Memory::of(&replies.last().map(Fields::of_info).unwrap_or_default()).size_on(target, bytes)
+        Memory::of(&replies.last().map_or_default(Fields::of_info)).size_on(target, bytes)
     }
 
     /// A key is expected to take at least as much of `room` as those of the previous batch did. That includes search

@@ -63,7 +63,7 @@ impl<T: Transport> Executor<'_, T> {
         for id in others {
             // A node refuses `SETSLOT` during an atomic migration of its own, and learns of the change from gossip.
             let is_migrating = |it: &NodeError| it.mentions("Slot import in") || it.mentions("Slot export in");
-            self.announce_owner(id, slots, to).await.or_else(|it| if is_migrating(&it) { Ok(()) } else { Err(it) })?;
+            self.announce_owner(id, slots, to).await.or_else(|it| is_migrating(&it).ok_or(it))?;
         }
         Ok(())
     }

@@ -47,13 +47,13 @@ impl Report {
         let [info, cluster, nodes, migrations, roster] = replies else { return Report::default() };
         let mut fields = Fields::of_info(info);
         Fields::of_info(cluster).iter().for_each(|(name, value)| fields.set(name, value));
-        let seats = roster.field("witnesses").map(elements).unwrap_or_default();
+        let seats = roster.field("witnesses").map_or_default(elements);
         Report {
             nodes: if fields.is_empty() { Vec::new() } else { Node::parse_valid(nodes) },
             info: fields,
             migrations: elements(migrations).iter().map(Fields::of_reply).collect(),
             witnesses: seats.iter().filter_map(|seat| seat.field("name")?.as_str()).map(NodeId::new).collect(),
-            error: replies.iter().find_map(Refusal::of).map(|it| it.text().to_owned()).unwrap_or_default(),
+            error: replies.iter().find_map(Refusal::of).map_or_default(|it| it.text().to_owned()),
             ..Report::default()
         }
     }

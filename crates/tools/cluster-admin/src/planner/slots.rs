@@ -47,7 +47,7 @@ pub fn transfers(cluster: &Cluster) -> Vec<Transfer> {
         return Vec::new();
     }
     let weights = Weights { named, use_empty: true, threshold: 2.0 };
-    Rebalance::of(&Picture::new(nodes), &weights).map(|it| it.transfers).unwrap_or_default()
+    Rebalance::of(&Picture::new(nodes), &weights).map_or_default(|it| it.transfers)
 }
 
 /// Blocks if some slots would have nowhere to go.
@@ -67,7 +67,7 @@ pub fn overflow(cluster: &Cluster, transfers: &[Transfer]) -> Option<Next> {
         own if member.knows_slots() => own,
         own => Memory { limit: limit.unwrap_or(own).limit, compresses: compression.unwrap_or(own).compresses, ..own },
     };
-    let memory = |id: &NodeId| cluster.holder(id).map(memory).unwrap_or_default();
+    let memory = |id: &NodeId| cluster.holder(id).map_or_default(memory);
     let full =
         capacity::check(transfers, memory, |it| cluster.holder(&it.from).map_or(0, |from| bytes(from, it))).err()?;
     let message = format!(

@@ -369,7 +369,7 @@ mod tests {
     fn health_is_answered_while_every_worker_is_blocked_and_the_queue_is_full() {
         let (address, gate) = start();
         let closed = gate.write().unwrap();
-        let waiting: Vec<_> = (0..WORKERS + MAX_QUEUED + 1).map(|_| send(address, "GET / HTTP/1.0\n\n")).collect();
+        let waiting = Vec::from_fn(WORKERS + MAX_QUEUED + 1, |_| send(address, "GET / HTTP/1.0\n\n"));
         assert!(response(send(address, "GET /health HTTP/1.0\n\n")).ends_with("local=true"));
         drop(closed);
         let statuses: Vec<String> = waiting.into_iter().map(|stream| response(stream)[9..12].to_owned()).collect();
@@ -380,8 +380,8 @@ mod tests {
     #[test]
     fn idle_clients_and_clients_that_do_not_read_hold_no_worker() {
         let (address, _gate) = start();
-        let _stalled: Vec<_> = (0..2 * WORKERS).map(|_| send(address, "GET /?len=8000000 HTTP/1.0\n\n")).collect();
-        let mut idle: Vec<_> = (0..4 * WORKERS).map(|_| send(address, "GET /he")).collect();
+        let _stalled = Vec::from_fn(2 * WORKERS, |_| send(address, "GET /?len=8000000 HTTP/1.0\n\n"));
+        let mut idle = Vec::from_fn(4 * WORKERS, |_| send(address, "GET /he"));
         assert!(response(send(address, "GET /?len=3 HTTP/1.0\n\n")).ends_with("\r\n\r\nxxx"));
         // The answer came before they timed out, or they could not finish now.
         let mut first = idle.remove(0);

@@ -127,7 +127,7 @@ fn by_fact(cases: &[Case]) -> Vec<(String, &str)> {
 }
 
 fn end(verdict: &Verdict) -> String {
-    let outlook = verdict.outlook().map(|it| it + "\n").unwrap_or_default();
+    let outlook = verdict.outlook().map_or_default(|it| it + "\n");
     let mut text = format!("\n{outlook}{}\n", verdict.summary());
     let sets = |remedy: &Remedy| matches!(remedy, Remedy::Run(command) if command.contains(" CONFIG SET "));
     let notices = verdict.notices();

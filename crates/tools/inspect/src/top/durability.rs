@@ -44,8 +44,8 @@ fn replicas(primary: &Server, are_members: bool) -> String {
     };
     let replicas = durability::replicas(&primary.info).into_iter().filter(|replica| replica.is_member == are_members);
     let entry = |it: durability::Replica| {
-        let time = it.ack_micros.map(|time| format!(" ({})", micros(time as f64))).unwrap_or_default();
-        format!(" {}{time}", it.address.strip_prefix(&prefix).unwrap_or(&it.address))
+        let time = it.ack_micros.map_or_default(|time| format!(" ({})", micros(time as f64)));
+        format!(" {}{time}", it.address.trim_prefix(&prefix))
     };
     replicas.map(entry).collect()
 }

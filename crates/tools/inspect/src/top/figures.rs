@@ -36,7 +36,7 @@ impl<'a> Span<'a> {
         let now = seat.now.as_ref()?;
         let before = seat.before.as_ref();
         let seconds = before.map_or(0.0, |before| now.at.duration_since(before.at).as_secs_f64());
-        let own = before.map(|before| now.server.own_calls.since(&before.server.own_calls)).unwrap_or_default();
+        let own = before.map_or_default(|before| now.server.own_calls.since(&before.server.own_calls));
         Some(Span { server: &now.server, before: before.map(|sample| &sample.server.info), seconds, own })
     }
 

@@ -31,7 +31,7 @@ fn site(site: &Site, is_brief: bool) -> Vec<Line> {
     }
     let head = format!(
         " site {name}  {}  {}  {}  links {}/{}  lag {} ms",
-        servers.first().map(|server| shown(&server.address.to_string())).unwrap_or_default(),
+        servers.first().map_or_default(|server| shown(&server.address.to_string())),
         several(servers.len() as i64, "server"),
         several(site.keys(), "key"),
         links.iter().filter(|link| link.down.is_none()).count(),

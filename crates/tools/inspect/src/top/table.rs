@@ -131,9 +131,9 @@ impl Table {
         if lines < 2 {
             return Vec::new();
         }
-        let numbers: Vec<bool> = (0..self.columns.len())
-            .map(|at| self.rows.iter().any(|row| matches!(row.cells.get(at), Some(Cell::Number(..)))))
-            .collect();
+        let numbers = Vec::from_fn(self.columns.len(), |at| {
+            self.rows.iter().any(|row| matches!(row.cells.get(at), Some(Cell::Number(..))))
+        });
         let mut title = String::new();
         for (at, Column(name, wide)) in self.columns.iter().enumerate() {
             let name = if sorted == Some(at) { format!("▾{name}") } else { (*name).to_owned() };

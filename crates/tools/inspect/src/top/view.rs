@@ -67,7 +67,7 @@ impl Choice {
 
 /// A picture of at most so many columns and lines.
 pub fn draw(seats: &[Seat], verdict: Option<&Verdict>, choice: &Choice, (columns, lines): (usize, usize)) -> Vec<Line> {
-    let named = seats.first().map(|seat| seat.address.to_string()).unwrap_or_default();
+    let named = seats.first().map_or_default(|seat| seat.address.to_string());
     let seats = without_twins(seats);
     let spans: Vec<Span<'_>> = seats.iter().filter_map(|seat| Span::of(seat)).collect();
     let mut drawn = head(&named, &seats, &spans, columns);
@@ -165,7 +165,7 @@ fn head(place: &str, seats: &[&Seat], spans: &[Span<'_>], columns: usize) -> Vec
         count(rate("expired_keys")),
         count(rate("evicted_keys")),
         count(rate("total_error_replies")),
-        wait.map(|wait| format!("   wait {}", micros(wait))).unwrap_or_default(),
+        wait.map_or_default(|wait| format!("   wait {}", micros(wait))),
     );
     vec![Line::new(Style::Bar, bar), Line::new(Style::Bold, first), Line::new(Style::Plain, second), Line::default()]
 }

@@ -40,7 +40,7 @@ impl Admin {
         let request = |at: usize| {
             (self.address(at).to_string(), vec![command(&["CLUSTER", "SET-CONFIG-EPOCH", &(at + 1).to_string()])])
         };
-        let requests = Vec::from_iter((0..self.picture.nodes.len()).map(request));
+        let requests = Vec::from_fn(self.picture.nodes.len(), request);
         block_on(self.connections.exchange(&requests));
     }
 

@@ -46,7 +46,7 @@ pub fn estimate(link: &mut Link, server: &Server, shards: usize, findings: &mut 
     let received = |id: NodeId| {
         leveling.transfers.iter().filter(|it| it.to == id).map(|it| loads.sum(it.slots.clone())).sum::<u64>()
     };
-    let mut sizes: Vec<u64> = (0..shards).map(|at| received(NodeId::new(&at.to_string()))).collect();
+    let mut sizes: Vec<u64> = Vec::from_fn(shards, |at| received(NodeId::new(&at.to_string())));
     sizes[0] = loads.total().saturating_sub(sizes.iter().sum());
     let sizes: Vec<u64> = sizes.into_iter().map(scaled).collect();
     let shown: Vec<String> = sizes.iter().map(|size| bytes(*size as i64)).collect();

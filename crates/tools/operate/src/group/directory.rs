@@ -174,7 +174,7 @@ impl<'a> Directory<'a> {
         let former = self.shell.read(&self.at, &format!("{}/{name}", self.paths[0]))?;
         let former = String::from_utf8_lossy(&former);
         let level = former.split_ascii_whitespace().skip_while(|word| *word != "busLogin").nth(1);
-        let login = level.map(|level| format!(" busLogin {level}")).unwrap_or_default();
+        let login = level.map_or_default(|level| format!(" busLogin {level}"));
         let text = std::fs::read_to_string(restored).map_err(Error::file(restored))?;
         self.add(name, format!("{}{login}\n", text.trim_end()).into_bytes())
     }

@@ -118,7 +118,7 @@ fn changes_directory(text: &[u8]) -> bool {
 }
 
 fn names(text: &[u8], name: &str) -> bool {
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+    let text = text.trim_prefix("\u{feff}".as_bytes());
     split(text).iter().any(|words| directives::find(&words[0]).is_some_and(|it| it.name == name))
 }
 
@@ -129,7 +129,7 @@ fn edited(text: &[u8], name: &str, value: &str) -> Vec<u8> {
     };
     let new = if value.is_empty() { Vec::new() } else { format!("{name}{words}\n").into_bytes() };
     if !names(text, name) {
-        return [text.strip_suffix(b"\n").unwrap_or(text), b"\n", &new].concat();
+        return [text.trim_suffix(b"\n"), b"\n", &new].concat();
     }
     let lines = text.split_inclusive(|byte| *byte == b'\n');
     lines.flat_map(|line| if names(line, name) { &new[..] } else { line }).copied().collect()

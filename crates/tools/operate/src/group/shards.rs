@@ -134,7 +134,7 @@ impl Lost {
             let failed = |error| Error::file(&path)(error).to_string();
             let text = fs::read_to_string(&path).map_err(failed)?;
             let own = text.lines().filter_map(Node::parse).find(|node| node.has_flag("myself"));
-            let slots = own.map(|node| node.slots).unwrap_or_default();
+            let slots = own.map_or_default(|node| node.slots);
             fs::write(&path, lone_node(id, address, &slots, self.epoch + 1 + at as u64)).map_err(failed)?;
             archived.unite(&slots);
         }

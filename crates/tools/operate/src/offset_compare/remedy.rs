@@ -57,5 +57,5 @@ pub(super) fn print(primary: &Server, different: &[&Server], is_alone: bool, fou
 fn quoted(name: &[u8]) -> String {
     let mut text = Vec::new();
     resp::inline::quote(&mut text, name);
-    String::from_utf8_lossy(&text).into_owned()
+    String::from_utf8_lossy_owned(text)
 }

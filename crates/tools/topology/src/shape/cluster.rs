@@ -126,7 +126,7 @@ mod tests {
             let bus = ports::claim().to_string();
             Server::start(&["--cluster-enabled", "yes", "--cluster-port", &bus])
         };
-        let servers: Vec<Server> = (0..6).map(start).collect();
+        let servers = Vec::from_fn(6, start);
         let nodes: Vec<Node> = servers.iter().map(|server| Node::new("node", server.port())).collect();
         let files = nodes.iter().map(|node| node.files(Path::new("/nonexistent"))).collect();
         (servers, nodes, files)

@@ -49,5 +49,5 @@ pub fn check_hello(server: &Server, control: &Control, client: &Client) -> Resul
         })
     };
     let names = if server.is_sentinel() { VOTING } else { ["slaveof", "replicaof"] };
-    if names.into_iter().any(may) { Ok(()) } else { Err(error::sentinel::NOT_A_SENTINEL) }
+    names.into_iter().any(may).ok_or(error::sentinel::NOT_A_SENTINEL)
 }

@@ -103,7 +103,7 @@ fn may_debug(control: &Control, client: &Client, args: &Args<'_>) -> Result<(), 
         DebugCommand::Local => local,
         DebugCommand::Restricted => local && (control.is_harmless)(args.get(1).unwrap_or_default()),
     };
-    if allowed { Ok(()) } else { Err(error::common::protected_command("DEBUG", "enable-debug-command")) }
+    allowed.ok_or_else(|| error::common::protected_command("DEBUG", "enable-debug-command"))
 }
 
 /// Judges a command. Arity has been checked.

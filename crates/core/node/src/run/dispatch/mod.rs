@@ -373,7 +373,7 @@ impl Executor<'_> {
                 return Outcome::Done;
             }
             let text = e.text();
-            let text = text.strip_prefix(b"ERR ").unwrap_or(text);
+            let text = text.trim_prefix(b"ERR ");
             client.out.error(&error::multi::execabort_because(text));
             return Outcome::Done;
         }

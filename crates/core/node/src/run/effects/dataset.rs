@@ -37,7 +37,7 @@ impl Executor<'_> {
                 .map_or_default(|(node, view)| node.save_imports(view)),
             node_id: named_view.map(|view| view.me().id.to_string()),
             site_state: server.features.shadows.as_ref().map(|owner| owner.save()),
-            catalog: server.features.catalog.as_ref().map(|owner| owner.save()).unwrap_or_default(),
+            catalog: server.features.catalog.as_ref().map_or_default(|owner| owner.save()),
             shards: self.lease.all_shards().collect(),
         }
     }

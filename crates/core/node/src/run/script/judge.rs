@@ -34,7 +34,7 @@ impl Calls<'_, '_> {
         {
             let e = denials::note(self.executor, &self.client, row, &args, denied);
             let message = e.text();
-            return Some(text::call_noperm(message.strip_prefix(b"NOPERM ").unwrap_or(message)));
+            return Some(text::call_noperm(message.trim_prefix(b"NOPERM ")));
         }
         if !obeys
             && control.cluster.is_some()

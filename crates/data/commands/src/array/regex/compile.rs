@@ -244,7 +244,7 @@ impl Compiler<'_> {
                 if has_braces && !self.eat(b"}") {
                     return Err(Flaw::Brace);
                 }
-                Step::Byte(self.cased(u8::try_from(code).map(Bytes::one).unwrap_or_default()))
+                Step::Byte(self.cased(u8::try_from(code).map_or_default(Bytes::one)))
             }
             b'Q' => {
                 self.atom = self.steps.len();

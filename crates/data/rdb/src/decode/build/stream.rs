@@ -80,7 +80,7 @@ impl StreamBuild {
     /// Reads one part and answers where that leads. Nothing changes before the part has come whole.
     fn part(&mut self, reader: &mut Reader<'_>) -> Step<Place> {
         let (is_first, has_active) = (self.kind == Kind::STREAM, self.kind >= Kind::STREAM_3);
-        let check = |good: bool, damage| if good { Ok(()) } else { Err(Damage::Stream(damage)) };
+        let check = |good: bool, damage| good.ok_or(Damage::Stream(damage));
         Ok(match self.at {
             Place::Nodes(0) => Place::About,
             Place::Nodes(left) => {

@@ -44,8 +44,7 @@ fn latest(call: &mut Call<'_, '_>) -> Done {
 }
 
 fn history(call: &mut Call<'_, '_>) -> Done {
-    let samples =
-        call.executor.server.stats.latency.of(call.args.at(2)).map(|(_, spikes)| spikes.samples).unwrap_or_default();
+    let samples = call.executor.server.stats.latency.of(call.args.at(2)).map_or_default(|(_, spikes)| spikes.samples);
     let out = &mut call.client.out;
     out.array(samples.len());
     for sample in samples {

@@ -363,8 +363,7 @@ fn cjson_keeps_empty_arrays_as_redis_8_8_does() {
 fn a_thread_tells_its_recent_scripts_apart_and_forgets_them_with_the_server() {
     let mut node = Node::with_threads("", 2, 8);
     let (a, b) = (node.connect(), node.connect_to(1, "127.0.0.1:7000"));
-    let names: Vec<String> =
-        (0..12).map(|n| node.say(b, &format!("SCRIPT LOAD \"return {n}\""))[5..45].to_owned()).collect();
+    let names = Vec::from_fn(12, |n| node.say(b, &format!("SCRIPT LOAD \"return {n}\""))[5..45].to_owned());
     for n in (0..12).chain((0..12).rev()).chain([3, 1, 3]) {
         assert_eq!(node.say(a, &format!("EVALSHA {} 1 k", names[n])), format!(":{n}\r\n"));
     }

@@ -169,7 +169,7 @@ pub fn route(server: &Server) -> Route {
         server.close_group_clients();
     }
     if before.action != Action::Closed && !is_open && !is_outside {
-        let why = state.failure.as_ref().map(|why| format!(". Cannot ask the primary: {why}")).unwrap_or_default();
+        let why = state.failure.as_ref().map_or_default(|why| format!(". Cannot ask the primary: {why}"));
         let text = format!("Group: closing the group port, after {} seconds without a primary{why}", WAIT_MS / 1000);
         server.complain(&port.closed, &text);
     }
@@ -222,7 +222,7 @@ fn ask(server: &Server, control: &Control, question: Question) {
         }
         _ => done(reply),
     };
-    let address = control.config.member_address().map(ToString::to_string).unwrap_or_default();
+    let address = control.config.member_address().map_or_default(ToString::to_string);
     let words = ["REPLCONF", "RELAY", &server.life.run_id, "MEMBER", &address];
     server.host.ask(peers::request_to(peer, &words, TIMEOUT), Box::new(done));
 }

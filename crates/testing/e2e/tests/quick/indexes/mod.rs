@@ -37,7 +37,7 @@ fn fails(client: &mut Connection, line: &str, text: &str) {
 /// Writes the documents `d:0` and so on.
 fn fill(server: &Server, count: usize) {
     let line = |n| format!("HSET d:{n} text word{n} tag t{} n {n}", n % 3);
-    let commands: Vec<Vec<String>> = (0..count).map(|n| line(n).split(' ').map(String::from).collect()).collect();
+    let commands: Vec<Vec<String>> = Vec::from_fn(count, |n| line(n).split(' ').map(String::from).collect());
     assert!(!server.connect().pipeline(&commands).unwrap().iter().any(Reply::is_error));
 }
 

@@ -96,7 +96,7 @@ fn only_live_words_of_text_fields_are_checked_and_offered() {
 fn dictionaries_count_as_data_and_have_limits() {
     let Some(server) = start(&[]) else { return };
     let (memory, mut client) = (|| server.info("mem_keyspace").parse::<usize>().unwrap(), server.connect());
-    let (empty, terms) = (memory(), Vec::from_iter((0..20_000).map(|n| format!("term{n}"))).join(" "));
+    let (empty, terms) = (memory(), Vec::from_fn(20_000, |n| format!("term{n}")).join(" "));
     client.expect("SELECT 1", "OK");
     client.expect(&format!("FT.DICTADD d {terms}"), "(integer) 20000");
     assert!(memory() > empty + 20_000 * 40);
@@ -108,11 +108,11 @@ fn dictionaries_count_as_data_and_have_limits() {
     ok(&server, "CONFIG SET maxmemory 0");
 
     [CREATE, "CONFIG SET search-timeout 1"].iter().for_each(|line| ok(&server, line));
-    let words = Vec::from_iter((0..2000).map(|n| format!("term{n}x"))).join(" ");
+    let words = Vec::from_fn(2000, |n| format!("term{n}x")).join(" ");
     fails(&mut server.connect(), &format!("FT.SPELLCHECK i '{words}' DISTANCE 4 TERMS INCLUDE d"), "Timeout");
     ok(&server, "FLUSHALL");
     assert_eq!((server.run("FT.DICTDUMP d").items().len(), memory()), (0, empty));
-    let lines = Vec::from_iter((0..1000).map(|n| ["FT.DICTADD".to_owned(), n.to_string(), "a".into()].to_vec()));
+    let lines = Vec::from_fn(1000, |n| ["FT.DICTADD".to_owned(), n.to_string(), "a".into()].to_vec());
     assert!(!client.pipeline(&lines).unwrap().iter().any(Reply::is_error));
     fails(&mut client, "FT.DICTADD more a", "Number of dictionaries exceeds maximum of 1000");
 }

@@ -116,7 +116,7 @@ fn a_full_target_fails_the_job_and_evicts_none_of_its_keys_for_it() {
     let [source, target] = pair(&Program::ours(), &Program::ours(), &["--maxmemory-policy", "allkeys-lru"]);
     let fill = |node: &Server, tag: &str, keys: usize| {
         let set = |n| vec!["SET".to_owned(), format!("{{{tag}}}{n}"), "v".repeat(20_000)];
-        assert!(!node.connect().pipeline(&(0..keys).map(set).collect::<Vec<_>>()).unwrap().iter().any(Reply::is_error));
+        assert!(!node.connect().pipeline(&Vec::from_fn(keys, set)).unwrap().iter().any(Reply::is_error));
     };
     fill(&source, "a", 500);
     fill(&target, "6ZJ", 1000);

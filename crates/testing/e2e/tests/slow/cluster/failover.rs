@@ -11,7 +11,7 @@ fn a_primary_dies_and_comes_back() {
     let cluster = builder(&Program::ours()).cluster(3, 1);
     // A primary is killed: its replica takes over with every key that it had acknowledged.
     let mut client = Client::new(Endpoint::servers(&cluster.nodes[1..2]));
-    let keys: Vec<String> = (0..300).map(|n| format!("kept:{n}")).collect();
+    let keys = Vec::from_fn(300, |n| format!("kept:{n}"));
     keys.iter().for_each(|key| client.set(key, "here"));
     cluster.wait_until_replicated();
     let (name, mut nodes) = (cluster.nodes[0].cluster_id(), cluster.nodes);

@@ -94,7 +94,7 @@ fn both_managers_say_the_same() {
 fn the_tutorial_on_a_terminal() {
     for peer in scene::servers() {
         let scene = Scene::set(&peer, 8);
-        let places: Vec<String> = (0..6).map(|n| scene.place(n)).collect();
+        let places = Vec::from_fn(6, |n| scene.place(n));
         let mut words = vec!["create"];
         words.extend(places.iter().map(String::as_str));
         words.extend(["--cluster-replicas", "1"]);
@@ -105,7 +105,7 @@ fn the_tutorial_on_a_terminal() {
         terminal.wait_for("[OK] All 16384 slots covered.");
         assert_eq!(terminal.end(), Some(0));
         scene.wait_for_agreement(6);
-        assert_eq!((0..3).map(|n| scene.slots(n)).collect::<Vec<_>>(), [5461, 5462, 5461]);
+        assert_eq!(Vec::from_fn(3, |n| scene.slots(n)), [5461, 5462, 5461]);
         scene.fill(200);
 
         // The dialogue of a reshard, with a wrong number first.
@@ -174,7 +174,7 @@ fn the_tutorial_on_a_terminal() {
 fn every_manager_drives_our_cluster() {
     for peer in [Program::ours(), Program::valkey()] {
         let scene = Scene::set(&Program::ours(), 8);
-        let places: Vec<String> = (0..8).map(|n| scene.place(n)).collect();
+        let places = Vec::from_fn(8, |n| scene.place(n));
         let place = places[0].as_str();
         let must = |words: &[&str]| scene.must_by(&peer, words);
         let mut words = vec!["create"];
@@ -293,7 +293,7 @@ fn a_replica_that_is_late_delays_a_move_and_does_not_end_it() {
 fn a_cluster_that_was_half_made_is_made() {
     for peer in scene::servers() {
         let scene = Scene::set(&peer, 6);
-        let places: Vec<String> = (0..6).map(|n| scene.place(n)).collect();
+        let places = Vec::from_fn(6, |n| scene.place(n));
         let mut words = vec!["create"];
         words.extend(places.iter().map(String::as_str));
         words.extend(["--cluster-replicas", "1", "--cluster-plan", "plan", "--cluster-yes"]);
@@ -429,7 +429,7 @@ fn what_is_broken_is_mended() {
 fn keys_of_other_databases_are_compared_before_they_are_replaced() {
     for program in [Program::ours(), Program::valkey()] {
         let scene = Scene::set_with(&program, 3, &["--cluster-databases", "3", "--enable-debug-command", "yes"]);
-        let places: Vec<String> = (0..3).map(|n| scene.place(n)).collect();
+        let places = Vec::from_fn(3, |n| scene.place(n));
         scene.must(&["create", &places[0], &places[1], &places[2], "--cluster-yes"]);
         scene.wait_for_agreement(3);
         let mut giver = scene.servers[2].connect();

@@ -180,9 +180,9 @@ fn where_there_is_no_majority_nobody_takes_over() {
         client.set(&key, "kept");
     }
     cluster.wait_until_replicated();
-    let mut inside: Vec<Connection> = (0..3)
-        .map(|at| hosts.host(at).connect(cluster.nodes[at].port()).expect("a connection within the machine"))
-        .collect();
+    let mut inside = Vec::from_fn(3, |at| {
+        hosts.host(at).connect(cluster.nodes[at].port()).expect("a connection within the machine")
+    });
     let own: Vec<String> = inside.iter_mut().map(key_of).collect();
     hosts.cut(0);
     hosts.cut(1);

@@ -32,7 +32,7 @@ fn write(primary: &Server, commands: usize) {
     let append = |n: usize| vec!["APPEND".to_owned(), format!("log:{}", n % 7), format!("{n:1000}")];
     let mut client = primary.connect();
     client.expect("SELECT 3", "OK");
-    client.pipeline(&(0..commands).map(append).collect::<Vec<_>>()).unwrap();
+    client.pipeline(&Vec::from_fn(commands, append)).unwrap();
 }
 
 #[test]

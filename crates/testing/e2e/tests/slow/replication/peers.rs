@@ -11,7 +11,7 @@ fn both_know(one: &Server, other: &Server) -> impl Fn(&str) -> bool {
 
 fn random_writes(server: &Server, workload: Workload, count: usize) {
     let mut workload = workload.only(|form| !form.blocks());
-    let commands: Vec<_> = (0..count).map(|_| workload.any().words).collect();
+    let commands = Vec::from_fn(count, |_| workload.any().words);
     server.connect().pipeline(&commands).unwrap();
 }
 

@@ -168,7 +168,7 @@ fn a_cluster_keeps_its_writes_through_resharding_and_failovers() {
     cluster.nodes.iter().rev().for_each(|node| node.connect().expect("CONFIG SET durability replicated", "OK"));
     cluster.nodes.iter().for_each(|node| node.wait_for_info("durability_copies", "2"));
     let mut client = Client::new(Endpoint::servers(&cluster.nodes));
-    let keys: Vec<String> = (0..200).map(|n| format!("key:{n}")).collect();
+    let keys = Vec::from_fn(200, |n| format!("key:{n}"));
     keys.iter().for_each(|key| client.set(key, "value"));
 
     cluster::reshard(&cluster.nodes[0], &cluster.nodes[1], "200");

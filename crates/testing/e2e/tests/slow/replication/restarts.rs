@@ -51,7 +51,7 @@ impl Case {
         let mut client = primary.connect();
         client.expect("DEBUG SET-ACTIVE-EXPIRE 0", "OK");
         let ttl_ms = if self.has_expired_keys { 1 } else { 3_600_000 };
-        client.run_all(&Vec::from_iter((0..200).map(|n| format!("SET {{key}}{n} session PX {ttl_ms}")))).unwrap();
+        client.run_all(&Vec::from_fn(200, |n| format!("SET {{key}}{n} session PX {ttl_ms}"))).unwrap();
         client.expect("SET key old", "OK");
         let mut old_files = Vec::new();
         match self.persistence {

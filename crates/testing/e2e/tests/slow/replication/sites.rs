@@ -17,7 +17,7 @@ fn three_sites_end_equal_with_exact_counters_after_cuts_and_kills() {
         sites.route(site, |to| draw >> to & 1 == 1);
         for server in &sites.servers {
             let mut client = server.connect();
-            client.pipeline(&(0..100).map(|_| workload.any().words).collect::<Vec<_>>()).unwrap();
+            client.pipeline(&Vec::from_fn(100, |_| workload.any().words)).unwrap();
             // The workload does not touch this database.
             client.expect("SELECT 9", "OK");
             let replies = client.pipeline(&vec![vec!["INCR", "total"]; 20]).unwrap();
@@ -40,7 +40,7 @@ fn three_sites_end_equal_with_exact_counters_after_cuts_and_kills() {
 #[test]
 fn valkey_follows_a_site_and_loads_its_files() {
     let Some(mut sites) = Sites::start(2, &["--appendonly", "yes", "--repl-diskless-sync-delay", "0"]) else { return };
-    let elements: Vec<String> = (0..100).map(|n| n.to_string()).collect();
+    let elements = Vec::from_fn(100, |n| n.to_string());
     sites.servers[0].connect().pipeline(&foundation()).unwrap();
     sites.servers[0].run(&format!("RPUSH long {}", elements.join(" ")));
     sites.sync();

@@ -22,7 +22,7 @@ fn write(primary: &Server, megabytes: u64, rate: u64) -> (u64, u64) {
     for megabyte in 0..megabytes {
         let value = vec![megabyte as u8; VALUE];
         let set = |n| vec![b"SET".to_vec(), format!("key:{}:{n}", megabyte % 4).into_bytes(), value.clone()];
-        let mut commands: Vec<_> = (0..MB as usize / VALUE).map(set).collect();
+        let mut commands = Vec::from_fn(MB as usize / VALUE, set);
         commands.push(vec![b"INCR".to_vec(), b"megabytes".to_vec()]);
         client.pipeline(&commands).unwrap();
         if megabyte % 8 == 0 {

@@ -164,7 +164,7 @@ fn a_mixed_workload_at_the_limit_is_no_worse_with_compression() {
         let servers = [Builder::ours(), compressing()].map(|builder| builder.config(&limit).server());
         let (mut clients, mut refused) = (servers.each_ref().map(Server::connect), 0);
         for _ in 0..2000 {
-            let batch = Vec::from_iter((0..50).map(|_| mixed_command(&mut random)));
+            let batch = Vec::from_fn(50, |_| mixed_command(&mut random));
             let replies = clients[0].pipeline(&batch).unwrap();
             // Without the refused writes, both have the same data unless they evict.
             let (taken, plain): (Vec<_>, Vec<_>) = batch.into_iter().zip(replies).filter(|it| !it.1.is_error()).unzip();

@@ -102,7 +102,7 @@ fn live(server: &Server, other: &Server, number: u64, rounds: usize, over: &Atom
             }
             _ => {
                 client.send_bytes(b"MULTI\r\nKEYS *\r\nFLUSHDB\r\n").unwrap();
-                let commands: Vec<_> = (0..50).map(|_| workload.any().words).collect();
+                let commands = Vec::from_fn(50, |_| workload.any().words);
                 commands.iter().for_each(|command| client.send(command).unwrap());
                 std::mem::replace(&mut client, server.connect()).close();
             }

@@ -157,7 +157,7 @@ fn random_commands_from_several_connections_end_equal_everywhere() {
                 let forms = if Program::ours().is_rubellite() { Workload::strict } else { Workload::new };
                 let mut workload = forms(seed, &|name: &str| dataset::knows(&mut primary.connect(), name));
                 for round in 0..COMMANDS / 500 {
-                    let mut commands: Vec<_> = (0..500).map(|_| workload.any().words).collect();
+                    let mut commands = Vec::from_fn(500, |_| workload.any().words);
                     // Half of the pipelines are transactions.
                     if round % 2 == 1 {
                         commands.insert(0, vec![b"MULTI".to_vec()]);
@@ -226,14 +226,12 @@ fn memory_returns_after_flushall() {
         let (empty, resident_empty) = (used(), usage.resident());
         let mut client = server.connect();
         for round in 0..50 * scale() {
-            let commands: Vec<Vec<String>> = (0..1000)
-                .map(|i| match i % 4 {
-                    0 => vec!["HSET".into(), format!("hash:{round}"), format!("field:{i}"), "x".repeat(200)],
-                    1 => vec!["ZADD".into(), format!("zset:{round}"), i.to_string(), format!("member:{i}")],
-                    2 => vec!["RPUSH".into(), format!("list:{round}"), "x".repeat(200)],
-                    _ => vec!["SET".into(), format!("key:{round}:{i}"), "x".repeat(400), "EX".into(), "1000".into()],
-                })
-                .collect();
+            let commands: Vec<Vec<String>> = Vec::from_fn(1000, |i| match i % 4 {
+                0 => vec!["HSET".into(), format!("hash:{round}"), format!("field:{i}"), "x".repeat(200)],
+                1 => vec!["ZADD".into(), format!("zset:{round}"), i.to_string(), format!("member:{i}")],
+                2 => vec!["RPUSH".into(), format!("list:{round}"), "x".repeat(200)],
+                _ => vec!["SET".into(), format!("key:{round}:{i}"), "x".repeat(400), "EX".into(), "1000".into()],
+            });
             client.pipeline(&commands).unwrap();
         }
         let (full, resident_full) = (used(), usage.resident());

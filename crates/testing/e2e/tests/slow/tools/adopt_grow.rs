@@ -13,7 +13,7 @@ const ITEMS: usize = 1500;
 
 fn old_server(program: &Program, more: &str) -> Server {
     let old = Server::configured(program, "redis.conf", &format!("{CONFIG}{more}"));
-    let items: Vec<_> = (0..ITEMS).map(|n| vec!["SET".to_owned(), format!("item:{n}"), format!("{n:0>200}")]).collect();
+    let items = Vec::from_fn(ITEMS, |n| vec!["SET".to_owned(), format!("item:{n}"), format!("{n:0>200}")]);
     old.connect().pipeline(&items).unwrap();
     old
 }

@@ -8,7 +8,7 @@ use e2e::{Program, require};
 /// Exit code and lines of a program, those that logs interleave left out.
 fn run(mut command: Command, file: &Path) -> (Option<i32>, Vec<String>) {
     let output = command.arg(file).output().expect("the program runs");
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    let text = String::from_utf8_lossy_owned(output.stdout);
     (output.status.code(), text.lines().map(str::to_owned).collect())
 }
 

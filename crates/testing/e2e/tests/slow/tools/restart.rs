@@ -174,7 +174,7 @@ fn a_hook_is_not_run_if_the_new_release_refuses_a_file() {
 #[test]
 fn a_hook_restarts_a_replica_whose_file_lacks_its_primary() {
     let programs = Programs::find().unwrap();
-    let servers = Vec::from_iter((0..2).map(|_| Deployment::builder(&programs).config("save 3600 1").server()));
+    let servers = Vec::from_fn(2, |_| Deployment::builder(&programs).config("save 3600 1").server());
     servers[1].follow(servers[0].port());
     let pair = Deployment { endpoint: Endpoint::servers(&servers), servers, programs };
     pair.install();

@@ -134,7 +134,7 @@ impl ServerProgram<'_> {
 
     /// Takes the votes that this Sentinel has received: the voter, the candidate and the epoch.
     pub fn take_received_votes(&mut self) -> Vec<(Pid, String, u64)> {
-        self.watcher.as_mut().map(|watcher| std::mem::take(&mut watcher.votes)).unwrap_or_default()
+        self.watcher.as_mut().map_or_default(|watcher| std::mem::take(&mut watcher.votes))
     }
 
     /// Takes the votes that it has told of.

@@ -41,7 +41,7 @@ fn uneven(picture: &Picture) -> Option<Case> {
     let cluster = Cluster::new(shards.iter().map(|(_, node, _)| (*node).clone()).collect());
     let weights = Weights { named: Vec::new(), use_empty: false, threshold: load::THRESHOLD };
     let transfers = Leveling::of(&cluster, &weights, &loads).transfers;
-    let memory = |id: &NodeId| shards.iter().find(|(_, node, _)| node.id == *id).map(|it| it.2).unwrap_or_default();
+    let memory = |id: &NodeId| shards.iter().find(|(_, node, _)| node.id == *id).map_or_default(|it| it.2);
     let size = |transfer: &Transfer| loads.sum(transfer.slots.iter().copied());
     match capacity::check(&transfers, memory, size) {
         Ok(()) => (!transfers.is_empty()).then(|| case.run(command)),

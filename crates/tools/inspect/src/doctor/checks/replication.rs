@@ -24,7 +24,7 @@ pub const CHECKS: &[Check] = &[
             is_down.then(|| {
                 let (host, port) = (shown(server.info.text("master_host")), server.info.text("master_port"));
                 let since = server.info.int("master_link_down_since_seconds").filter(|since| *since >= 0);
-                let since = since.map(|since| format!(" for {}", span(since))).unwrap_or_default();
+                let since = since.map_or_default(|since| format!(" for {}", span(since)));
                 let case = Case::new(format!("no link to {host}:{port}{since}"));
                 if let Some(progress) = sync_progress(picture, server) {
                     return case.say(format!("It is in a full sync, and {progress}. If that repeats, see its log."));

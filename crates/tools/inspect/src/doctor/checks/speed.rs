@@ -96,7 +96,7 @@ pub const CHECKS: &[Check] = &[
         look: Look::Data(|server| {
             let (errors, all) = (server.info.int("total_error_replies")?, server.info.int("total_commands_processed")?);
             let worst = server.info.family("errorstat_").max_by_key(|(_, error)| error.int("count"));
-            let worst = worst.map(|(code, _)| format!(", mostly {}", crate::text::shown(code))).unwrap_or_default();
+            let worst = worst.map_or_default(|(code, _)| format!(", mostly {}", crate::text::shown(code)));
             (errors >= 1000 && percent(errors, all) >= 5).then(|| {
                 Case::new(format!("{} of {}{worst}", count(errors as f64), count(all as f64)))
                     .tell(server, "INFO errorstats")

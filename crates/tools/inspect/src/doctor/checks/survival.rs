@@ -287,7 +287,7 @@ fn no_successor(group: &Group<'_>, domain: Option<Domain<'_>>, shard: &Shard<'_>
     let blocked: Vec<_> =
         outside.filter_map(|Replica { member, obstacle, .. }| Some((member, obstacle.as_ref()?))).collect();
     let reasons: Vec<String> = blocked.iter().map(|(member, why)| format!("{} {why}", member.name())).collect();
-    let scope = domain.map(|domain| format!("outside {}, ", describe(group, domain))).unwrap_or_default();
+    let scope = domain.map_or_default(|domain| format!("outside {}, ", describe(group, domain)));
     let case = at(&shard.primary, format!("{scope}{}", listed(&reasons)));
     let setting = blocked.iter().find_map(|(member, why)| match why {
         Obstacle::PriorityZero => Some((member, "CONFIG SET replica-priority 100".to_owned())),

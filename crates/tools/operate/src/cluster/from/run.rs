@@ -115,7 +115,7 @@ impl Move<'_> {
         let findings = checks::run(&self.request.access, &address(primary), &lines, traffic)?;
         screen::print(&String::from_iter(findings.iter().map(Finding::lines)))?;
         self.is_checked = true;
-        if blocking(&findings) == 0 { Ok(()) } else { Err(failure("resolve the blockers above, and rerun")) }
+        (blocking(&findings) == 0).ok_or_else(|| failure("resolve the blockers above, and rerun"))
     }
 
     /// Returns whether the cluster was promoted.

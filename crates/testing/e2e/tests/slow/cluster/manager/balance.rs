@@ -147,8 +147,7 @@ fn a_large_key_among_many_small_ones_is_reported_and_stays() {
     for program in both() {
         let scene = filled(&program, [100; 4]);
         let (owner, place) = (&scene.servers[shard_of("foo")], scene.place(0));
-        let sets: Vec<_> =
-            (0..100_000).map(|n| vec!["SET".to_owned(), format!("{{foo}}{n}"), "v".to_owned()]).collect();
+        let sets = Vec::from_fn(100_000, |n| vec!["SET".to_owned(), format!("{{foo}}{n}"), "v".to_owned()]);
         owner.connect().pipeline(&sets).unwrap();
         assert!(!owner.run("SETRANGE {foo}large 60000000 v").is_error());
         assert_eq!(uneven(&scene), None);

@@ -14,7 +14,7 @@ fn in_zones(zones: &str) -> Scene {
 }
 
 fn create(scene: &Scene, count: usize, flags: &str) -> Ended {
-    let places: Vec<String> = (0..count).map(|n| scene.place(n)).collect();
+    let places = Vec::from_fn(count, |n| scene.place(n));
     scene.manage(&format!("create {} {flags}", places.join(" ")).split(' ').collect::<Vec<_>>(), "")
 }
 

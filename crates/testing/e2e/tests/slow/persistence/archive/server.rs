@@ -83,7 +83,7 @@ fn random_histories_are_restored_across_bases_and_restarts() {
                     let mut workload = Workload::strict(round * 100 + db, |_| true).only(|form| !form.blocks());
                     client.expect(&format!("SELECT {db}"), "OK");
                     client.pipeline(&if round == 0 { foundation() } else { Vec::new() }).unwrap();
-                    client.pipeline(&(0..300).map(|_| workload.any().words).collect::<Vec<_>>()).unwrap();
+                    client.pipeline(&Vec::from_fn(300, |_| workload.any().words)).unwrap();
                 });
             }
             match round {
