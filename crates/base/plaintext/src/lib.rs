@@ -59,6 +59,8 @@ pub fn begin(text: &[u8]) -> Result<&[u8], Foreign> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use proptest::prelude::*;
 
@@ -75,7 +77,7 @@ mod tests {
         ] {
             assert_eq!(decode(given.as_bytes()).as_deref(), Ok(expect.as_bytes()), "{given:?}");
         }
-        assert!(matches!(decode(b"port 1\n"), Ok(Cow::Borrowed(_))));
+        assert_matches!(decode(b"port 1\n"), Ok(Cow::Borrowed(_)));
     }
 
     #[test]

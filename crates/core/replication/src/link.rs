@@ -494,6 +494,8 @@ fn send(out: &mut Vec<Action>, args: &[&[u8]]) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const ID: &str = "0123456789012345678901234567890123456789";
@@ -562,14 +564,14 @@ mod tests {
         let Some(Action::Send(sent)) = out.last() else { panic!("{out:?}") };
         assert!(String::from_utf8_lossy(sent).ends_with("$2\r\n42\r\n$8\r\nFAILOVER\r\n"));
         let refused = talk(settings, b"+PONG\r\n+OK\r\n+OK\r\n+OK\r\n-NOPERM no\r\n", 1000);
-        assert!(matches!(&refused[..], [Action::NotTaken, Action::Fail(_)]), "{refused:?}");
+        assert_matches!(&refused[..], [Action::NotTaken, Action::Fail(_)], "{refused:?}");
     }
 
     #[test]
     fn an_offset_from_which_nobody_can_count_on_is_refused() {
         let primary = format!("+PONG\r\n+OK\r\n+OK\r\n+OK\r\n+FULLRESYNC {ID} {}\r\n", u64::MAX);
         let actions = talk(Settings::default(), primary.as_bytes(), 1000);
-        assert!(matches!(&actions[..], [Action::Fail(_)]), "{actions:?}");
+        assert_matches!(&actions[..], [Action::Fail(_)], "{actions:?}");
     }
 
     #[test]
@@ -598,7 +600,7 @@ mod tests {
         for error in ["-LOADING Redis is loading the dataset in memory", "-BUSY Redis is busy running a script"] {
             let primary = format!("+PONG\r\n+OK\r\n+OK\r\n+OK\r\n{error}\r\n");
             let actions = talk(settings.clone(), primary.as_bytes(), 1000);
-            assert!(matches!(&actions[..], [Action::Fail(why)] if why.contains(error)), "{actions:?}");
+            assert_matches!(&actions[..], [Action::Fail(why)] if why.contains(error), "{actions:?}");
         }
     }
 
@@ -625,7 +627,7 @@ mod tests {
         main.handle(b"+OK\r\n", &mut out);
         assert_eq!(sent(&mut out), format!("REPLCONF set-rdb-client-id 42 PSYNC {ID} 8 "));
         main.handle(b"+DUALCHANNELSYNC\r\n", &mut out);
-        assert!(matches!(out[..], [Action::Fail(_)]), "the primary has lost the position: {out:?}");
+        assert_matches!(out[..], [Action::Fail(_)], "the primary has lost the position: {out:?}");
     }
 
     #[test]
@@ -653,6 +655,6 @@ mod tests {
     fn a_refused_password_ends_it() {
         let settings = Settings { logins: vec![vec![b"x".to_vec()]], ..Settings::default() };
         let actions = talk(settings, b"-NOAUTH\r\n-WRONGPASS no\r\n+OK\r\n", 1000);
-        assert!(matches!(&actions[..], [Action::Fail(why)] if why.contains("Unable to AUTH")), "{actions:?}");
+        assert_matches!(&actions[..], [Action::Fail(why)] if why.contains("Unable to AUTH"), "{actions:?}");
     }
 }

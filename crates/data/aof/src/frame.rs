@@ -222,6 +222,8 @@ fn number(word: &[u8]) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const KEY: Key = Key(7);
@@ -260,7 +262,7 @@ mod tests {
             data_offset: Some(MOST),
         }
         .write(&mut bytes, KEY, 0);
-        assert!(matches!(lines(&bytes, 0, KEY)[..], [Line::Header(it)] if it.history.ends_with(b",a")));
+        assert_matches!(lines(&bytes, 0, KEY)[..], [Line::Header(it)] if it.history.ends_with(b",a"));
     }
 
     #[test]

@@ -370,6 +370,8 @@ impl Scanner {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -384,7 +386,7 @@ mod tests {
             let mut scanner = Scanner::new(0);
             for chunk in [before].into_iter().chain([&[0; 4096][..]; 1000]) {
                 scanner.feed_padded(chunk);
-                assert!(matches!(scanner.next(), Ok(None)));
+                assert_matches!(scanner.next(), Ok(None));
             }
             scanner.feed_padded(b"\r\n");
             assert_eq!(scanner.next().err().map(|error| error.fault), Some(fault));

@@ -401,6 +401,8 @@ fn by_specs(specs: &[KeySpec], args: &Args<'_>) -> Result<Keys, InvalidKeys> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::registry::{Lookup, Mode, Registry};
     use resp::OwnedArgs;
@@ -504,10 +506,10 @@ mod tests {
     fn common_shapes_are_planned_ahead() {
         let registry = Registry::new(Mode::Server);
         let plan = |name: &str| registry.row(registry.by_fullname(name.as_bytes()).unwrap()).plan;
-        assert!(matches!(plan("get"), Plan::First(_)));
-        assert!(matches!(plan("mget"), Plan::Range { first: 1, last: -1, step: 1, .. }));
-        assert!(matches!(plan("mset"), Plan::Range { first: 1, last: -1, step: 2, .. }));
-        assert!(matches!(plan("memory|usage"), Plan::Range { first: 2, last: 2, step: 1, .. }));
+        assert_matches!(plan("get"), Plan::First(_));
+        assert_matches!(plan("mget"), Plan::Range { first: 1, last: -1, step: 1, .. });
+        assert_matches!(plan("mset"), Plan::Range { first: 1, last: -1, step: 2, .. });
+        assert_matches!(plan("memory|usage"), Plan::Range { first: 2, last: 2, step: 1, .. });
         assert_eq!(plan("ping"), Plan::None);
         assert_eq!(plan("xread"), Plan::Specs);
     }

@@ -120,6 +120,8 @@ pub fn set(config: &Config, pairs: &[(&[u8], &[u8])], origin: Origin) -> Result<
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::query::get;
 
@@ -218,7 +220,7 @@ mod tests {
         let from =
             |local, loading| set(&config, &dir, Origin { local, loading }).map(|update| update.config.general.dir);
         assert_eq!(from(true, false), Ok(b"/tmp".to_vec()));
-        assert!(matches!(from(false, false), Err(SetError::Refused(_))));
+        assert_matches!(from(false, false), Err(SetError::Refused(_)));
         assert_eq!(from(true, true), Err(SetError::Loading));
         assert!(set(&config, &pairs(&[("loglevel", "debug")]), Origin { local: false, loading: true }).is_ok());
     }

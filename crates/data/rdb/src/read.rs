@@ -220,6 +220,8 @@ fn size(length: u64) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -233,7 +235,7 @@ mod tests {
             assert_eq!(Reader::new(bytes, 0).length(), Ok(wanted));
             for cut in 0..bytes.len() {
                 let mut reader = Reader::new(&bytes[..cut], 0);
-                assert!(matches!(reader.length(), Err(Halt::More(n)) if n > cut && n <= bytes.len()));
+                assert_matches!(reader.length(), Err(Halt::More(n)) if n > cut && n <= bytes.len());
             }
         }
         assert_eq!(Reader::new(&[0x82], 0).length(), Err(Damage::Length(0x82).into()));
@@ -269,7 +271,7 @@ mod tests {
         assert_eq!(read(b"\x043.25"), Ok(Some(3.25)));
         assert_eq!(read(b"\xfe"), Ok(Some(f64::INFINITY)));
         assert_eq!(read(b"\xff"), Ok(Some(f64::NEG_INFINITY)));
-        assert!(matches!(read(b"\xfd"), Ok(Some(nan)) if nan.is_nan()));
+        assert_matches!(read(b"\xfd"), Ok(Some(nan)) if nan.is_nan());
         assert_eq!(read(b"\x02zz"), Ok(None));
     }
 }

@@ -2,6 +2,8 @@
 
 mod redis_8;
 
+use std::assert_matches;
+
 use crate::common::{Plain, entry, plain, plain_payload, read};
 use proptest::prelude::*;
 use rdb::decode::Options;
@@ -313,7 +315,7 @@ fn a_collection_without_elements_is_no_key() {
         let mut payload = vec![kind, 0, 11, 0];
         let sum = structures::crc64::crc64(0, &payload);
         payload.extend(sum.to_le_bytes());
-        assert!(matches!(dump::read(&payload, &Limits::default(), Acceptance::Strict, true), Ok(Content::Empty)));
+        assert_matches!(dump::read(&payload, &Limits::default(), Acceptance::Strict, true), Ok(Content::Empty));
     }
 }
 

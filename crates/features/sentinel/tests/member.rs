@@ -1,5 +1,7 @@
 //! Member mode: a Sentinel that its server configures.
 
+use std::assert_matches;
+
 use config::{Endpoint, GroupList};
 use sentinel::member::{Membership, View};
 
@@ -53,7 +55,7 @@ fn the_quorum_and_the_timeout_follow_the_membership() {
 #[test]
 fn before_the_first_roster_only_its_server_changes_the_primary() {
     let mut universe = started();
-    assert!(matches!(universe.sentinel(0, "FAILOVER shop"), resp::Value::Error(_)));
+    assert_matches!(universe.sentinel(0, "FAILOVER shop"), resp::Value::Error(_));
     universe.server(3).primary = Some(server_at(2));
     universe.run(60_000);
     universe.kill(1);

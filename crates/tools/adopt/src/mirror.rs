@@ -254,6 +254,7 @@ fn can_deny_subcommands(link: &mut Link) -> Result<bool> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::mpsc;
 
     use super::*;
@@ -288,6 +289,6 @@ mod tests {
     fn a_denial_that_the_target_does_not_know_still_holds() {
         assert_eq!(copied("6.2.0", "default").unwrap(), "on +@all -config -json.set +get");
         assert_eq!(copied("7.0.0", "default").unwrap(), "on +@all -json.set +get");
-        assert!(matches!(copied("6.2.0", "u"), Err(Error::UserRefused { .. })));
+        assert_matches!(copied("6.2.0", "u"), Err(Error::UserRefused { .. }));
     }
 }

@@ -357,6 +357,7 @@ pub const fn tls<D: AsMut<Server>>() -> [Flag<D>; 9] {
 mod tests {
     use super::*;
     use crate::{Ended, Table};
+    use std::assert_matches;
     use std::ffi::OsString;
 
     #[derive(Default)]
@@ -411,7 +412,7 @@ mod tests {
         let said = |text: &str| Login::of(&client::Value::Error(text.as_bytes().to_vec()));
         let needless = "ERR AUTH <password> called without any password configured for the default user. Are you sure?";
         assert_eq!(said(needless), Login::Needless(needless.to_owned()));
-        assert!(matches!(said("WRONGPASS invalid username-password pair"), Login::Refused(_)));
+        assert_matches!(said("WRONGPASS invalid username-password pair"), Login::Refused(_));
         assert_eq!(Login::of(&client::Value::Simple(b"OK".to_vec())), Login::Done);
     }
 

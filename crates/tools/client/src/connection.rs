@@ -210,6 +210,7 @@ impl AsFd for Client {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::time::Duration;
 
     use super::*;
@@ -238,7 +239,7 @@ mod tests {
         let (mut client, server) = script(vec![(b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n", b"$1\r\nv\r\n")]);
         assert_eq!(client.call(&["GET", "k"]).unwrap(), Value::Bulk(b"v".to_vec()));
         server.join().unwrap();
-        assert!(matches!(client.call(&["GET", "k"]), Err(error) if error.is_lost()));
+        assert_matches!(client.call(&["GET", "k"]), Err(error) if error.is_lost());
     }
 
     #[test]
@@ -274,7 +275,7 @@ mod tests {
         let options = Options { read_timeout: Some(Duration::from_millis(5)), ..Options::new(Security::Plain) };
         let mut client = Client::connect(&Address::tcp("127.0.0.1", port), &options).unwrap();
         let (mut socket, _) = listener.accept().unwrap();
-        assert!(matches!(client.call(&["PING"]), Err(Error::TimedOut)));
+        assert_matches!(client.call(&["PING"]), Err(Error::TimedOut));
         socket.write_all(b"+PONG\r\n").unwrap();
         client.stream().set_timeouts(None, None).unwrap();
         assert_eq!(client.reply().unwrap(), Value::Simple(b"PONG".to_vec()));

@@ -168,6 +168,8 @@ fn reads(row: &Row) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn judge(permit: &Permit, line: &str) -> Result<(), Error> {
@@ -296,8 +298,8 @@ mod tests {
         let lasting = "multi exec discard watch unwatch subscribe psubscribe ssubscribe unsubscribe punsubscribe \
             sunsubscribe auth hello quit reset";
         for name in lasting.split(' ') {
-            assert!(matches!(judge(&permit, name), Err(Error::NeedsConnection(_))), "{name}");
+            assert_matches!(judge(&permit, name), Err(Error::NeedsConnection(_)), "{name}");
         }
-        assert!(matches!(judge(&permit, "select 3"), Err(Error::Select)));
+        assert_matches!(judge(&permit, "select 3"), Err(Error::Select));
     }
 }

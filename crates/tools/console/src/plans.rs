@@ -352,6 +352,8 @@ fn tail(text: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -372,6 +374,6 @@ mod tests {
     fn what_nobody_can_plan_is_told() {
         let board = Board::default();
         let wish = |kind| Wish { kind, from: "", to: "", slots: "" };
-        assert!(matches!(words(&board, &wish("rebalance")), Err(Error::NoClusterPrimary)));
+        assert_matches!(words(&board, &wish("rebalance")), Err(Error::NoClusterPrimary));
     }
 }

@@ -362,6 +362,8 @@ fn users(told: &[Vec<u8>]) -> (Vec<Vec<u8>>, Vec<Finding>) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn told(settings: &[(&str, &str)], users: &[&str], file: &str) -> Told {
@@ -441,7 +443,7 @@ mod tests {
         assert!(carried.findings.is_empty());
         for arguments in ["EXTLOAD x.so", "DEFAULT_SCORER OWN", "UPGRADE_INDEX i"] {
             let findings = with("search", arguments).findings;
-            assert!(matches!(&findings[..], [only] if only.why.contains("setting of a module")), "{findings:?}");
+            assert_matches!(&findings[..], [only] if only.why.contains("setting of a module"), "{findings:?}");
         }
     }
 

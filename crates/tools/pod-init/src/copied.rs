@@ -114,6 +114,7 @@ fn new_ids(line: &str, own: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
 
     use super::*;
@@ -178,6 +179,6 @@ mod tests {
     #[test]
     fn the_volume_of_another_member_is_refused() {
         let result = take_over(Path::new("/absent"), "copy-shard-1-0.copy-pods.staging.svc.local", OWN, true);
-        assert!(matches!(result, Err(Error::VolumeOfOtherMember(_))));
+        assert_matches!(result, Err(Error::VolumeOfOtherMember(_)));
     }
 }

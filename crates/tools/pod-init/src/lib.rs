@@ -256,6 +256,8 @@ fn retry<T>(attempt: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     /// Runs with one file on the volume, and returns the new configuration.
@@ -297,14 +299,14 @@ mod tests {
     #[test]
     fn copied_settings_are_not_used() {
         let json = r#"{"group":"g","port":1,"user":"u","tls":false,"cluster":false,"sentinels":[],"shards":[["a.live"]],"has_volumes_in_use":false}"#;
-        assert!(matches!(start("a.staging", "", ("pod.json", json)), Err(Error::CopiedSettings(_))));
+        assert_matches!(start("a.staging", "", ("pod.json", json)), Err(Error::CopiedSettings(_)));
     }
 
     #[test]
     fn a_server_that_has_lost_its_volume_does_not_start_empty() {
         let starts = |settings: &str, file| start("a", &format!(r#""sentinels":[]{settings}"#), (file, ""));
-        assert!(matches!(starts("", "other"), Err(Error::DataLost)));
-        assert!(matches!(starts(r#","archive":"file:///dev/null/a""#, "other"), Err(Error::Restore(_))));
+        assert_matches!(starts("", "other"), Err(Error::DataLost));
+        assert_matches!(starts(r#","archive":"file:///dev/null/a""#, "other"), Err(Error::Restore(_)));
         assert!(starts("", "dump.rdb").is_ok());
     }
 
@@ -343,8 +345,8 @@ mod tests {
     #[test]
     fn a_restore_runs_once_and_overwrites_nothing() {
         let settings = r#""sentinels":[],"had_data":false,"restore":{"url":"file:///a","time":"1","shards":1}"#;
-        assert!(matches!(start("a", settings, (CONFIG, "")), Err(Error::VolumeInUse)));
-        assert!(matches!(start("a", settings, ("dump.rdb", "")), Err(Error::VolumeInUse)));
+        assert_matches!(start("a", settings, (CONFIG, "")), Err(Error::VolumeInUse));
+        assert_matches!(start("a", settings, ("dump.rdb", "")), Err(Error::VolumeInUse));
         assert!(start("a", settings, (CONFIG, "# Restored from \"file:///a\" at \"1\"\n")).is_ok());
     }
 }

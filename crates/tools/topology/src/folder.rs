@@ -166,6 +166,8 @@ fn understand(text: &str) -> Result<Known, Damage> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -176,7 +178,7 @@ mod tests {
         let sizes = Sizes { base_port: 7000, sites: 1, primaries: 1, replicas: 2, named_by_role: false };
         let folder = Folder::create(&path, Shape::PrimaryReplica, sizes).unwrap();
         assert!(folder.path.is_absolute());
-        assert!(matches!(Folder::open(&path), Err(Error::Locked(_))));
+        assert_matches!(Folder::open(&path), Err(Error::Locked(_)));
         let _inherited = folder.lock.try_clone().unwrap();
         drop(folder);
         let folder = Folder::open(&path).unwrap().unwrap();

@@ -199,6 +199,8 @@ fn works_in(process_id: i32, folder: &Path) -> Option<bool> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -222,11 +224,11 @@ mod tests {
         let node = Node::new("n", 1);
         let files = node.files(dir.path());
         node.configure(&files).unwrap();
-        assert!(matches!(running(&node, &files), Ok(None)));
+        assert_matches!(running(&node, &files), Ok(None));
         // A process that runs and is not this node.
         std::fs::write(&files.pid, std::process::id().to_string()).unwrap();
         if cfg!(target_os = "linux") {
-            assert!(matches!(running(&node, &files), Ok(None)));
+            assert_matches!(running(&node, &files), Ok(None));
         } else {
             assert!(running(&node, &files).is_err());
         }

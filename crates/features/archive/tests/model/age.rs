@@ -1,6 +1,7 @@
 //! What an old archive costs. The store generates the logs of a busy history, one for each second, when they are asked for.
 
 use std::alloc::{GlobalAlloc, Layout, System};
+use std::assert_matches;
 use std::cell::Cell;
 use std::io::Read;
 use std::ops::Range;
@@ -184,7 +185,7 @@ fn check(bases: u64, per_base: u64, limit: u64) {
         let policy = policy(now - store.time(expired * per_base + 10) as i64);
         let (result, peak, listed) = store
             .measure("retention", || Maintenance::default().expire(&writer.node.archiver, &store, (now, now), policy));
-        assert!(matches!(result, Some(Ok(_))), "{result:?}");
+        assert_matches!(result, Some(Ok(_)));
         assert_eq!(store.oldest.load(Relaxed), expired * per_base);
         // Beside what it deletes, a new writer checks the times of about the last day.
         assert!(peak < limit && listed < expired * per_base - oldest + 2 * 86_400 + 40_000);

@@ -1,6 +1,7 @@
 //! A primary and a replica archive random histories, with failovers, a store that fails, and retention. The data are a list of numbers:
 //! each write appends one, so that a lost, repeated or misplaced write shows.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -275,7 +276,7 @@ fn a_missing_log_is_reported_and_causes_a_new_base() {
     world.upload_writes(3);
     let key = world.store.key_of("/log-", 4);
     world.store.objects.lock().remove(&key);
-    assert!(matches!(world.restore(Point::Latest), Err(Error::Stranded { .. })));
+    assert_matches!(world.restore(Point::Latest), Err(Error::Stranded { .. }));
     let mut damage = Vec::new();
     let catalog = Catalog::read(&world.store).expect("an archive");
     catalog.shards[ONLY_SHARD].check(&world.store, &mut damage, &|_| ()).expect("the store is up");
@@ -317,7 +318,7 @@ fn a_log_that_disappears_after_the_plan_fails_the_restore() {
     world.store.objects.lock().remove(&key);
     let mut list = List { snapshot: String::new(), len: 0, scanner: Scanner::new(0) };
     let result = shard.restore(&world.store, &shard.base_info(&world.store).expect("a base"), &mut list, &|_| ());
-    assert!(matches!(result, Err(Error::Damaged { .. })), "{result:?}");
+    assert_matches!(result, Err(Error::Damaged { .. }));
 }
 
 #[test]
@@ -327,7 +328,7 @@ fn damaged_objects_and_newer_formats_are_refused() {
         world.upload_writes(2);
         let key = world.store.key_of(part, nth);
         world.store.objects.lock().get_mut(&key).expect("it exists").pop();
-        assert!(matches!(world.restore(Point::Latest), Err(Error::Damaged { key: named, .. }) if named == key));
+        assert_matches!(world.restore(Point::Latest), Err(Error::Damaged { key: named, .. }) if named == key);
         world.store.objects.lock().insert("format.json".into(), br#"{"version":2}"#.to_vec());
         assert_eq!(world.restore(Point::Latest), Err(Error::Newer(2)));
     }
@@ -338,7 +339,7 @@ fn an_unrelated_server_writes_nothing() {
     let mut world = World::new();
     let before = world.store.objects.lock().clone();
     world.nodes[0] = node(&world.clock, History::new(ReplId::from_entropy([9; 20])), ReplOffset(0));
-    assert!(matches!(world.step(0), Err(Error::Foreign(_))));
+    assert_matches!(world.step(0), Err(Error::Foreign(_)));
     assert_eq!(*world.store.objects.lock(), before);
 }
 
@@ -358,7 +359,7 @@ fn a_late_takeover_without_data_leaves_the_old_history() {
     let catalog = Catalog::read(&world.store).expect("an archive");
     let latest = plan(&world.store, &catalog, Point::Latest, None).expect("a plan");
     assert_eq!(latest.shards[0].before_restart(&catalog.shards[ONLY_SHARD]), Some(stopped));
-    assert!(matches!(plan(&world.store, &catalog, Point::Latest, Some("")), Err(Error::History(_))));
+    assert_matches!(plan(&world.store, &catalog, Point::Latest, Some("")), Err(Error::History(_)));
 }
 
 #[test]
@@ -401,7 +402,7 @@ fn an_emptied_store_is_noticed_and_filled_again() {
     let log = world.store.key_of("/log-", 2);
     world.store.objects.lock().retain(|key, _| *key == log);
     world.write();
-    assert!(matches!(world.step(0), Err(Error::Damaged { .. })));
+    assert_matches!(world.step(0), Err(Error::Damaged { .. }));
     world.settle();
     assert_eq!(world.restore(Point::Latest), Ok(3));
 }

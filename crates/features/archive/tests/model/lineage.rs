@@ -1,5 +1,6 @@
 //! Which server may write an archive, what it reports, and how many requests that takes.
 
+use std::assert_matches;
 use std::sync::atomic::Ordering;
 
 use archive::catalog::Catalog;
@@ -96,7 +97,7 @@ fn a_restore_replaces_a_lost_server_but_not_an_idle_one() {
 fn successor_of_a_restore(bench: &Bench, writer: &Server) -> Server {
     let mut restored = bench.restored(2, true, writer.node.journal.end().0);
     bench.run(2, [&mut restored]);
-    assert!(matches!(restored.refusal(), Some(Refusal::Waiting { .. })));
+    assert_matches!(restored.refusal(), Some(Refusal::Waiting { .. }));
     let mut replica = bench.replica(&restored, &Files::default());
     replica.promote(3);
     replica.write();
@@ -109,7 +110,7 @@ fn a_failover_just_after_a_restore_continues_the_archive() {
     let stopped = first.node.archiver.status().until;
     let mut promoted = successor_of_a_restore(&bench, &first);
     bench.run(2, [&mut promoted]);
-    assert!(matches!(promoted.refusal(), Some(Refusal::Waiting { .. })), "{:?}", promoted.error);
+    assert_matches!(promoted.refusal(), Some(Refusal::Waiting { .. }), "{:?}", promoted.error);
     bench.run(40, [&mut promoted]);
     assert!(promoted.is_writer());
     assert_eq!([Point::Time(stopped), Point::Latest].map(|point| bench.follows(point)), [Ok(1), Ok(3)]);

@@ -1,5 +1,7 @@
 //! Retention with a clock that jumps, and with a store that is full.
 
+use std::assert_matches;
+
 use archive::catalog::Catalog;
 use archive::plan::{Point, plan};
 use archive::{Error, StoreError};
@@ -133,7 +135,7 @@ fn a_full_store_is_cleaned_even_by_a_server_that_cannot_store_its_claim() {
             server = restart(&bench, &mut server, 2);
         }
         bench.run(100, [&mut server]);
-        assert!(matches!(server.error, Some(Error::Store { cause: StoreError::Full(_), .. })), "{:?}", server.error);
+        assert_matches!(server.error, Some(Error::Store { cause: StoreError::Full(_), .. }));
         assert_eq!(bench.follows(early), Ok(1));
         server.retention = DAY;
         bench.run(10, [&mut server]);

@@ -82,6 +82,8 @@ fn flag(line: &str) -> Flag {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -103,7 +105,7 @@ mod tests {
              Examples:\n  tool x\n  tool y\n\nThe\nend.\n",
         );
         assert_eq!(help.usage, ["tool [OPTIONS]", "tool - (read)"]);
-        assert!(matches!(help.parts[0], Part::Flag(_)));
+        assert_matches!(help.parts[0], Part::Flag(_));
         let flags: Vec<&Flag> = help.flags().collect();
         assert_eq!(
             (flags[0].names.join(" "), flags[0].argument.as_deref()),

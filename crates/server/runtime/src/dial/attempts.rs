@@ -131,17 +131,19 @@ impl Attempts {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
     fn the_next_address_is_tried_when_one_fails_or_is_slow() {
         let (now, addresses) = (Instant::now(), [1, 2, 3].map(|last| SocketAddr::from(([10, 0, 0, last], 7))));
         let mut attempts = Attempts::to(addresses.to_vec(), 7, now);
-        assert!(matches!(attempts.step(now), Next::Connect(to) if to == addresses[0]));
+        assert_matches!(attempts.step(now), Next::Connect(to) if to == addresses[0]);
         attempts.failed(addresses[0], ErrorKind::ConnectionRefused.into(), now);
-        assert!(matches!(attempts.step(now), Next::Connect(to) if to == addresses[1]));
-        assert!(matches!(attempts.step(now), Next::Wait(Some(at)) if at == now + HEAD_START));
-        assert!(matches!(attempts.step(now + HEAD_START), Next::Connect(to) if to == addresses[2]));
+        assert_matches!(attempts.step(now), Next::Connect(to) if to == addresses[1]);
+        assert_matches!(attempts.step(now), Next::Wait(Some(at)) if at == now + HEAD_START);
+        assert_matches!(attempts.step(now + HEAD_START), Next::Connect(to) if to == addresses[2]);
     }
 
     #[test]
@@ -150,17 +152,17 @@ mod tests {
         let (mut fast, mut slow) = (Attempts::new("db", 7, vec![old], start), Attempts::new("db", 7, vec![old], start));
         let later = start + HEAD_START;
         for attempts in [&mut fast, &mut slow] {
-            assert!(matches!(attempts.step(start), Next::Resolve));
-            assert!(matches!(attempts.step(start), Next::Wait(Some(at)) if at == later));
+            assert_matches!(attempts.step(start), Next::Resolve);
+            assert_matches!(attempts.step(start), Next::Wait(Some(at)) if at == later);
         }
-        assert!(matches!(slow.step(later), Next::Connect(to) if to == old));
+        assert_matches!(slow.step(later), Next::Connect(to) if to == old);
         slow.failed(old, ErrorKind::ConnectionRefused.into(), later);
-        assert!(matches!(slow.step(later), Next::Wait(None)), "the name may have moved");
+        assert_matches!(slow.step(later), Next::Wait(None), "the name may have moved");
         for attempts in [&mut fast, &mut slow] {
             attempts.resolved(vec![new], later);
-            assert!(matches!(attempts.step(later), Next::Connect(to) if to == new));
-            assert!(matches!(attempts.step(later + RESOLVE_AGAIN), Next::Resolve));
-            assert!(matches!(attempts.step(later + RESOLVE_AGAIN * 2), Next::Wait(None)));
+            assert_matches!(attempts.step(later), Next::Connect(to) if to == new);
+            assert_matches!(attempts.step(later + RESOLVE_AGAIN), Next::Resolve);
+            assert_matches!(attempts.step(later + RESOLVE_AGAIN * 2), Next::Wait(None));
         }
     }
 
@@ -170,20 +172,20 @@ mod tests {
         let mut attempts = Attempts::new("db", 7, Vec::new(), start);
         for (second, resolves_to, is_new) in [(0, 1, true), (1, 1, false), (2, 2, true)] {
             let now = start + RESOLVE_AGAIN * second;
-            assert!(matches!(attempts.step(now), Next::Resolve));
-            assert!(matches!(attempts.step(now), Next::Wait(None)));
+            assert_matches!(attempts.step(now), Next::Resolve);
+            assert_matches!(attempts.step(now), Next::Wait(None));
             attempts.resolved(vec![address(resolves_to, 0)], now);
             assert_eq!(matches!(attempts.step(now), Next::Connect(to) if to == address(resolves_to, 7)), is_new);
-            assert!(matches!(attempts.step(now), Next::Wait(Some(at)) if at == now + RESOLVE_AGAIN));
+            assert_matches!(attempts.step(now), Next::Wait(Some(at)) if at == now + RESOLVE_AGAIN);
         }
         // The new server does not listen yet.
         let now = start + RESOLVE_AGAIN * 3;
         attempts.failed(address(2, 7), ErrorKind::ConnectionRefused.into(), now);
-        assert!(matches!(attempts.step(now), Next::Resolve));
+        assert_matches!(attempts.step(now), Next::Resolve);
         attempts.resolved(vec![address(2, 0)], now);
-        assert!(matches!(attempts.step(now), Next::Connect(to) if to == address(2, 7)));
+        assert_matches!(attempts.step(now), Next::Connect(to) if to == address(2, 7));
         attempts.failed(address(1, 7), ErrorKind::TimedOut.into(), now);
         attempts.failed(address(2, 7), ErrorKind::ConnectionRefused.into(), now);
-        assert!(matches!(attempts.step(now), Next::Fail(error) if error.kind() == ErrorKind::ConnectionRefused));
+        assert_matches!(attempts.step(now), Next::Fail(error) if error.kind() == ErrorKind::ConnectionRefused);
     }
 }

@@ -456,6 +456,8 @@ fn set_online(control: &mut Control, is_online: bool) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use journal::DbIndex;
     use replication::follower::OldData;
     use replication::stream::Cutter;
@@ -541,7 +543,7 @@ mod tests {
             cutter.feed(b"SELECT 16\r\n");
             let mut operation = cutter.next_batch(1).ok().flatten().expect("a unit");
             let went = applier.apply(&mut operation);
-            assert!(matches!(went, Err(LinkError::Refused(_))), "what follows is not for the present database");
+            assert_matches!(went, Err(LinkError::Refused(_)), "what follows is not for the present database");
         }
     }
 

@@ -1,5 +1,7 @@
 //! A durable replica whose receiver stores and acknowledges the stream while nothing is applied.
 
+use std::assert_matches;
+
 use engine::lease::Taken;
 use journal::{DbIndex, History, RecordKind, ReplId, ReplOffset};
 use node::run::{Executor, OwnTask};
@@ -197,7 +199,7 @@ fn no_acknowledgement_passes_what_has_to_be_applied_first() {
         it.queue(&command);
         it.send(&["INCR n"]);
         assert_eq!(it.acked(), before, "{command:?}");
-        assert!(matches!(it.apply(), Err(LinkError::Refused(_))), "{command:?}");
+        assert_matches!(it.apply(), Err(LinkError::Refused(_)), "{command:?}");
         assert_eq!(it.ask("GET n"), "$1\r\n1\r\n");
     }
 }
@@ -232,7 +234,7 @@ fn a_copy_that_fails_to_apply_what_it_has_acknowledged_is_discarded() {
     let identity = || (server.durability.with(|state, _| state.member.stored().copy), server.journal.history().id);
     let before = identity();
     assert_eq!(it.send(&["SET n 1", "LPUSH n fails", "INCR n"]), it.acked());
-    assert!(matches!(it.follower.received(&[], &mut it.primary), Err(LinkError::Refused(_))));
+    assert_matches!(it.follower.received(&[], &mut it.primary), Err(LinkError::Refused(_)));
     assert!(identity().0 != before.0 && identity().1 != before.1);
     assert_eq!(it.ask("GET n"), "$1\r\n2\r\n", "the data are those of the AOF");
 }

@@ -1,5 +1,7 @@
 //! Tests of `node::run::execution::busy`.
 
+use std::assert_matches;
+
 use node::busy::About;
 use node::run::Executor;
 use node::run::execution::busy::*;
@@ -92,7 +94,7 @@ fn a_pipeline_that_has_used_up_its_turn_is_answered_and_can_kill() {
     let (a, b) = (node.connect(), node.connect());
     node.looks_take(10);
     node.send(b, format!("{}GET k\r\nSCRIPT KILL\r\n", "PING\r\n".repeat(64)).as_bytes());
-    assert!(matches!(node.client(b).and_then(|client| client.wait()), Some(session::Wait::Turn)));
+    assert_matches!(node.client(b).and_then(|client| client.wait()), Some(session::Wait::Turn));
     assert!(node.say(a, "DEBUG SPIN 100000").starts_with("-ERR Script killed by user with SCRIPT KILL"));
     let heard = node.heard(b).replace("+PONG\r\n", "");
     assert!(heard.starts_with("-BUSY") && heard.ends_with("\r\n+OK\r\n"), "{heard}");

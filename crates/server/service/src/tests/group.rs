@@ -1,5 +1,6 @@
 //! Tests of `node::run::execution::group`. Inline requests run one by one, so these send RESP arrays.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -181,7 +182,7 @@ fn a_follower_is_routed_although_its_command_was_admitted_with_other_keys() {
     ] {
         let (_, replies) = ask(&mut node, &requests);
         let replies: Vec<_> = replies.lines().collect();
-        assert!(matches!(replies[..], ["+OK", "+OK", third, "+OK"] if third.starts_with(error)), "{replies:?}");
+        assert_matches!(replies[..], ["+OK", "+OK", third, "+OK"] if third.starts_with(error), "{replies:?}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! Tests of `node::import`.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use engine::lease::Taken;
@@ -54,6 +55,6 @@ fn only_a_migration_is_journaled() {
 fn a_migration_runs_no_script_and_reports_what_fails() {
     let node = Node::start("");
     let (refusals, journaled) = import(&node, Source::Migration, &["EVAL return 0", "SELECT 99", "NONE"]);
-    assert!(matches!(refusals[..], [Refused::Unknown(_), Refused::Failed(_), Refused::Unknown(_)]), "{refusals:?}");
+    assert_matches!(refusals[..], [Refused::Unknown(_), Refused::Failed(_), Refused::Unknown(_)], "{refusals:?}");
     assert_eq!(journaled, "");
 }

@@ -1,5 +1,7 @@
 //! Tests of `persistence::load`: a load that is divided between threads gives what one thread gives.
 
+use std::assert_matches;
+
 use archive::read::Target;
 use persistence::load::LoadError;
 use rdb::{Checksum, Form, Version};
@@ -232,7 +234,7 @@ fn expiries_and_messages_do_not_move_the_data_offset_of_a_restarted_primary() {
     node::expiry::Expirer::new(node.server, 1).cycle(1_000_000);
     assert_eq!(node.say(client, "DBSIZE\r\nPUBLISH channel text"), ":0\r\n:0\r\n");
     let (mut node, client) = restarted("", &save(&mut node, client));
-    assert!(matches!(offsets(&mut node, client), (0, 1..)));
+    assert_matches!(offsets(&mut node, client), (0, 1..));
     node.say(client, "SET k v");
     let (data_end, end) = offsets(&mut node, client);
     assert_eq!(data_end, end);
@@ -289,7 +291,7 @@ fn an_aof_is_loaded_in_order_up_to_an_unknown_command() {
     let rest = appends(90..100).chain(["NOSUCH", "EXEC"].map(str::to_owned)).chain(appends(100..200));
     node.disk.put("appendonly.aof", &[known.clone(), encoded(rest)].concat());
     let error = crate::drive::assemble::recover(node.server, 1).expect_err("an unknown command");
-    assert!(matches!(error, LoadError::UnknownCommand { offset, .. } if offset == known.len() as u64), "{error}");
+    assert_matches!(error, LoadError::UnknownCommand { offset, .. } if offset == known.len() as u64, "{error}");
     node.settle();
     assert_eq!((node.heard(listener), node.say(client, "DEBUG DIGEST")), (events, digest));
 }

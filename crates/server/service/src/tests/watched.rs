@@ -1,5 +1,6 @@
 //! Tests of `node::replication::watched`.
 
+use std::assert_matches;
 use std::sync::atomic::Ordering;
 
 use engine::background::Sleeper;
@@ -90,11 +91,11 @@ fn a_primary_that_has_started_empty_is_ready_when_no_group_claims_it() {
 
     let (mut node, sentinel, replica) = started();
     node.pass(1_200);
-    assert!(matches!(node.server.readiness(), Unready(_)), "a Sentinel is connected, and has not named it");
+    assert_matches!(node.server.readiness(), Unready(_), "a Sentinel is connected, and has not named it");
     hellos(&mut node, sentinel, 6379, 0);
     assert_eq!(node.server.readiness(), Ready);
     node.say(replica, "REPLCONF capa newer-data");
-    assert!(matches!(node.server.readiness(), Unready(_)));
+    assert_matches!(node.server.readiness(), Unready(_));
 }
 
 #[test]

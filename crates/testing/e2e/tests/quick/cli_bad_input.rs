@@ -2,6 +2,7 @@
 //! error and the exit code that `docs/reference/cli.md` promises; never a panic.
 
 use e2e::{Program, Server, ports};
+use std::assert_matches;
 use std::ffi::OsStr;
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -204,7 +205,7 @@ fn clusters_that_are_none() {
             &["del-node", &place, "a"],
         ] {
             let ended = cli(&[&["--cluster"], words].concat());
-            assert!(matches!(ended.code, Some(0 | 1)), "{words:?} {nodes:?}: {:?} {}", ended.code, ended.err);
+            assert_matches!(ended.code, Some(0 | 1), "{words:?} {nodes:?}: {:?} {}", ended.code, ended.err);
         }
     }
 }

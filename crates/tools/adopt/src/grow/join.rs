@@ -102,6 +102,8 @@ fn lost(cluster: &Cluster) -> Option<&Node> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use cluster_admin::planner::{Kind, Report};
 
     use super::*;
@@ -125,7 +127,7 @@ mod tests {
             (shard([&[first, former, new], &[new, first]]), Kind::Replicating),
             (shard([&[first, former, replica], &[replica, first]]), Kind::Forgetting),
         ] {
-            assert!(matches!(next(&mut cluster), Some(Next::Step(step)) if step.kind == kind), "{kind:?}");
+            assert_matches!(next(&mut cluster), Some(Next::Step(step)) if step.kind == kind, "{kind:?}");
             assert_eq!(lost(&cluster), None);
         }
         assert!(lost(&shard([&[first, "b :0@0 master,noaddr - 0 0 2 disconnected 7"], &[new]])).is_some());

@@ -163,6 +163,7 @@ pub fn replication(link: &mut Link) -> Result<Fields> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::io::{BufRead, BufReader, Write};
     use std::net::TcpListener;
     use std::sync::mpsc;
@@ -217,6 +218,6 @@ mod tests {
     fn writes_that_arrived_after_the_pause_had_ended_are_not_lost() {
         assert_eq!(change_places(200).unwrap(), 200);
         assert_eq!(change_places(200 + PING).unwrap(), 200);
-        assert!(matches!(change_places(230), Err(Error::LateWrite)));
+        assert_matches!(change_places(230), Err(Error::LateWrite));
     }
 }

@@ -1,5 +1,6 @@
 //! Each test is the exact exchange with the nodes: `node: command -> reply`. Nodes are written as `#0`, `#1`.
 
+use std::assert_matches;
 use std::collections::VecDeque;
 
 use super::*;
@@ -110,7 +111,7 @@ fn a_different_value_on_the_target_is_not_overwritten() {
         #0: DEBUG DIGEST-VALUE a b -> *1 2
         #1: DEBUG DIGEST-VALUE a b -> *1 3";
     let result = step(Step::MoveKeys { slot: slot(7), from: id(0), to: id(1) }, script);
-    assert!(matches!(result, Err(Error::KeysDiffer { keys, .. }) if keys == [b"b"]));
+    assert_matches!(result, Err(Error::KeysDiffer { keys, .. }) if keys == [b"b"]);
 }
 
 #[test]
@@ -125,7 +126,7 @@ fn keys_for_which_the_target_would_evict_stay_on_the_source() {
             #0: INFO memory -> compression_saved_bytes:{saved}"
         );
         let result = step(Step::MoveKeys { slot: slot(7), from: id(0), to: id(1) }, &script);
-        assert!(matches!(result, Err(Error::Full { .. })), "{result:?}");
+        assert_matches!(result, Err(Error::Full { .. }));
     }
 }
 

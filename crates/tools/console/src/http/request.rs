@@ -140,6 +140,8 @@ fn pairs(text: &[u8]) -> Vec<(String, String)> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -193,7 +195,7 @@ mod tests {
             (format!("{post}Transfer-Encoding: chunked"), 411),
         ] {
             let parsed = parse(format!("{head}\r\n\r\n").as_bytes());
-            assert!(matches!(&parsed, Parsed::Invalid(response) if response.status == status), "{head}: {parsed:?}");
+            assert_matches!(&parsed, Parsed::Invalid(response) if response.status == status, "{head}: {parsed:?}");
         }
     }
 

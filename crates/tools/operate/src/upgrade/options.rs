@@ -106,6 +106,8 @@ pub fn read(mut arguments: Arguments) -> Result<Request, String> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn read(line: &str) -> Result<Request, String> {
@@ -114,15 +116,15 @@ mod tests {
 
     #[test]
     fn a_folder_or_a_server() {
-        assert!(matches!(read("").unwrap().target, Target::Folder(path) if *path == *directory::DEFAULT));
-        assert!(matches!(read("--dir /d --apply").unwrap().target, Target::Folder(path) if *path == *"/d"));
+        assert_matches!(read("").unwrap().target, Target::Folder(path) if *path == *directory::DEFAULT);
+        assert_matches!(read("--dir /d --apply").unwrap().target, Target::Folder(path) if *path == *"/d");
         let request = read("db:7000 --restart ./again --within 5 --apply").unwrap();
         assert!(matches!(request.target, Target::Servers(access, Some(command))
             if access.server.address().to_string() == "db:7000" && command.text == "./again"));
         assert_eq!(request.within, Duration::from_secs(5));
         let request = read("db:7000 --service ./again --shell sh").unwrap();
-        assert!(matches!(request.target, Target::Servers(_, Some(command)) if command.text == "./again"));
-        assert!(matches!(read("-p 7000").unwrap().target, Target::Servers(_, None)));
+        assert_matches!(request.target, Target::Servers(_, Some(command)) if command.text == "./again");
+        assert_matches!(read("-p 7000").unwrap().target, Target::Servers(_, None));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! How a bucket handles each kind of reply.
 
+use std::assert_matches;
 use std::sync::Barrier;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -33,7 +34,7 @@ fn a_conflict_means_stored_only_if_the_object_exists() {
     let mock = Mock::scripted(&[(409, ""), MISSING, OK]);
     assert_eq!((put(&mock.s3(), 1, 0), mock.count("PUT /")), (Ok(()), 2));
     let mock = Mock::new(|head| (if head.starts_with("PUT") { 409 } else { 404 }, String::new()));
-    assert!(matches!(put(&mock.s3(), 1, 0), Err(StoreError::Failed(_))));
+    assert_matches!(put(&mock.s3(), 1, 0), Err(StoreError::Failed(_)));
     for status in [409, 412] {
         assert_eq!(put(&Mock::scripted(&[(status, ""), OK]).s3(), 1, 0), Err(StoreError::Exists));
     }
@@ -55,7 +56,7 @@ fn an_interrupted_upload_continues_if_its_bytes_are_the_same() {
 fn an_upload_that_the_store_has_dropped_starts_over() {
     let mock = Mock::scripted(&[MISSING, BEGUN, OK, MISSING, MISSING, MISSING, BEGUN, COMPLETED]);
     let store = mock.s3();
-    assert!(matches!(put(&store, PART + 1, 0), Err(StoreError::Failed(_))));
+    assert_matches!(put(&store, PART + 1, 0), Err(StoreError::Failed(_)));
     assert_eq!((put(&store, PART + 1, 0), mock.count("?uploads")), (Ok(()), 2));
 }
 
@@ -151,7 +152,7 @@ fn a_truncated_listing_without_a_token_is_an_error() {
 #[test]
 fn a_full_store_is_recognised() {
     for reply in [(507, ""), (403, "<Code>QuotaExceeded</Code>")] {
-        assert!(matches!(put(&Mock::scripted(&[reply]).s3(), 1, 0), Err(StoreError::Full(_))));
+        assert_matches!(put(&Mock::scripted(&[reply]).s3(), 1, 0), Err(StoreError::Full(_)));
     }
 }
 
@@ -173,7 +174,7 @@ fn deletes_are_batched_and_their_refusal_is_recognised() {
     let one =
         "<DeleteResult><Error><Key>db/a</Key><Code>AccessDenied</Code><Message>No</Message></Error></DeleteResult>";
     for reply in [(403, ""), (200, one)] {
-        assert!(matches!(Mock::scripted(&[reply]).s3().delete("a"), Err(StoreError::Denied(_))));
+        assert_matches!(Mock::scripted(&[reply]).s3().delete("a"), Err(StoreError::Denied(_)));
     }
 }
 

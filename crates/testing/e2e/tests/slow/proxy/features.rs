@@ -1,6 +1,7 @@
 //! Each feature in front of three primaries, of Rubellite, Valkey and Redis. The keys `b`, `c` and `a` are on the first,
 //! second and third primary.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use e2e::{Cluster, Connection, Program, Reply, Server, wait};
@@ -44,7 +45,7 @@ fn multi_key_commands(proxy: &Server) {
     client.expect("RANDOMKEY", "\"c\"");
     let hello = client.run("HELLO 3").to_string();
     assert!(hello.contains("standalone"), "{hello}");
-    assert!(matches!(client.run("HGETALL none"), Reply::Map(_)));
+    assert_matches!(client.run("HGETALL none"), Reply::Map(_));
 }
 
 fn transactions(proxy: &Server) {

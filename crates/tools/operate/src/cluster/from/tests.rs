@@ -1,5 +1,7 @@
 //! The decisions against a model of a group and a cluster, with crashes between any two of them.
 
+use std::assert_matches;
+
 use cluster_admin::planner::Member;
 use discovery::Fields;
 
@@ -232,7 +234,7 @@ fn another_group_is_refused() {
             member.report.info.set("master_repl_history", "f".repeat(40));
         }
         let state = State { group: other, ..model.state() };
-        assert!(matches!(next(&state, true, &mut LastWrite::default()), Action::Blocked(_)), "{reached}");
+        assert_matches!(next(&state, true, &mut LastWrite::default()), Action::Blocked(_), "{reached}");
     }
 }
 
@@ -253,7 +255,7 @@ fn a_group_that_a_switch_has_fenced_is_refused() {
         let mut state = model.state();
         state.group.iter_mut().for_each(|it| it.report.info.set("min-replicas-to-write", 99));
         let action = next(&state, true, &mut LastWrite::default());
-        assert!(matches!(&action, Action::Blocked(why) if why.contains("group switch")), "{action:?}");
+        assert_matches!(&action, Action::Blocked(why) if why.contains("group switch"));
         model.run_until(false, reached);
     }
 }
