@@ -67,7 +67,10 @@ fn no_listener_may_be_occupied() {
         let other = TcpListener::bind(("127.0.0.1", taken)).unwrap();
         assert_refused(server, &format!("its {name}: Address already in use"));
         ports::release(other);
-        assert_passes(server);
+        // A client that the server still counts as connected would prevent the change of `port`.
+        let mut client = server.connect();
+        client.run("CLIENT KILL TYPE normal");
+        client.expect("CONFIG CHECK", "OK");
     }
     edit(&server, &format!("{aof}\nmetrics-bind 127.0.0.1\nmetrics-port PORT"));
     assert_refused(&server, "its metrics-port: its port is there too");
