@@ -495,6 +495,8 @@ fn send(out: &mut Vec<Action>, args: &[&[u8]]) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const ID: &str = "0123456789012345678901234567890123456789";
@@ -563,14 +565,14 @@ mod tests {
         let Some(Action::Send(sent)) = out.last() else { panic!("{out:?}") };
         assert!(String::from_utf8_lossy(sent).ends_with("$2\r\n42\r\n$8\r\nFAILOVER\r\n"));
         let refused = talk(settings, b"+PONG\r\n+OK\r\n+OK\r\n+OK\r\n-NOPERM no\r\n", 1000);
-        assert!(matches!(&refused[..], [Action::NotTaken, Action::Fail(_)]), "{refused:?}");
+        assert_matches!(&refused[..], [Action::NotTaken, Action::Fail(_)], "{refused:?}");
     }
 
     #[test]
     fn an_offset_from_which_nobody_can_count_on_is_refused() {
         let primary = format!("+PONG\r\n+OK\r\n+OK\r\n+OK\r\n+FULLRESYNC {ID} {}\r\n", u64::MAX);
         let actions = talk(Settings::default(), primary.as_bytes(), 1000);
-        assert!(matches!(&actions[..], [Action::Fail(_)]), "{actions:?}");
+        assert_matches!(&actions[..], [Action::Fail(_)], "{actions:?}");
     }
 
     #[test]
@@ -599,7 +601,7 @@ mod tests {
         for error in ["-LOADING Redis is loading the dataset in memory", "-BUSY Redis is busy running a script"] {
             let primary = format!("+PONG\r\n+OK\r\n+OK\r\n+OK\r\n{error}\r\n");
             let actions = talk(settings.clone(), primary.as_bytes(), 1000);
-            assert!(matches!(&actions[..], [Action::Fail(why)] if why.contains(error)), "{actions:?}");
+            assert_matches!(&actions[..], [Action::Fail(why)] if why.contains(error), "{actions:?}");
         }
     }
 
@@ -609,7 +611,7 @@ mod tests {
         let (id, mut out) = (ReplId::parse(ID.as_bytes()).expect("an id"), Vec::new());
         let sent = |out: &mut Vec<Action>| -> String {
             let bytes = out.drain(..).filter_map(|it| if let Action::Send(bytes) = it { Some(bytes) } else { None });
-            let text = String::from_utf8_lossy(&bytes.collect::<Vec<_>>().concat()).into_owned();
+            let text = String::from_utf8_lossy_owned(bytes.collect::<Vec<_>>().concat());
             text.split("\r\n").filter(|line| !line.starts_with(['*', '$'])).collect::<Vec<_>>().join(" ")
         };
         let mut main = Link::connected(Settings { dual_channel: true, ..Settings::default() }, &mut out);
@@ -626,7 +628,7 @@ mod tests {
         main.handle(b"+OK\r\n", &mut out);
         assert_eq!(sent(&mut out), format!("REPLCONF set-rdb-client-id 42 PSYNC {ID} 8 "));
         main.handle(b"+DUALCHANNELSYNC\r\n", &mut out);
-        assert!(matches!(out[..], [Action::Fail(_)]), "the primary has lost the position: {out:?}");
+        assert_matches!(out[..], [Action::Fail(_)], "the primary has lost the position: {out:?}");
     }
 
     #[test]
@@ -636,7 +638,7 @@ mod tests {
             let mut out = Vec::new();
             Link::connected(Settings { logins, ..Settings::default() }, &mut out).handle(primary.as_bytes(), &mut out);
             match out.pop() {
-                Some(Action::Send(bytes)) => String::from_utf8_lossy(&bytes).into_owned(),
+                Some(Action::Send(bytes)) => String::from_utf8_lossy_owned(bytes),
                 other => format!("{other:?}"),
             }
         };
@@ -654,6 +656,6 @@ mod tests {
     fn a_refused_password_ends_it() {
         let settings = Settings { logins: vec![vec![b"x".to_vec()]], ..Settings::default() };
         let actions = talk(settings, b"-NOAUTH\r\n-WRONGPASS no\r\n+OK\r\n", 1000);
-        assert!(matches!(&actions[..], [Action::Fail(why)] if why.contains("Unable to AUTH")), "{actions:?}");
+        assert_matches!(&actions[..], [Action::Fail(why)] if why.contains("Unable to AUTH"), "{actions:?}");
     }
 }

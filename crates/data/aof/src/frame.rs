@@ -200,7 +200,7 @@ pub fn is_partial_trailer(bytes: &[u8]) -> bool {
 
 fn is_partial(bytes: &[u8], name: &[u8]) -> bool {
     let is_text = |fields: &[u8]| fields.iter().all(|byte| byte.is_ascii_hexdigit() || b" ,:-".contains(byte));
-    name.starts_with(bytes) || bytes.strip_suffix(b"\r").unwrap_or(bytes).strip_prefix(name).is_some_and(is_text)
+    name.starts_with(bytes) || bytes.trim_suffix(b"\r").strip_prefix(name).is_some_and(is_text)
 }
 
 fn check(text: &[u8], seed: u64) -> u64 {
@@ -222,6 +222,8 @@ fn number(word: &[u8]) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const KEY: Key = Key(7);
@@ -260,7 +262,7 @@ mod tests {
             data_offset: Some(MOST),
         }
         .write(&mut bytes, KEY, 0);
-        assert!(matches!(lines(&bytes, 0, KEY)[..], [Line::Header(it)] if it.history.ends_with(b",a")));
+        assert_matches!(lines(&bytes, 0, KEY)[..], [Line::Header(it)] if it.history.ends_with(b",a"));
     }
 
     #[test]

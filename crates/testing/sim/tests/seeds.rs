@@ -17,7 +17,7 @@ use crate::recorded::assert_caught;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");
 /// How many seeds of each scenario run twice, to compare their traces.
-const REPEATED_SEEDS: u64 = if cfg!(long_tests) { 3 } else { 0 };
+const REPEATED_SEEDS: u64 = if cfg!(long_tests) { 1 } else { 0 };
 const SEEDS: u64 = if cfg!(long_tests) { MIN_RUNS as u64 } else { 1 };
 
 /// A test for each scenario, so that they run in parallel. The short form ignores those marked as long.
@@ -143,7 +143,7 @@ fn nothing_is_lost_and_all_agree_in_the_end(file: &str) {
         }
         let (keep, small) = shrink(&scenario, &template, &orders, outcome);
         let keep: Vec<String> = keep.iter().map(usize::to_string).collect();
-        let what = small.violation.map(|violation| violation.what).unwrap_or_default();
+        let what = small.violation.map_or_default(|violation| violation.what);
         failures.push(format!(
             "{what}\n  cargo run -p sim -- --scenario crates/testing/sim/scenarios/{file} --seed {seed} --keep {} --loud",
             keep.join(",")

@@ -100,7 +100,7 @@ impl Permit {
 
     /// For what the page does without a command of the reader's.
     pub fn insist(&self) -> Result<(), Error> {
-        if self.may_write { Ok(()) } else { Err(Error::ReadOnly(self.remedy)) }
+        self.may_write.ok_or(Error::ReadOnly(self.remedy))
     }
 
     /// The row of a command; `None` for one that the table does not have.
@@ -117,11 +117,7 @@ impl Permit {
     pub fn judge(&self, words: &[Vec<u8>]) -> Result<(), Error> {
         let name = String::from_utf8_lossy(words.first().map_or(b"", Vec::as_slice)).to_uppercase();
         let Some(row) = self.row(words) else {
-            return if self.may_write {
-                Ok(())
-            } else {
-                Err(Error::NeedsWrite(name, "is not a known read command", self.remedy))
-            };
+            return self.may_write.ok_or(Error::NeedsWrite(name, "is not a known read command", self.remedy));
         };
         if is_lasting(row) {
             return Err(if row.fullname == "select" { Error::Select } else { Error::NeedsConnection(name) });
@@ -172,6 +168,8 @@ fn reads(row: &Row) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn judge(permit: &Permit, line: &str) -> Result<(), Error> {
@@ -300,8 +298,8 @@ mod tests {
         let lasting = "multi exec discard watch unwatch subscribe psubscribe ssubscribe unsubscribe punsubscribe \
             sunsubscribe auth hello quit reset";
         for name in lasting.split(' ') {
-            assert!(matches!(judge(&permit, name), Err(Error::NeedsConnection(_))), "{name}");
+            assert_matches!(judge(&permit, name), Err(Error::NeedsConnection(_)), "{name}");
         }
-        assert!(matches!(judge(&permit, "select 3"), Err(Error::Select)));
+        assert_matches!(judge(&permit, "select 3"), Err(Error::Select));
     }
 }

@@ -105,7 +105,7 @@ fn new_ids(line: &str, own: &str) -> String {
     let replace = |piece: &str| match piece.trim_end_matches(is_separator) {
         id if id.len() == ID_LENGTH => {
             let hash = Sha256::digest(format!("{id} {domain}"));
-            hash[..ID_LENGTH / 2].iter().map(|byte| format!("{byte:02x}")).collect::<String>() + &piece[ID_LENGTH..]
+            base16ct::lower::encode_string(&hash[..ID_LENGTH / 2]) + &piece[ID_LENGTH..]
         }
         _ => piece.to_owned(),
     };
@@ -114,6 +114,7 @@ fn new_ids(line: &str, own: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
 
     use super::*;
@@ -178,6 +179,6 @@ mod tests {
     #[test]
     fn the_volume_of_another_member_is_refused() {
         let result = take_over(Path::new("/absent"), "copy-shard-1-0.copy-pods.staging.svc.local", OWN, true);
-        assert!(matches!(result, Err(Error::VolumeOfOtherMember(_))));
+        assert_matches!(result, Err(Error::VolumeOfOtherMember(_)));
     }
 }

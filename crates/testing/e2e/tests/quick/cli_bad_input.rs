@@ -2,6 +2,7 @@
 //! error and the exit code that `docs/reference/cli.md` promises; never a panic.
 
 use e2e::{Program, Server, ports};
+use std::assert_matches;
 use std::ffi::OsStr;
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -204,7 +205,7 @@ fn clusters_that_are_none() {
             &["del-node", &place, "a"],
         ] {
             let ended = cli(&[&["--cluster"], words].concat());
-            assert!(matches!(ended.code, Some(0 | 1)), "{words:?} {nodes:?}: {:?} {}", ended.code, ended.err);
+            assert_matches!(ended.code, Some(0 | 1), "{words:?} {nodes:?}: {:?} {}", ended.code, ended.err);
         }
     }
 }
@@ -255,7 +256,7 @@ fn an_argument_that_the_server_does_not_take_is_not_sent() {
         let mut command = tool("valkey-cli");
         let output =
             command.args(["-p", &port, "-x", "set", "key"]).stdin(std::fs::File::open(file).unwrap()).output().unwrap();
-        (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
+        (output.status.code(), String::from_utf8_lossy_owned(output.stderr))
     };
     let why = "Not sent: argument 2 has 2097153 bytes, and the server's proto-max-bulk-len is 2097152.\n";
     assert_eq!(set(2 << 20), (Some(0), String::new()));

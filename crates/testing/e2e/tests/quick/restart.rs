@@ -67,7 +67,10 @@ fn no_listener_may_be_occupied() {
         let other = TcpListener::bind(("127.0.0.1", taken)).unwrap();
         assert_refused(server, &format!("its {name}: Address already in use"));
         ports::release(other);
-        assert_passes(server);
+        // A client that the server still counts as connected would prevent the change of `port`.
+        let mut client = server.connect();
+        client.run("CLIENT KILL TYPE normal");
+        client.expect("CONFIG CHECK", "OK");
     }
     edit(&server, &format!("{aof}\nmetrics-bind 127.0.0.1\nmetrics-port PORT"));
     assert_refused(&server, "its metrics-port: its port is there too");
@@ -203,7 +206,7 @@ fn the_connected_clients_must_be_able_to_return() {
         let base = format!("{sharing}\nunixsocket own.sock\nuser idle on >word");
         let user = format!("{base}\nuser app on >old +@all");
         let server = start(&user);
-        let mut clients = Vec::from_iter((0..5).map(|_| server.connect()));
+        let mut clients = Vec::from_fn(5, |_| server.connect());
         clients.iter_mut().for_each(|client| client.expect("AUTH app old", "OK"));
         clients[0].expect("ACL SETUSER default", "OK");
         clients[0].expect("CONFIG SET maxclients-per-user 0", "OK");

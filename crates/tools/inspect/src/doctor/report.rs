@@ -18,9 +18,8 @@ use crate::picture::Server;
 use crate::sites::Site;
 use crate::text::{bytes, listed, several, shown, span};
 
-/// Where sentences begin, and where they are wrapped.
+/// The column in which sentences begin.
 const MARGIN: usize = 9;
-const WIDTH: usize = 100;
 
 /// The remedies that are printed for a finding. JSON has them all.
 const REMEDIES: usize = 6;
@@ -128,7 +127,7 @@ fn by_fact(cases: &[Case]) -> Vec<(String, &str)> {
 }
 
 fn end(verdict: &Verdict) -> String {
-    let outlook = verdict.outlook().map(|it| it + "\n").unwrap_or_default();
+    let outlook = verdict.outlook().map_or_default(|it| it + "\n");
     let mut text = format!("\n{outlook}{}\n", verdict.summary());
     let sets = |remedy: &Remedy| matches!(remedy, Remedy::Run(command) if command.contains(" CONFIG SET "));
     let notices = verdict.notices();
@@ -150,23 +149,7 @@ fn end(verdict: &Verdict) -> String {
 
 /// A paragraph behind the margin.
 fn wrap(out: &mut String, text: &str) {
-    let mut column = 0;
-    for word in text.split(' ') {
-        let length = word.chars().count();
-        if column == 0 || column + 1 + length > WIDTH {
-            if column > 0 {
-                out.push('\n');
-            }
-            out.push_str(&" ".repeat(MARGIN));
-            column = MARGIN;
-        } else {
-            out.push(' ');
-            column += 1;
-        }
-        out.push_str(word);
-        column += length;
-    }
-    out.push('\n');
+    arguments::paragraph(out, String::new(), MARGIN, text);
 }
 
 pub fn json(verdict: &Verdict) -> String {
