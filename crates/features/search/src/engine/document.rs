@@ -42,13 +42,14 @@ pub struct Content {
     pub has_unknown_language: bool,
     /// Of all text fields.
     pub text: Tokens,
-    pub fields: Vec<FieldContent>,
+    /// Those that the document has, in the order of the schema.
+    pub fields: Vec<(FieldId, FieldContent)>,
     pub deadlines: Deadlines,
 }
 
 #[derive(Clone, Default)]
 pub struct FieldContent {
-    /// The entry of the field's column. It is null if the field is missing, and a list if JSON had anything but one plain value.
+    /// The entry of the field's column. It is a list if JSON had anything but one plain value.
     ///
     /// | Field | Items |
     /// |---|---|
@@ -73,15 +74,16 @@ impl Definition {
         let score = special(&self.score_field).and_then(|score| score.to_number()).filter(|score| score.is_finite());
         let language = special(&self.language_field)
             .and_then(|name| Some(Language::named(&name.to_text().filter(|name| !name.is_empty())?)));
+        let candidates = self.candidates(source);
         let mut content = Content {
             score: score.unwrap_or(self.score) as f32,
             language: language.flatten().unwrap_or(self.language),
             has_unknown_language: language == Some(None),
-            fields: Vec::with_capacity(self.fields.len()),
+            fields: Vec::with_capacity(candidates.size_hint().0),
             text: Tokens::default(),
             deadlines: self.deadlines(source, expires_at_ms),
         };
-        for (id, field) in (0..).zip(&self.fields) {
+        for (id, field) in candidates {
             let (out, items) = Default::default();
             let extractor = Extractor { definition: self, id, field, content: &mut content, out, items };
             let extracted = match source {
@@ -89,7 +91,7 @@ impl Definition {
                 Source::Json(root) => extractor.json(root),
             };
             match extracted {
-                Ok(field) => content.fields.push(field),
+                Ok(field) => content.fields.extend(field.map(|field| (id, field))),
                 Err(reason) => return Some(Document(Err((id, reason)))),
             }
         }
@@ -102,13 +104,26 @@ impl Definition {
         if let Source::Hash(hash) = source
             && hash.expiring() > 0
         {
-            all.extend((0..).zip(&self.fields).filter_map(|(id, field)| Some((id, hash.view(&field.path)?.expire?))));
+            all.extend(self.candidates(source).filter_map(|(id, field)| Some((id, hash.view(&field.path)?.expire?))));
             if hash.expiring() == hash.len() {
                 of_last_field = hash.iter().filter_map(|view| view.expire).max();
             }
         }
         all.extend(expires_at_ms.into_iter().chain(of_last_field).min().map(|at| (WHOLE_KEY, at)));
         Deadlines(all)
+    }
+
+    /// The fields that a document may have, in the order of the schema. A small hash is read instead of a large schema.
+    fn candidates(&self, source: Source<'_>) -> impl Iterator<Item = (FieldId, &Field)> {
+        let (mut all, mut found) = (0..self.fields.len() as FieldId, Vec::new());
+        if let Source::Hash(hash) = source
+            && hash.len() < self.fields.len() / 2
+        {
+            hash.iter().for_each(|view| found.extend(self.fields_at(&view.field.text())));
+            found.sort_unstable();
+            all = 0..0;
+        }
+        all.chain(found).map(|id| (id, self.field(id)))
     }
 
     fn passes(&self, filter: &Filter, key: &[u8], source: Source<'_>) -> bool {
@@ -138,13 +153,13 @@ struct Extractor<'a> {
 }
 
 impl Extractor<'_> {
-    fn hash(mut self, hash: &Hash) -> Result<FieldContent, Reason> {
-        let Some(view) = hash.view(&self.field.path) else { return Ok(self.out) };
+    fn hash(mut self, hash: &Hash) -> Result<Option<FieldContent>, Reason> {
+        let Some(view) = hash.view(&self.field.path) else { return Ok(None) };
         self.add(&view.value.text())?;
-        Ok(self.finish(true))
+        Ok(Some(self.finish(true)))
     }
 
-    fn json(mut self, root: Ref<'_>) -> Result<FieldContent, Reason> {
+    fn json(mut self, root: Ref<'_>) -> Result<Option<FieldContent>, Reason> {
         let path = Path::parse(&self.field.path).map_err(|_| "Invalid JSONPath")?;
         let mut matches = read::select(&path, root).map_err(|_| "The JSONPath needs too much work")?;
         matches.retain(|value| !matches!(value.view(), View::Null));
@@ -158,9 +173,9 @@ impl Extractor<'_> {
             }
         }
         Ok(match matches[..] {
-            [] => self.out,
-            [only] => self.finish(matches!(only.view(), View::String(_) | View::Number(_))),
-            _ => self.finish(false),
+            [] => None,
+            [only] => Some(self.finish(matches!(only.view(), View::String(_) | View::Number(_)))),
+            _ => Some(self.finish(false)),
         })
     }
 

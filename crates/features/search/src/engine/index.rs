@@ -1,6 +1,7 @@
 //! The contents of one index. A clone is an immutable version.
 //!
-//! A key keeps its document number while it is indexed, so a write changes only the fields that differ.
+//! A key keeps its document number while it is indexed, so a write changes only the fields that differ. A document takes
+//! no memory in the fields that it lacks.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -8,15 +9,18 @@ use std::sync::Arc;
 use crate::index::sequence::Token;
 use crate::index::terms::{Frequency, Terms};
 use crate::index::vectors::{Plan, Vectors};
-use crate::index::{DocId, Ids, Language, Pages, Sorted};
+use crate::index::{Column, DocId, Ids, Language, Pages, Sorted};
 use structures::footprint::arc_size;
 use structures::{crc16, hash};
 
-use crate::engine::column::Column;
+use crate::engine::cells::Cells;
 use crate::engine::datum::Datum;
 use crate::engine::definition::{Definition, Field, FieldId, Flag, Kind};
 use crate::engine::document::{Content, Deadlines, Document, FieldContent, UNKNOWN_LANGUAGE, WHOLE_KEY};
 use crate::engine::ranges::Ranges;
+
+/// A document gets a list of its fields if it lacks so many of those that other documents have, and more than it has.
+const MANY_MISSING: usize = 16;
 
 #[derive(Clone)]
 pub struct Index(pub(crate) Arc<Contents>);
@@ -29,11 +33,15 @@ pub struct Contents {
     pub by_key: Sorted<(u32, DocId)>,
     entries: Pages<Option<Entry>>,
     ranks: Pages<Rank>,
-    deadlines_by_doc: Pages<Option<Arc<[Deadline]>>>,
+    deadlines_by_doc: Column<Option<Arc<[Deadline]>>>,
     /// The earliest deadline of each document that has one.
     pub deadlines: Sorted<(i64, DocId)>,
     pub text: Terms,
+    /// Their values change only through [`Contents::change_field`], which keeps `totals`.
     pub fields: Vec<FieldIndex>,
+    totals: Totals,
+    /// The fields of the documents that lack many, so that a write need not visit the others.
+    field_lists: Column<Option<Arc<[FieldId]>>>,
     /// The sum of [`Rank::length`].
     pub total_length: u64,
     /// The documents ever added.
@@ -45,6 +53,15 @@ pub struct Contents {
     late_synonyms: Sorted<LateSynonym>,
     last_stamp: u64,
     entry_bytes: usize,
+}
+
+/// Sums over all fields.
+#[derive(Clone, Default)]
+struct Totals {
+    bytes: usize,
+    backlog: usize,
+    /// The fields that have any value.
+    in_use: usize,
 }
 
 #[derive(Clone)]
@@ -74,7 +91,7 @@ pub struct Rank {
 
 #[derive(Clone)]
 pub struct FieldIndex {
-    column: Column,
+    column: Cells,
     cell_bytes: usize,
     pub lookup: Lookup,
     pub failures: Failures,
@@ -98,7 +115,7 @@ pub struct Failures {
 
 /// One step of the backlog of an HNSW graph.
 pub struct LinkPlan {
-    field: usize,
+    field: FieldId,
     plan: Plan,
 }
 
@@ -116,7 +133,9 @@ impl Index {
     /// Takes a definition with more fields. They are missing from each document until it is applied again.
     pub fn alter(&mut self, definition: Arc<Definition>) {
         let contents = Arc::make_mut(&mut self.0);
-        contents.fields.extend(definition.fields.iter().skip(contents.fields.len()).map(FieldIndex::new));
+        let old_len = contents.fields.len();
+        contents.fields.extend(definition.fields.iter().skip(old_len).map(FieldIndex::new));
+        contents.totals.bytes += contents.fields[old_len..].iter().map(FieldIndex::empty_bytes).sum::<usize>();
         contents.definition = definition;
     }
 
@@ -183,7 +202,7 @@ impl Index {
 
     /// The vectors that wait to be linked into a graph, or unlinked. They slow queries down, and do not make them wrong.
     pub fn backlog(&self) -> usize {
-        self.0.vector_fields().map(|(_, vectors)| vectors.backlog()).sum()
+        self.0.totals.backlog
     }
 
     /// How many steps of the backlog [`Index::plan_link`] can prepare side by side.
@@ -199,10 +218,12 @@ impl Index {
 
     /// Takes plans from one version, and ignores those that are out of date.
     pub fn apply_links(&mut self, plans: Vec<LinkPlan>) {
-        let field = plans.first().and_then(|first| Arc::make_mut(&mut self.0).fields.get_mut(first.field));
-        if let Some(Lookup::Vectors(vectors)) = field.map(|it| &mut it.lookup) {
-            Arc::make_mut(vectors).apply(plans.into_iter().map(|it| it.plan));
-        }
+        let Some(first) = plans.first() else { return };
+        Arc::make_mut(&mut self.0).change_field(first.field, |field| {
+            if let Lookup::Vectors(vectors) = &mut field.lookup {
+                Arc::make_mut(vectors).apply(plans.into_iter().map(|it| it.plan));
+            }
+        });
     }
 
     pub fn len(&self) -> usize {
@@ -217,11 +238,9 @@ impl Index {
         self.0.failures.count
     }
 
-    /// Takes time in proportion to the number of fields.
     pub fn memory(&self) -> usize {
-        let fields = self.0.fields.iter().map(|it| size_of_val(it) + it.column_bytes() + it.lookup.memory());
         let synonyms = self.0.definition.synonyms.memory() + self.0.late_synonyms.memory();
-        self.0.table_bytes() + self.0.by_key.memory() + self.0.text.memory() + fields.sum::<usize>() + synonyms
+        self.0.table_bytes() + self.0.by_key.memory() + self.0.text.memory() + self.0.totals.bytes + synonyms
     }
 }
 
@@ -253,7 +272,7 @@ impl Contents {
     }
 
     pub fn deadlines_of(&self, doc: DocId) -> &[Deadline] {
-        self.deadlines_by_doc.get(doc).and_then(Option::as_deref).unwrap_or_default()
+        self.deadlines_by_doc.get(doc).as_deref().unwrap_or_default()
     }
 
     pub fn lookup(&self, field: FieldId) -> &Lookup {
@@ -272,18 +291,36 @@ impl Contents {
 
     pub fn table_bytes(&self) -> usize {
         let deadlines = self.deadlines.memory() + self.deadlines_by_doc.memory();
-        self.ids.memory() + self.entries.memory() + self.ranks.memory() + deadlines + self.entry_bytes
+        let rows = self.entries.memory() + self.ranks.memory() + self.field_lists.memory();
+        self.ids.memory() + rows + deadlines + self.entry_bytes
     }
 
-    fn busiest_graph(&self) -> Option<(usize, &Vectors)> {
-        self.vector_fields().max_by_key(|(_, vectors)| vectors.backlog())
+    fn busiest_graph(&self) -> Option<(FieldId, &Vectors)> {
+        let graphs = (0..).zip(&self.fields).filter_map(|(id, field)| Some((id, field.lookup.vectors()?)));
+        graphs.max_by_key(|(_, vectors)| vectors.backlog())
     }
 
-    fn vector_fields(&self) -> impl Iterator<Item = (usize, &Vectors)> {
-        self.fields.iter().enumerate().filter_map(|(at, field)| match &field.lookup {
-            Lookup::Vectors(vectors) => Some((at, &**vectors)),
-            _ => None,
-        })
+    /// The fields that a document may have.
+    fn fields_of(&self, doc: DocId) -> impl Iterator<Item = FieldId> + use<> {
+        let list = self.field_lists.get(doc).clone();
+        let len = list.as_ref().map_or(self.fields.len(), |list| list.len());
+        (0..len).map(move |at| list.as_ref().map_or(at as FieldId, |list| list[at]))
+    }
+
+    fn set_field_list(&mut self, doc: DocId, new: Option<Arc<[FieldId]>>) {
+        let bytes = |list: &Option<Arc<[FieldId]>>| list.as_deref().map_or(0, |list| arc_size(size_of_val(list)));
+        self.entry_bytes = self.entry_bytes + bytes(&new) - bytes(self.field_lists.get(doc));
+        self.field_lists.set(doc, new);
+    }
+
+    fn change_field(&mut self, id: FieldId, change: impl FnOnce(&mut FieldIndex)) {
+        let (Some(field), totals) = (self.fields.get_mut(usize::from(id)), &mut self.totals) else { return };
+        let old = field.totals();
+        change(field);
+        let new = field.totals();
+        totals.bytes = totals.bytes + new.bytes - old.bytes;
+        totals.backlog = totals.backlog + new.backlog - old.backlog;
+        totals.in_use = totals.in_use + new.in_use - old.in_use;
     }
 
     fn put(&mut self, known: Option<DocId>, key: &[u8], content: Content, stamp: u64) {
@@ -295,15 +332,21 @@ impl Contents {
                 self.by_key.insert((hash::hash(key) as u32, doc));
                 self.arrivals += 1;
                 self.entry_bytes += arc_size(key.len());
-                *self.ranks.get_mut(doc) = Rank { arrival: self.arrivals, slot: crc16::slot(key), ..Rank::default() };
+                *self.ranks.insert(doc) = Rank { arrival: self.arrivals, slot: crc16::slot(key), ..Rank::default() };
                 (doc, key.into())
             }
         };
         if content.has_unknown_language {
             self.count_failure(&key, WHOLE_KEY, UNKNOWN_LANGUAGE);
         }
-        *self.entries.get_mut(doc) = Some(Entry { key, stamp });
+        let entry = if known.is_some() { self.entries.get_mut(doc) } else { self.entries.insert(doc) };
+        *entry = Some(Entry { key, stamp });
         self.last_stamp = stamp;
+        if known.is_some() {
+            for id in self.fields_of(doc).filter(|id| content.fields.binary_search_by_key(id, |it| it.0).is_err()) {
+                self.change_field(id, |field| field.remove(doc));
+            }
+        }
         self.set_content(doc, content);
     }
 
@@ -313,13 +356,14 @@ impl Contents {
         self.ranks.prefetch(doc);
         self.deadlines_by_doc.prefetch(doc);
         self.text.prefetch(doc);
-        for field in &self.fields {
+        let fields = || self.fields_of(doc).filter_map(|id| self.fields.get(usize::from(id)));
+        for field in fields() {
             field.column.prefetch(doc);
             if let Lookup::Tags(terms) = &field.lookup {
                 terms.prefetch(doc);
             }
         }
-        Sorted::prefetch(self.fields.iter().filter_map(|field| match &field.lookup {
+        Sorted::prefetch(fields().filter_map(|field| match &field.lookup {
             Lookup::Range(ranges) => ranges.search(doc, field.column.get(doc).items()),
             _ => None,
         }));
@@ -328,21 +372,14 @@ impl Contents {
     fn remove(&mut self, doc: DocId, key: &[u8]) {
         self.prefetch(doc);
         self.text.remove(doc);
-        self.fields.iter_mut().for_each(|field| field.remove(doc));
+        self.fields_of(doc).for_each(|id| self.change_field(id, |field| field.remove(doc)));
+        self.set_field_list(doc, None);
         self.set_deadlines(doc, &[]);
         self.entry_bytes -= arc_size(key.len());
-        *self.entries.get_mut(doc) = None;
-        self.total_length -= u64::from(std::mem::take(self.ranks.get_mut(doc)).length);
+        self.entries.remove(doc);
+        self.total_length -= u64::from(self.ranks.remove(doc).length);
         self.by_key.remove(&(hash::hash(key) as u32, doc));
         self.ids.release(doc);
-        let end = self.ids.end();
-        if end <= doc {
-            self.entries.truncate(end);
-            self.ranks.truncate(end);
-            self.deadlines_by_doc.truncate(end);
-            self.text.truncate(end);
-            self.fields.iter_mut().for_each(|field| field.truncate(end));
-        }
     }
 
     fn set_deadlines(&mut self, doc: DocId, new: &[Deadline]) {
@@ -350,16 +387,15 @@ impl Contents {
             return;
         }
         let earliest = |all: &[Deadline]| all.iter().fold(i64::MAX, |earliest, it| earliest.min(it.1));
-        let place = self.deadlines_by_doc.get_mut(doc);
-        if let Some(old) = place.take() {
-            self.deadlines.remove(&(earliest(&old), doc));
-            self.entry_bytes -= arc_size(size_of_val(&*old));
+        if let Some(old) = self.deadlines_by_doc.get(doc).as_deref() {
+            self.deadlines.remove(&(earliest(old), doc));
+            self.entry_bytes -= arc_size(size_of_val(old));
         }
         if !new.is_empty() {
             self.deadlines.insert((earliest(new), doc));
             self.entry_bytes += arc_size(size_of_val(new));
-            *place = Some(new.into());
         }
+        self.deadlines_by_doc.set(doc, (!new.is_empty()).then(|| new.into()));
     }
 
     fn set_content(&mut self, doc: DocId, content: Content) {
@@ -377,9 +413,10 @@ impl Contents {
             (rank.length, rank.top_frequency) = (f32::ceil(length) as u32, top);
             self.total_length += u64::from(rank.length);
         }
-        let mut values = content.fields.into_iter();
-        for field in &mut self.fields {
-            field.set(doc, values.next().unwrap_or_default());
+        let lacks_many = self.totals.in_use >= content.fields.len() + MANY_MISSING.max(content.fields.len());
+        self.set_field_list(doc, lacks_many.then(|| content.fields.iter().map(|it| it.0).collect()));
+        for (id, value) in content.fields {
+            self.change_field(id, |field| field.set(doc, value));
         }
     }
 
@@ -402,11 +439,27 @@ impl FieldIndex {
             Kind::Geo => Lookup::Range(Ranges::new(2)),
             Kind::Vector { space, hnsw } => Lookup::Vectors(Vectors::new(space, hnsw).into()),
         };
-        FieldIndex { column: Column::default(), cell_bytes: 0, lookup, failures: Failures::default() }
+        FieldIndex { column: Cells::default(), cell_bytes: 0, lookup, failures: Failures::default() }
     }
 
     pub fn column_bytes(&self) -> usize {
         self.column.memory() + self.cell_bytes
+    }
+
+    /// What it takes without any value.
+    fn empty_bytes(&self) -> usize {
+        let lookup = match self.lookup {
+            Lookup::Tags(_) => arc_size(size_of::<Terms>()),
+            Lookup::Vectors(_) => arc_size(size_of::<Vectors>()),
+            Lookup::Range(_) | Lookup::None => 0,
+        };
+        size_of::<FieldIndex>() + lookup
+    }
+
+    /// The share of its values.
+    fn totals(&self) -> Totals {
+        let bytes = self.column_bytes() + self.lookup.memory();
+        Totals { bytes, backlog: self.lookup.vectors().map_or(0, Vectors::backlog), in_use: usize::from(bytes > 0) }
     }
 
     fn set(&mut self, doc: DocId, FieldContent { cell, tags, vectors }: FieldContent) {
@@ -427,6 +480,9 @@ impl FieldIndex {
 
     fn remove(&mut self, doc: DocId) {
         let old = self.column.take(doc);
+        if old.is_null() && !self.lookup.vectors().is_some_and(|vectors| vectors.contains(doc)) {
+            return;
+        }
         if self.lookup.shared(doc, &old).is_none() {
             self.cell_bytes -= old.heap_bytes();
         }
@@ -437,18 +493,13 @@ impl FieldIndex {
             Lookup::None => {}
         }
     }
-
-    fn truncate(&mut self, end: DocId) {
-        self.column.truncate(end);
-        match &mut self.lookup {
-            Lookup::Tags(terms) => Arc::make_mut(terms).truncate(end),
-            Lookup::Vectors(vectors) => Arc::make_mut(vectors).truncate(end),
-            Lookup::Range(_) | Lookup::None => {}
-        }
-    }
 }
 
 impl Lookup {
+    fn vectors(&self) -> Option<&Vectors> {
+        if let Lookup::Vectors(vectors) = self { Some(vectors) } else { None }
+    }
+
     /// The dictionary's copy of a cell that is exactly the document's tag.
     fn shared(&self, doc: DocId, cell: &Datum) -> Option<Datum> {
         let (Lookup::Tags(tags), Datum::Text(text)) = (self, cell) else { return None };

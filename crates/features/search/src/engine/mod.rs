@@ -11,7 +11,7 @@
 
 mod answer;
 mod arguments;
-mod column;
+mod cells;
 mod context;
 mod datum;
 mod definition;

@@ -7,6 +7,7 @@
 
 mod budget;
 mod chinese;
+mod column;
 mod ids;
 mod language;
 mod pages;
@@ -17,6 +18,7 @@ pub mod terms;
 pub mod vectors;
 
 pub use budget::{Budget, Stopped};
+pub use column::Column;
 pub use ids::Ids;
 pub use language::Language;
 pub use pages::Pages;

@@ -24,7 +24,7 @@ pub enum Token<T> {
     Term(T),
 }
 
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 pub enum Sequence {
     Inline(u8, [u8; INLINE_BYTES]),
     Shared(Arc<[u8]>),
@@ -32,13 +32,11 @@ pub enum Sequence {
 
 impl Default for Sequence {
     fn default() -> Self {
-        Sequence::EMPTY
+        Sequence::Inline(0, [0; INLINE_BYTES])
     }
 }
 
 impl Sequence {
-    pub(crate) const EMPTY: Sequence = Sequence::Inline(0, [0; INLINE_BYTES]);
-
     pub(crate) fn new(tokens: &[Token<TermId>]) -> Sequence {
         let (bytes, mut inline) = (encode(tokens.iter().copied()), [0; INLINE_BYTES]);
         let Some(room) = inline.get_mut(..bytes.len()) else { return Sequence::Shared(bytes.into()) };

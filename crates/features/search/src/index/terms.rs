@@ -20,7 +20,7 @@ use structures::vector::prefetch;
 pub use crate::index::sequence::TermId;
 use crate::index::sequence::{Sequence, Token};
 use crate::index::sorted::PREFETCHED_ITEMS;
-use crate::index::{DocId, Ids, Language, Pages, Sorted, phonetic};
+use crate::index::{Column, DocId, Ids, Language, Pages, Sorted, phonetic};
 
 /// The ways in which a term is entered in `stems`: a bit for each language, and [`SOUND`].
 type Analyses = u32;
@@ -153,7 +153,7 @@ pub struct Terms {
     stems: Sorted<Word>,
     ids: Ids,
     terms: Pages<Option<Term>>,
-    sequences: Pages<Sequence>,
+    sequences: Column<Sequence>,
     records: usize,
     positions: usize,
     sequence_bytes: usize,
@@ -190,7 +190,7 @@ impl Terms {
 
     #[inline]
     pub fn sequence(&self, doc: DocId) -> &Sequence {
-        self.sequences.get(doc).unwrap_or(const { &Sequence::EMPTY })
+        self.sequences.get(doc)
     }
 
     /// Replaces the terms of a document. Returns their frequencies by term, unless they are unchanged.
@@ -212,7 +212,7 @@ impl Terms {
         self.sequence_bytes = self.sequence_bytes + sequence.heap_bytes() - self.sequence(doc).heap_bytes();
         self.positions = self.positions + new_tokens.len() - old_positions;
         self.records = self.records + new.len() - old.len();
-        *self.sequences.get_mut(doc) = sequence;
+        self.sequences.set(doc, sequence);
         Some(new)
     }
 
@@ -223,10 +223,7 @@ impl Terms {
 
     /// Removes the terms of a document. That mostly waits for memory, so the postings are prefetched in batches.
     pub fn remove(&mut self, doc: DocId) {
-        if self.sequence(doc).bytes().is_empty() {
-            return;
-        }
-        let sequence = std::mem::take(self.sequences.get_mut(doc));
+        let sequence = self.sequences.take(doc);
         let (old, positions) = frequencies(sequence.tokens(), sequence.bytes().len());
         self.sequence_bytes -= sequence.heap_bytes();
         self.positions -= positions;
@@ -249,11 +246,6 @@ impl Terms {
             self.terms.update_each(batch, |it| it.term, remove);
         }
         unused.into_iter().for_each(|id| self.forget(id));
-    }
-
-    /// Frees the room of documents from `end` on, which have no terms.
-    pub fn truncate(&mut self, end: DocId) {
-        self.sequences.truncate(end);
     }
 
     pub fn distinct(&self) -> usize {
@@ -299,7 +291,7 @@ impl Terms {
             let (id, text) = (self.ids.allocate(), Arc::<[u8]>::from(text));
             self.heap_bytes += arc_size(text.len());
             self.dictionary.insert(Word::new(text.clone(), id));
-            *self.terms.get_mut(id) = Some(Term { text, postings: Sorted::default(), docs: 0, analyses: 0 });
+            *self.terms.insert(id) = Some(Term { text, postings: Sorted::default(), docs: 0, analyses: 0 });
             id
         });
         let missing = analyses & !self.term(id).analyses;
@@ -333,7 +325,7 @@ impl Terms {
     }
 
     fn forget(&mut self, id: TermId) {
-        let term = self.terms.get_mut(id).take().expect("the term is in use");
+        let term = self.terms.remove(id).expect("the term is in use");
         let word = Word::new(term.text, id);
         Sorted::prefetch([(&self.dictionary, &word)]);
         for stem in stem_entries(&word.text, id, term.analyses) {
@@ -343,7 +335,6 @@ impl Terms {
         self.heap_bytes -= arc_size(word.text.len());
         self.dictionary.remove(&word);
         self.ids.release(id);
-        self.terms.truncate(self.ids.end());
     }
 }
 
@@ -410,7 +401,6 @@ mod tests {
         (0..12).step_by(2).for_each(|doc| all.remove(doc));
         assert!(contents(&all) == contents(&odd) && contents(&version) == before);
         (0..12).for_each(|doc| all.remove(doc));
-        all.truncate(0);
         assert_eq!(all.memory(), 0);
     }
 

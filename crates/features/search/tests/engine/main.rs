@@ -3,5 +3,6 @@
 mod limits;
 mod queries;
 mod scan;
+mod sparse;
 mod store;
 mod text;

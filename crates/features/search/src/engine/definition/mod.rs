@@ -55,6 +55,8 @@ pub struct Definition {
     pub(crate) hints: u64,
     pub(crate) skips_initial_scan: bool,
     pub(crate) fields: Vec<Field>,
+    /// All fields, in the order of their paths.
+    by_path: Vec<FieldId>,
     pub(crate) synonyms: Synonyms,
 }
 
@@ -140,7 +142,10 @@ impl Definition {
 
     /// Whether `FT.ALTER` can turn `older` into this definition, apart from the synonyms.
     pub fn extends(&self, older: &Definition) -> bool {
-        let options = |it: &Definition| Definition { fields: Vec::new(), synonyms: Synonyms::default(), ..it.clone() };
+        let options = |it: &Definition| {
+            let (fields, by_path, synonyms) = Default::default();
+            Definition { fields, by_path, synonyms, ..it.clone() }
+        };
         self.fields.starts_with(&older.fields) && options(self) == options(older)
     }
 
@@ -150,6 +155,12 @@ impl Definition {
 
     pub(crate) fn field(&self, id: FieldId) -> &Field {
         &self.fields[usize::from(id)]
+    }
+
+    /// The fields that index this path.
+    pub(crate) fn fields_at(&self, path: &[u8]) -> impl Iterator<Item = FieldId> {
+        let start = self.by_path.partition_point(|id| *self.field(*id).path < *path);
+        self.by_path[start..].iter().copied().take_while(move |id| self.field(*id).path == path)
     }
 
     /// The path of a field of the schema. Any other name is a path itself.
@@ -190,6 +201,8 @@ impl Definition {
             return Err(error::json_path(&field.path));
         }
         field.kind.check()?;
+        let at = self.by_path.partition_point(|id| self.field(*id).path <= field.path);
+        self.by_path.insert(at, self.fields.len() as FieldId);
         self.fields.push(field);
         Ok(())
     }

@@ -195,6 +195,7 @@ impl Reader {
             hints: HINTS.iter().map(|hint| hint.1 & (flags ^ INVERTED_HINTS)).sum(),
             skips_initial_scan: flags & SKIPS_INITIAL_SCAN != 0,
             fields: Vec::new(),
+            by_path: Vec::new(),
             synonyms: Synonyms::default(),
         };
         let synonym = |input: &mut Reader| Ok((input.name()?, input.list(Reader::name)?));

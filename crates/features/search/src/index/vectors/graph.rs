@@ -136,17 +136,23 @@ impl Graph {
         Edit { entry: if is_highest { Some(id) } else { self.entry }, lists: planner.lists }
     }
 
+    /// Makes room for the links of a new node.
+    pub fn allocate(&mut self, id: NodeId) {
+        self.base.insert(id);
+        let len = self.level(id) * (self.m + 1);
+        if len > 0 {
+            self.upper_bytes += arc_size(len * size_of::<u32>());
+            *self.upper.insert(id) = Some(vec![0; len].into());
+        }
+    }
+
     pub fn apply(&mut self, edit: Edit) {
         self.entry = edit.entry;
         for ((id, level), links) in edit.lists {
             let row = if level == 0 {
                 self.base.row_mut(id)
             } else {
-                let len = self.level(id) * (self.m + 1);
-                let rows = self.upper.get_mut(id).get_or_insert_with(|| {
-                    self.upper_bytes += arc_size(len * size_of::<u32>());
-                    vec![0; len].into()
-                });
+                let rows = self.upper.get_mut(id).as_mut().expect("the node has this level");
                 &mut Arc::make_mut(rows)[(level - 1) * (self.m + 1)..]
             };
             row[0] = links.len() as u32;
@@ -154,13 +160,14 @@ impl Graph {
         }
     }
 
-    /// Frees the links of a deleted node, and the room of nodes from `end` on.
-    pub fn free(&mut self, id: NodeId, end: NodeId) {
-        if let Some(rows) = self.upper.get_mut(id).take() {
+    /// Frees the links of a deleted node.
+    pub fn free(&mut self, id: NodeId) {
+        self.base.remove(id);
+        if self.level(id) > 0
+            && let Some(rows) = self.upper.remove(id)
+        {
             self.upper_bytes -= arc_size(size_of_val(&*rows));
         }
-        self.base.truncate(end);
-        self.upper.truncate(end);
     }
 
     /// One of `m` nodes reaches each next level.

@@ -15,7 +15,7 @@ pub use self::graph::Hnsw;
 use self::graph::{Edit, Graph};
 use self::nodes::{Node, NodeId, Nodes, State};
 pub use self::space::{Element, Metric, Space, Vector};
-use crate::index::{Budget, DocId, Pages, Sorted, Stopped};
+use crate::index::{Budget, Column, DocId, Sorted, Stopped};
 
 /// Up to this many candidates are always compared exactly.
 const ALWAYS_EXACT: usize = 1000;
@@ -55,7 +55,7 @@ pub struct Probe<'a> {
 pub struct Vectors {
     nodes: Nodes,
     /// The first node of each document.
-    heads: Pages<Option<NodeId>>,
+    heads: Column<Option<NodeId>>,
     graph: Option<Graph>,
     tail: Sorted<NodeId>,
     removed: Sorted<NodeId>,
@@ -92,7 +92,7 @@ impl Vectors {
         if self.of(doc).map(|node| &node.vector).eq(&vectors) {
             return;
         }
-        let mut next = *self.heads.get_mut(doc);
+        let mut next = *self.heads.get(doc);
         while let Some(id) = next {
             let node = self.nodes.rows.get_mut(id);
             next = node.next;
@@ -111,16 +111,11 @@ impl Vectors {
             }
             next = Some(id);
         }
-        *self.heads.get_mut(doc) = next;
+        self.heads.set(doc, next);
     }
 
     pub fn contains(&self, doc: DocId) -> bool {
         self.of(doc).next().is_some()
-    }
-
-    /// Frees the room of documents from `end` on, which have no vectors.
-    pub fn truncate(&mut self, end: DocId) {
-        self.heads.truncate(end);
     }
 
     pub fn backlog(&self) -> usize {
@@ -160,9 +155,10 @@ impl Vectors {
             if self.removed.remove(&id) {
                 graph.apply(edit);
                 self.nodes.free(id);
-                graph.free(id, self.nodes.ids.end());
+                graph.free(id);
                 self.deletions_due = self.deletions_due.saturating_sub(1);
             } else {
+                graph.allocate(id);
                 graph.apply(graph.rebase(&self.nodes, id, &node.vector, edit, &mut written));
                 self.tail.remove(&id);
                 self.nodes.rows.get_mut(id).state = State::Linked;
@@ -263,6 +259,6 @@ impl Vectors {
 
     fn of(&self, doc: DocId) -> impl Iterator<Item = &Node> {
         let node = |id: Option<NodeId>| self.nodes.rows.get(id?);
-        std::iter::successors(node(self.heads.get(doc).copied().flatten()), move |previous| node(previous.next))
+        std::iter::successors(node(*self.heads.get(doc)), move |previous| node(previous.next))
     }
 }

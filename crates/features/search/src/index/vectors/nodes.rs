@@ -45,14 +45,13 @@ impl Nodes {
     pub fn add(&mut self, node: Node) -> NodeId {
         let id = self.ids.allocate();
         self.vector_bytes += node.vector.memory();
-        *self.rows.get_mut(id) = node;
+        *self.rows.insert(id) = node;
         id
     }
 
     pub fn free(&mut self, id: NodeId) {
-        self.vector_bytes -= std::mem::take(self.rows.get_mut(id)).vector.memory();
+        self.vector_bytes -= self.rows.remove(id).vector.memory();
         self.ids.release(id);
-        self.rows.truncate(self.ids.end());
     }
 
     /// The target of a link, unless the link is stale.

@@ -59,7 +59,6 @@ fn recall_and_memory_hold_under_churn() {
     (0..DOCS).for_each(|doc| vectors.set(doc, Vec::new()));
     assert!(vectors.memory() < sizes[2] - DOCS as usize * SPACE.vector_bytes() / 2);
     settle(&mut vectors);
-    vectors.truncate(0);
     assert_eq!(vectors.memory(), 0);
 }
 
