@@ -99,6 +99,23 @@ fn a_fuzzy_word_skips_most_terms() {
 }
 
 #[test]
+fn slop_skips_the_other_words() {
+    let filler = "x ".repeat(1000);
+    let text = format!("a `red {filler} fox {filler} red x x fox`");
+    let store = Store::new("SCHEMA a TEXT", &[text.as_str(); 20]);
+    for (query, total) in [
+        ("`red fox` SLOP 2", 20),
+        ("`red fox` SLOP 1", 0),
+        ("`fox red` SLOP 999 INORDER", 0),
+        ("`fox red` SLOP 1000 INORDER", 20),
+        ("`fox red` INORDER", 20),
+    ] {
+        let line = format!("{query} LIMIT 0 0");
+        assert_eq!((store.search(&line), polls(&store, Command::Search, &line)), (format!("[{total}]"), 0), "{query}");
+    }
+}
+
+#[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_broad_knn_filter_is_checked_only_near_the_vector() {
     let mut store = Store::new(

@@ -1,6 +1,6 @@
 //! Checks phrases, `SLOP` and `INORDER` against the term sequence of each candidate. A match lies within one value of one field.
 
-use crate::index::sequence::{Phrase, TermId, Token};
+use crate::index::sequence::{Phrase, TermId, TermSet, Token};
 use crate::index::{DocId, Stopped};
 use structures::vector::prefetch;
 
@@ -26,13 +26,21 @@ impl Matcher<'_> {
         slots.iter_mut().for_each(|slot| slot.sort_unstable_by_key(|(form, _)| form.term));
         let terms: Vec<TermId> = slots.iter().flatten().map(|(form, _)| form.term).collect();
         let phrase = (proximity == Proximity::PHRASE && terms.len() == slots.len()).then(|| Phrase::new(&terms));
+        let set = if phrase.is_none() { TermSet::new(&terms) } else { None };
+        // Terms at this distance are too far apart.
+        let reach = proximity.slop.map_or(0, |slop| slop.saturating_add(slots.len()));
         let (text, mut close) = (&self.view.contents.text, Vec::new());
         for (at, hit) in hits.iter().enumerate() {
             let ahead = hits.get(at + PREFETCH_AHEAD).map_or(&[][..], |hit| text.sequence(hit.doc).bytes());
             prefetch(ahead.get(..PREFETCH_BYTES).unwrap_or(ahead));
-            let is_match = match &phrase {
-                Some(phrase) => self.has_phrase(hit.doc, &slots, phrase),
-                None => self.is_close(hit.doc, &slots, proximity),
+            let sequence = text.sequence(hit.doc);
+            let is_match = match (&phrase, &set) {
+                (Some(phrase), _) => self.has_phrase(hit.doc, &slots, phrase),
+                (None, Some(set)) => {
+                    self.budget.spend(set.cost(sequence))?;
+                    self.is_close(hit.doc, set.tokens_in(sequence, reach), &slots, proximity)
+                }
+                (None, None) => self.is_close(hit.doc, sequence.tokens().enumerate(), &slots, proximity),
             };
             close.extend(is_match?.then_some(*hit));
         }
@@ -65,12 +73,18 @@ impl Matcher<'_> {
             .any(|field| slots.iter().flatten().all(|it| self.weight(it.0, it.1, doc, field).is_some())))
     }
 
-    /// Each slot is sorted by term.
-    fn is_close(&self, doc: DocId, slots: &[Slot<'_>], proximity: Proximity) -> Result<bool, Stopped> {
+    /// `tokens` include all terms of the slots, with their positions. Each slot is sorted by term.
+    fn is_close(
+        &self,
+        doc: DocId,
+        tokens: impl Iterator<Item = (usize, Token<TermId>)>,
+        slots: &[Slot<'_>],
+        proximity: Proximity,
+    ) -> Result<bool, Stopped> {
         // In order: the latest start of a chain up to each slot. Otherwise: the latest position of each slot.
         let (mut field, mut latest) = (0, vec![None; slots.len()]);
         let cost = 1 + slots.iter().map(|slot| 1 + slot.len().ilog2() as usize).sum::<usize>() / 8;
-        for (position, token) in self.view.contents.text.sequence(doc).tokens().enumerate() {
+        for (position, token) in tokens {
             self.budget.spend(cost)?;
             if let Token::Start(next) = token {
                 field = next;
