@@ -221,8 +221,11 @@ impl Extractor<'_> {
     }
 
     fn tokenize(&mut self, value: &[u8]) {
-        let keeps_empty = self.field.has(Flag::IndexEmpty);
+        let (keeps_empty, has_grams) = (self.field.has(Flag::IndexEmpty), self.field.has(Flag::SuffixTrie));
         if let Kind::Tag { separator, is_case_sensitive } = self.field.kind {
+            if has_grams {
+                self.out.tags.add_grams();
+            }
             let tags = value.split(|byte| Some(*byte) == separator).map(<[u8]>::trim_ascii);
             for tag in tags.filter(|tag| keeps_empty || !tag.is_empty()) {
                 self.out.tags.push(&if is_case_sensitive { Cow::from(tag) } else { fold_case(tag.to_vec()).into() });
@@ -230,6 +233,9 @@ impl Extractor<'_> {
             return;
         }
         self.content.text.start_value(self.id, self.content.language, self.field.has(Flag::Phonetic));
+        if has_grams {
+            self.content.text.add_grams();
+        }
         if value.is_empty() && keeps_empty {
             self.content.text.push(b"");
         }

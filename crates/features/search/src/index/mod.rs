@@ -8,6 +8,7 @@
 mod budget;
 mod chinese;
 mod column;
+mod grams;
 mod ids;
 mod language;
 mod pages;

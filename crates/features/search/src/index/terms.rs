@@ -4,6 +4,7 @@
 //!   dictionary   "foxes" ─► term 7 ─► postings (document, field, count), by document
 //!   stems        "fox"   ─► term 7
 //!                "PFKSS" ─► term 7, if it occurs in a PHONETIC field
+//!   grams        "oxes"  ─► term 7, if it occurs in a WITHSUFFIXTRIE field
 //!   sequences    document ─► [start of field 0, term 3, term 7, start of field 1, …]
 //! ```
 //!
@@ -17,15 +18,22 @@ use std::sync::Arc;
 use structures::footprint::arc_size;
 use structures::vector::prefetch;
 
+use crate::index::grams::Grams;
 pub use crate::index::sequence::TermId;
 use crate::index::sequence::{Sequence, Token};
 use crate::index::sorted::PREFETCHED_ITEMS;
-use crate::index::{Column, DocId, Ids, Language, Pages, Sorted, phonetic};
+use crate::index::{Budget, Column, DocId, Ids, Language, Pages, Sorted, Stopped, phonetic};
 
-/// The ways in which a term is entered in `stems`: a bit for each language, and [`SOUND`].
+/// The ways in which a term is entered in `stems` and `grams`: a bit for each language, [`SOUND`] and [`GRAMS`].
 type Analyses = u32;
 
 const SOUND: Analyses = 1 << 31;
+const GRAMS: Analyses = 1 << 30;
+
+/// A candidate from the grams is looked up and sorted, which costs as much as reading so many terms of the dictionary.
+const CANDIDATE_COST: usize = 8;
+/// So much of a text is searched for its rarest gram.
+const MAX_PART_BYTES: usize = 64;
 
 /// The terms of one document, in order.
 #[derive(Clone, Default)]
@@ -35,6 +43,8 @@ pub struct Tokens {
     entries: Vec<Token<u32>>,
     /// Of each value.
     analyses: Vec<Analyses>,
+    /// Of tags, which are in no value.
+    tag_analyses: Analyses,
 }
 
 impl Tokens {
@@ -44,6 +54,11 @@ impl Tokens {
         self.analyses.push(1 << language.number() | if is_phonetic { SOUND } else { 0 });
     }
 
+    /// Lets [`Terms::containing`] find the terms of the last value, or the tags.
+    pub fn add_grams(&mut self) {
+        *self.analyses.last_mut().unwrap_or(&mut self.tag_analyses) |= GRAMS;
+    }
+
     pub fn push(&mut self, term: &[u8]) {
         let term = &term[..term.len().min(u32::MAX as usize)];
         self.bytes.extend_from_slice(term);
@@ -51,7 +66,7 @@ impl Tokens {
     }
 
     fn iter(&self) -> impl Iterator<Item = Token<(&[u8], Analyses)>> {
-        let (mut rest, mut values, mut analyses) = (&self.bytes[..], self.analyses.iter(), 0);
+        let (mut rest, mut values, mut analyses) = (&self.bytes[..], self.analyses.iter(), self.tag_analyses);
         self.entries.iter().map(move |entry| match *entry {
             Token::Start(field) => {
                 analyses = values.next().copied().unwrap_or(0);
@@ -151,6 +166,7 @@ fn words_from<'a>(words: &'a Sorted<Word>, text: &[u8]) -> impl Iterator<Item = 
 pub struct Terms {
     dictionary: Sorted<Word>,
     stems: Sorted<Word>,
+    grams: Grams,
     ids: Ids,
     terms: Pages<Option<Term>>,
     sequences: Column<Sequence>,
@@ -174,6 +190,32 @@ impl Terms {
     /// The terms from this text on, in byte order.
     pub fn starting_at<'a>(&'a self, text: &[u8]) -> impl Iterator<Item = (&'a [u8], TermId)> + use<'a> {
         words_from(&self.dictionary, text).map(|word| (&*word.text, word.term))
+    }
+
+    /// In byte order, terms among which are all with grams that have this prefix and contain all parts. `None` if it is cheaper to
+    /// read all terms with the prefix.
+    pub fn containing(
+        &self,
+        prefix: &[u8],
+        parts: &[&[u8]],
+        budget: &Budget<'_>,
+    ) -> Result<Option<Vec<TermId>>, Stopped> {
+        let before = self.dictionary.count_before(|word| *word.text < *prefix);
+        let prefixed =
+            self.dictionary.count_before(|word| *word.text < *prefix || word.text.starts_with(prefix)) - before;
+        budget.spend(parts.iter().map(|part| 30 * part.len().min(MAX_PART_BYTES)).sum())?;
+        let lists = parts.iter().filter_map(|part| self.grams.candidates(part.get(..MAX_PART_BYTES).unwrap_or(part)));
+        let Some((_, ids)) = lists.min_by_key(|it| it.0).filter(|it| it.0 < prefixed / CANDIDATE_COST) else {
+            return Ok(None);
+        };
+        let mut found = Vec::new();
+        for id in ids {
+            budget.spend(2 * CANDIDATE_COST)?;
+            found.extend(Some((&*self.term(id).text, id)).filter(|(text, _)| text.starts_with(prefix)));
+        }
+        found.sort_unstable();
+        found.dedup();
+        Ok(Some(found.into_iter().map(|it| it.1).collect()))
     }
 
     /// The terms with this stem, including the stem itself.
@@ -261,7 +303,7 @@ impl Terms {
     }
 
     pub fn memory(&self) -> usize {
-        let words = self.dictionary.memory() + self.stems.memory();
+        let words = self.dictionary.memory() + self.stems.memory() + self.grams.memory();
         words + self.ids.memory() + self.terms.memory() + self.position_bytes() + self.heap_bytes
     }
 
@@ -297,6 +339,9 @@ impl Terms {
         let missing = analyses & !self.term(id).analyses;
         if missing != 0 {
             self.term_mut(id).analyses |= missing;
+            if missing & GRAMS != 0 {
+                self.grams.insert(text, id);
+            }
             for stem in stem_entries(text, id, missing) {
                 self.heap_bytes += if self.stems.insert(stem.clone()) { arc_size(stem.text.len()) } else { 0 };
             }
@@ -331,6 +376,9 @@ impl Terms {
         for stem in stem_entries(&word.text, id, term.analyses) {
             Sorted::prefetch([(&self.stems, &stem)]);
             self.heap_bytes -= if self.stems.remove(&stem) { arc_size(stem.text.len()) } else { 0 };
+        }
+        if term.analyses & GRAMS != 0 {
+            self.grams.remove(&word.text, id);
         }
         self.heap_bytes -= arc_size(word.text.len());
         self.dictionary.remove(&word);

@@ -99,6 +99,35 @@ fn a_fuzzy_word_skips_most_terms() {
 }
 
 #[test]
+fn a_suffix_trie_skips_most_terms_and_changes_no_result() {
+    let [mut plain, mut indexed] = ["", "WITHSUFFIXTRIE"].map(|option| {
+        let mut store = Store::new(&format!("SCHEMA a TEXT NOSTEM {option} t TAG {option} b TEXT"), &["b other1234"]);
+        for key in 2..52 {
+            let terms = Vec::from_iter((0..100).map(|at| format!("n{}", at * 50 + key))).join(",");
+            store.set(key, hash(&format!("a {terms} t {terms}")).into(), None);
+        }
+        store
+    });
+    for query in ["@a:*234*", "@a:*234", "@t:{*1234*}", "@t:{*34}", "@t:{w'n*23?'}", "@a:w'?12*4'", "@t:{*none*}"] {
+        let line = format!("{query} NOCONTENT DIALECT 2");
+        assert!(polls(&plain, Command::Search, &line) > 0 && polls(&indexed, Command::Search, &line) == 0, "{query}");
+    }
+    for (removed, max_expansions) in [(0, usize::MAX), (35, 3)] {
+        for store in [&mut plain, &mut indexed] {
+            store.remove(removed);
+            store.settings.max_expansions = max_expansions;
+        }
+        for query in ["*1234", "@b:*1234", "@a:*23*", "@a:*n1*", "@t:{*34}", "@t:{w'n2*34*'}", r"@t:{w'*\23?'}"] {
+            let line = format!("{query} NOCONTENT WITHSCORES LIMIT 0 60 DIALECT 2");
+            let [expected, found] = [&plain, &indexed].map(|it| it.run(Command::Search, &line, 1, &|| false).unwrap());
+            assert!(expected != "[0]" && found == expected, "{query}: {found}");
+        }
+    }
+    (1..52).for_each(|key| [&mut plain, &mut indexed].into_iter().for_each(|store| store.remove(key)));
+    assert_eq!(indexed.index.memory(), plain.index.memory());
+}
+
+#[test]
 fn slop_skips_the_other_words() {
     let filler = "x ".repeat(1000);
     let text = format!("a `red {filler} fox {filler} red x x fox`");

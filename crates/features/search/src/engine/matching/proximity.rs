@@ -4,7 +4,7 @@ use crate::index::sequence::{Phrase, TermId, TermSet, Token};
 use crate::index::{DocId, Stopped};
 use structures::vector::prefetch;
 
-use super::terms::Form;
+use super::terms::{Form, Place};
 use super::{Hit, Matcher};
 use crate::engine::query::{Node, Proximity, Scope};
 
@@ -52,7 +52,7 @@ impl Matcher<'_> {
             let mut alternatives = Vec::new();
             match node {
                 Node::Text(scope, pattern) => {
-                    let forms = self.expand(&self.view.contents.text, pattern, scope)?;
+                    let forms = self.expand(&self.view.contents.text, pattern, Place::Text(scope))?;
                     alternatives.push(forms.into_iter().map(|form| (form, scope)).collect());
                 }
                 Node::Or(inner) => self.collect_slots(inner, &mut alternatives)?,

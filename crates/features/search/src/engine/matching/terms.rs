@@ -5,7 +5,7 @@ use crate::index::{DocId, Stopped};
 
 use super::hits::{Hit, Union};
 use super::{Among, Matcher};
-use crate::engine::definition::{FieldId, Flag};
+use crate::engine::definition::{Field, FieldId, Flag, Kind};
 use crate::engine::index::Lookup;
 use crate::engine::query::{Fuzzy, Pattern, Scope, Verdict};
 
@@ -38,6 +38,13 @@ impl Form {
     fn derived(term: TermId) -> Form {
         Form { since: None, ..Form::exact(term) }
     }
+}
+
+/// Where a pattern is searched for.
+#[derive(Clone, Copy)]
+pub enum Place<'a> {
+    Text(&'a Scope),
+    Tags(FieldId),
 }
 
 fn total_docs(terms: &Terms, forms: &[Form]) -> usize {
@@ -84,7 +91,7 @@ impl Matcher<'_> {
     /// All forms count as one term, so that a rare inflection or misspelling does not outrank the word itself.
     pub fn text(&mut self, scope: &Scope, pattern: &Pattern, among: Among<'_>) -> Result<Vec<Hit>, Stopped> {
         let contents = self.view.contents;
-        let forms = self.expand(&contents.text, pattern, scope)?;
+        let forms = self.expand(&contents.text, pattern, Place::Text(scope))?;
         let mut union = Union::new(|a, b| a + b);
         for &form in &forms {
             union.add(self.read(contents.text.term(form.term), among, |posting| {
@@ -101,7 +108,7 @@ impl Matcher<'_> {
         let Lookup::Tags(tags) = view.contents.lookup(field) else { return Ok(Vec::new()) };
         let mut union = Union::new(self.scorer.union());
         for pattern in patterns {
-            for form in self.expand(tags, pattern, &Scope::default())? {
+            for form in self.expand(tags, pattern, Place::Tags(field))? {
                 let term = tags.term(form.term);
                 let idf = self.scorer.idf(view.contents, term.docs as usize);
                 union.add(self.read(term, among, |posting| view.is_alive(posting.doc, field).then_some(idf))?);
@@ -120,23 +127,29 @@ impl Matcher<'_> {
         (applies && scope.contains(id) && self.view.is_alive(doc, id)).then(|| field.weight())
     }
 
-    pub fn expand(&mut self, terms: &Terms, pattern: &Pattern, scope: &Scope) -> Result<Vec<Form>, Stopped> {
+    pub fn expand(&mut self, terms: &Terms, pattern: &Pattern, place: Place<'_>) -> Result<Vec<Form>, Stopped> {
         self.budget.spend(30)?;
-        let forms = self.find_forms(terms, pattern, scope)?;
+        let forms = self.find_forms(terms, pattern, place)?;
         self.found.expanded_terms += forms.len();
         if self.found.expanded_terms > MAX_EXPANDED_TERMS { Err(Stopped) } else { Ok(forms) }
     }
 
     /// Terms that occur only in other fields do not count towards `max_expansions`.
-    fn find_forms(&mut self, terms: &Terms, pattern: &Pattern, scope: &Scope) -> Result<Vec<Form>, Stopped> {
+    fn find_forms(&mut self, terms: &Terms, pattern: &Pattern, place: Place<'_>) -> Result<Vec<Form>, Stopped> {
         let address = std::ptr::from_ref(pattern).addr();
         if let Some(forms) = self.look_up(terms, pattern)?.or_else(|| self.found.expansions.get(&address).cloned()) {
             return Ok(forms);
         }
         let fuzzy = if let Pattern::Fuzzy(word, distance) = pattern { Some(Fuzzy::new(word, *distance)) } else { None };
         let (mut forms, prefix) = (Vec::new(), pattern.prefix());
+        let parts = pattern.parts();
+        let uses_grams = !parts.is_empty() && self.has_grams(place);
+        let narrowed = if uses_grams { terms.containing(prefix, &parts, self.budget)? } else { None };
+        let mut narrowed = narrowed.map(|ids| ids.into_iter().map(|id| (&*terms.term(id).text, id)));
         let mut candidates = terms.starting_at(prefix);
-        while let Some((text, term)) = candidates.next().filter(|(text, _)| text.starts_with(prefix)) {
+        while let Some((text, term)) = narrowed.as_mut().map_or_else(|| candidates.next(), Iterator::next)
+            && text.starts_with(prefix)
+        {
             self.budget.spend(pattern.cost(text))?;
             match fuzzy.as_ref().map(|fuzzy| fuzzy.check(text)) {
                 None if pattern.matches(text) => {}
@@ -149,7 +162,9 @@ impl Matcher<'_> {
                 Some(Verdict::End) => break,
             }
             let postings = &terms.term(term).postings;
-            if !postings.iter().any(|posting| scope.contains(posting.field())) {
+            if let Place::Text(scope) = place
+                && !postings.iter().any(|posting| scope.contains(posting.field()))
+            {
                 self.budget.spend(postings.len())?;
             } else if forms.len() < self.max_expansions {
                 forms.push(Form::exact(term));
@@ -162,6 +177,20 @@ impl Matcher<'_> {
             self.found.expansions.insert(address, forms.clone());
         }
         Ok(forms)
+    }
+
+    /// Whether all terms in a place have grams.
+    fn has_grams(&self, place: Place<'_>) -> bool {
+        let definition = &self.view.contents.definition;
+        match place {
+            Place::Tags(id) => definition.field(id).has(Flag::SuffixTrie),
+            Place::Text(scope) => {
+                let is_indexed = |field: &Field| matches!(field.kind, Kind::Text { .. }) && !field.has(Flag::NoIndex);
+                let mut searched =
+                    (0..).zip(&definition.fields).filter(|(id, it)| is_indexed(it) && scope.contains(*id));
+                searched.all(|(_, field)| field.has(Flag::SuffixTrie))
+            }
+        }
     }
 
     /// Sums `value` over the postings of each document.

@@ -30,8 +30,17 @@ impl Pattern {
     pub fn prefix(&self) -> &[u8] {
         match self {
             Pattern::Prefix(text) => text,
-            Pattern::Wildcard(text) => text.split(|byte| b"*?\\".contains(byte)).next().unwrap_or_default(),
+            Pattern::Wildcard(text) => literals(text).next().unwrap_or_default(),
             _ => &[],
+        }
+    }
+
+    /// What every match contains, apart from its prefix.
+    pub fn parts(&self) -> Vec<&[u8]> {
+        match self {
+            Pattern::Suffix(text) | Pattern::Infix(text) => vec![text],
+            Pattern::Wildcard(text) => literals(text).skip(1).collect(),
+            _ => Vec::new(),
         }
     }
 
@@ -54,6 +63,11 @@ impl Pattern {
             Pattern::Wildcard(text) => matches_wildcard(text, term),
         }
     }
+}
+
+/// The texts between the special characters of a wildcard.
+fn literals(wildcard: &[u8]) -> impl Iterator<Item = &[u8]> {
+    wildcard.split(|byte| b"*?\\".contains(byte))
 }
 
 fn matches_wildcard(mut pattern: &[u8], mut text: &[u8]) -> bool {
