@@ -1,6 +1,5 @@
 //! The definitions, aliases and dictionaries of a server, as one value. All nodes of a cluster converge on the one with the highest [`Stamp`].
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use keyspace::RdbFeatures;
@@ -14,6 +13,7 @@ use structures::frames;
 use value::extension::AuxRecord;
 
 use crate::error;
+use crate::names::ByName;
 
 /// The epoch, the number of indexes and dictionaries, and a checksum, big-endian, so that it compares as bytes.
 pub type Stamp = Vec<u8>;
@@ -27,9 +27,9 @@ pub fn sync_command(catalog: Vec<u8>, base: Option<&Stamp>) -> Vec<Vec<u8>> {
 pub struct Catalog {
     /// Grows with each change in a cluster.
     pub epoch: u64,
-    pub indexes: BTreeMap<Vec<u8>, Arc<Definition>>,
+    pub indexes: ByName<Arc<Definition>>,
     /// The name of each alias's index.
-    pub aliases: BTreeMap<Vec<u8>, Vec<u8>>,
+    pub aliases: ByName<Vec<u8>>,
     pub dictionaries: Dictionaries,
 }
 
@@ -41,7 +41,13 @@ impl Catalog {
     }
 
     pub fn insert(&mut self, definition: Arc<Definition>) {
-        self.indexes.insert(definition.name().to_vec(), definition);
+        self.indexes.insert(definition.name(), definition.clone());
+    }
+
+    /// Removes an index and its aliases.
+    pub fn remove(&mut self, index: &[u8]) {
+        self.indexes.remove(index);
+        self.aliases_of(index).iter().for_each(|alias| _ = self.aliases.remove(alias));
     }
 
     /// O(size of the definitions), whatever the number of synonyms and dictionary terms.
@@ -57,13 +63,13 @@ impl Catalog {
     }
 
     fn aliases_of(&self, index: &[u8]) -> Vec<Vec<u8>> {
-        self.aliases.iter().filter(|(_, of)| *of == index).map(|(alias, _)| alias.clone()).collect()
+        self.aliases.iter().filter(|(_, of)| *of == index).map(|(alias, _)| alias.to_vec()).collect()
     }
 
     fn of(epoch: u64, indexes: Vec<Stored>) -> Catalog {
         let mut catalog = Catalog { epoch, ..Catalog::default() };
         for Stored { definition, aliases } in indexes {
-            catalog.aliases.extend(aliases.into_iter().map(|alias| (alias, definition.name().to_vec())));
+            aliases.iter().for_each(|alias| catalog.aliases.insert(alias, definition.name().to_vec()));
             catalog.insert(definition);
         }
         catalog
@@ -81,7 +87,7 @@ impl Catalog {
 
     fn encode_indexes(&self, with_synonyms: bool) -> Vec<u8> {
         let indexes = self.indexes.iter().map(|(name, definition)| {
-            let own = [name.clone(), frames::join(definition.arguments()), frames::join(self.aliases_of(name))];
+            let own = [name.to_vec(), frames::join(definition.arguments()), frames::join(self.aliases_of(name))];
             let groups = with_synonyms.then(|| definition.synonym_groups()).into_iter().flatten();
             frames::join(own.into_iter().chain(groups.map(|(id, terms)| frames::join([id].into_iter().chain(terms)))))
         });
@@ -134,11 +140,11 @@ impl Catalog {
     /// The commands that create it, with these names for `FT.CREATE` and `FT.ALIASADD`.
     pub fn commands(&self, create: &[u8], add_alias: &[u8]) -> Vec<Vec<Vec<u8>>> {
         let mut all = Vec::new();
-        for (name, definition) in &self.indexes {
-            all.push([vec![create.to_vec(), name.clone()], definition.arguments()].concat());
+        for (name, definition) in self.indexes.iter() {
+            all.push([vec![create.to_vec(), name.to_vec()], definition.arguments()].concat());
             all.extend(definition.synonym_commands());
         }
-        all.extend(self.aliases.iter().map(|(alias, index)| vec![add_alias.to_vec(), alias.clone(), index.clone()]));
+        all.extend(self.aliases.iter().map(|(alias, index)| vec![add_alias.to_vec(), alias.to_vec(), index.clone()]));
         for list in self.dictionaries.lists() {
             all.push([&b"FT.DICTADD"[..]].into_iter().chain(list).map(Vec::from).collect());
         }
@@ -164,6 +170,18 @@ mod tests {
     }
 
     #[test]
+    fn a_change_copies_few_definitions() {
+        let index =
+            |number: u16| Arc::new(Definition::parse(&number.to_le_bytes(), &[b"SCHEMA", b"a", b"TEXT"]).unwrap());
+        let mut catalog = Catalog::default();
+        (1..2000).for_each(|number| catalog.insert(index(number)));
+        let references = || catalog.indexes.values().map(Arc::strong_count).sum::<usize>();
+        let (before, mut changed) = (references(), catalog.clone());
+        changed.insert(index(0));
+        assert!(references() < before + 100);
+    }
+
+    #[test]
     fn a_plain_catalog_has_the_encoding_and_stamp_of_release_0_4() {
         let arguments = "ON HASH LANGUAGE english SCORE 1 PREFIX 1  SCHEMA a AS a TEXT WEIGHT 1".split(' ');
         let index = frames::join([&b"i"[..], &frames::join(arguments), &frames::join(["alias"])]);
@@ -176,7 +194,7 @@ mod tests {
     #[test]
     fn what_release_0_4_lacks_changes_the_stamp_and_survives_both_encodings() {
         let (mut synonyms, mut terms) = (sample(), sample());
-        synonyms.insert(synonyms.indexes[&b"i"[..]].with_synonyms(b"g", &[b"tea", b"chai"]).unwrap().into());
+        synonyms.insert(synonyms.resolve(b"i").unwrap().with_synonyms(b"g", &[b"tea", b"chai"]).unwrap().into());
         terms.dictionaries.add(b"d", &[b"Tea"]).unwrap();
         let with = |arguments: &str| {
             let definition = Definition::parse(b"i", &Vec::from_iter(arguments.split(' ').map(str::as_bytes)));

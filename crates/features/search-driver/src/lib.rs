@@ -2,7 +2,7 @@
 //!
 //! | Module | Responsibility |
 //! |---|---|
-//! | `catalog` | The definitions, aliases and dictionaries, as one immutable value |
+//! | `catalog`, `names` | The definitions, aliases and dictionaries, as one immutable value; its maps |
 //! | `live` | The contents of one index, and the keys that it has yet to read |
 //! | `routes`, `scan` | The indexes of a key; a pass over the keys |
 //! | `cursors` | The open cursors of `FT.AGGREGATE` |
@@ -18,6 +18,7 @@ mod cursors;
 mod error;
 mod linker;
 mod live;
+mod names;
 mod routes;
 mod scan;
 mod state;

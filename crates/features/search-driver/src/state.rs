@@ -2,7 +2,7 @@
 
 use std::cell::LazyCell;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -26,6 +26,7 @@ use crate::catalog::{Catalog, Stamp, sync_command};
 use crate::cursors::Cursors;
 use crate::linker::Linker;
 use crate::live::{Live, Resources, Status};
+use crate::names::ByName;
 use crate::routes::Routes;
 use crate::scan::Scan;
 
@@ -37,25 +38,26 @@ type Entry = (Arc<Definition>, Arc<Live>);
 /// A catalog with the contents of its indexes.
 pub(crate) struct Installed {
     pub catalog: Catalog,
+    /// It may be empty outside a cluster.
     pub stamp: Stamp,
-    pub indexes: BTreeMap<Vec<u8>, Entry>,
+    pub indexes: ByName<Entry>,
     routes: Routes<Entry>,
 }
 
 impl Installed {
     /// A catalog without contents.
     pub fn bare(catalog: Catalog) -> Installed {
-        Installed { stamp: catalog.stamp(), catalog, indexes: BTreeMap::new(), routes: Routes::new(Vec::new()) }
+        Installed { stamp: catalog.stamp(), catalog, indexes: ByName::default(), routes: Routes::default() }
     }
 
     pub fn contents(&self) -> impl Iterator<Item = &Arc<Live>> {
         self.indexes.values().map(|(_, live)| live)
     }
 
-    /// Advances the builds a little. The operation holds the global lock.
-    pub fn build_briefly(&self, space: &Space<'_>) {
+    /// Advances the builds of these indexes a little. The operation holds the global lock.
+    pub fn build_briefly<'a>(&self, space: &Space<'_>, indexes: impl Iterator<Item = &'a Arc<Live>>) {
         let mut seen = 0;
-        for live in self.contents() {
+        for live in indexes {
             while let Some(id) = live.next_shard().filter(|_| seen <= KEYS_AT_ONCE) {
                 seen += self.build(live, id, space.shard_ref(id).expect("the global lock holds every shard"));
             }
@@ -147,7 +149,7 @@ impl Search {
 
     /// The names and figures of the indexes.
     pub fn statuses(&self) -> Vec<(Vec<u8>, Status)> {
-        self.installed().indexes.iter().map(|(name, (_, live))| (name.clone(), live.status())).collect()
+        self.installed().indexes.iter().map(|(name, (_, live))| (name.to_vec(), live.status())).collect()
     }
 
     /// The commands that create each index, alias and dictionary. The synonyms of an index follow it.
@@ -166,16 +168,37 @@ impl Search {
 
     /// Replaces the catalog under the global lock. New and altered indexes read the existing keys if `scans`.
     pub(crate) fn install(&self, space: &mut Space<'_>, catalog: Catalog, scans: bool) {
+        let (old, indexes, stamp) = (self.installed(), catalog.indexes.clone(), catalog.stamp());
+        let names = BTreeSet::from_iter(old.indexes.names().chain(indexes.names()));
+        self.install_changes(space, catalog, stamp, &Vec::from_iter(names), scans);
+    }
+
+    /// The same for a catalog in which only the indexes with these names are added, changed or removed.
+    pub(crate) fn install_changes(
+        &self,
+        space: &mut Space<'_>,
+        catalog: Catalog,
+        stamp: Stamp,
+        names: &[&[u8]],
+        scans: bool,
+    ) {
         space.publish_changes();
-        let (mut old, mut new) = (self.installed().indexes.clone(), Installed::bare(catalog));
-        let (scan, mut prefixes) = (scans.then(|| Arc::new(Scan::new(self.resources.map))), Vec::new());
-        for (name, definition) in &new.catalog.indexes {
-            let language = definition.language();
-            if language.needs_dictionary() && !old.contains_key(name) {
+        let (old, scan) = (self.installed(), scans.then(|| Arc::new(Scan::new(self.resources.map))));
+        let mut new = Installed { catalog, stamp, indexes: old.indexes.clone(), routes: old.routes.clone() };
+        for &name in names {
+            let (mut previous, definition) = (new.indexes.remove(name), new.catalog.indexes.get(name));
+            if let Some(entry) = &previous {
+                new.routes.remove(name, entry.0.prefixes(), entry);
+            } else if let Some(language) = definition.map(|it| it.language()).filter(|it| it.needs_dictionary()) {
                 self.resources.platform.host.elsewhere(Box::new(move || language.prepare()));
             }
-            let is_kept = old.get(name).is_some_and(|(was, _)| was == definition || definition.extends(was));
-            let live = match is_kept.then(|| old.remove(name)).flatten() {
+            let kept = previous.take_if(|(was, _)| definition.is_some_and(|it| it == was || it.extends(was)));
+            if let Some((_, live)) = previous {
+                live.clear(None);
+                self.cursors.close_all(name);
+            }
+            let Some(definition) = definition else { continue };
+            let live = match kept {
                 Some((was, live)) if was == *definition => live,
                 Some((was, live)) if definition.differs_only_in_synonyms(&was) => {
                     live.set_synonyms(definition.clone(), !scans);
@@ -187,15 +210,11 @@ impl Search {
                 }
                 None => Arc::new(Live::new(self.resources.clone(), definition.clone(), scan.clone())),
             };
-            prefixes.extend(definition.prefixes().iter().map(|it| (it.clone(), (definition.clone(), live.clone()))));
-            new.indexes.insert(name.clone(), (definition.clone(), live));
+            let entry = (definition.clone(), live);
+            new.routes.insert(name, definition.prefixes(), &entry);
+            new.indexes.insert(name, entry);
         }
-        for (name, (_, live)) in old {
-            live.clear(None);
-            self.cursors.close_all(&name);
-        }
-        new.routes = Routes::new(prefixes);
-        new.build_briefly(space);
+        new.build_briefly(space, names.iter().filter_map(|name| Some(&new.indexes.get(name)?.1)));
         let new = Arc::new(new);
         let observer: Arc<dyn Observer> = new.clone();
         space.set_observer((!new.indexes.is_empty()).then_some(&observer));

@@ -10,7 +10,7 @@ use search::engine::Definition;
 use super::caller::{Answered, Caller, search};
 use super::parts::{self, Operation};
 use super::sync;
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, Stamp};
 use crate::error;
 
 #[derive(Clone, Copy)]
@@ -53,7 +53,7 @@ impl Change {
         let (name, mut new, mut scans) = (caller.arg(1), old.clone(), true);
         let unchanged = |error| if is_idempotent(caller) { Ok((old.clone(), false)) } else { Err(error) };
         let permitted = |name| old.resolve(name).and_then(|index| caller.check_access(index, false).map(|()| index));
-        let (exists, is_alias) = (old.resolve(name).is_ok(), old.aliases.contains_key(name));
+        let (exists, is_alias) = (old.resolve(name).is_ok(), old.aliases.get(name).is_some());
         match self {
             Change::Create if exists => return unchanged(error::EXISTS),
             Change::Create => {
@@ -68,11 +68,7 @@ impl Change {
                 new.insert(Arc::new(altered.definition));
             }
             Change::Drop if !exists => return unchanged(error::NOTHING_TO_DROP),
-            Change::Drop => {
-                let index = permitted(name)?.name();
-                new.indexes.remove(index);
-                new.aliases.retain(|_, of| of != index);
-            }
+            Change::Drop => new.remove(permitted(name)?.name()),
             Change::AddAlias if is_alias => return unchanged(error::ALIAS_EXISTS),
             Change::AddAlias | Change::UpdateAlias => {
                 let index = old.indexes.get(caller.arg(2)).ok_or_else(|| error::no_index(caller.arg(2)))?;
@@ -82,7 +78,7 @@ impl Change {
                 } else if exists {
                     return Err(error::ALIAS_IS_INDEX);
                 }
-                new.aliases.insert(name.to_vec(), index.name().to_vec());
+                new.aliases.insert(name, index.name().to_vec());
             }
             Change::DeleteAlias if !is_alias => return unchanged(error::NO_ALIAS),
             Change::DeleteAlias => {
@@ -139,11 +135,16 @@ pub async fn change(caller: Arc<Caller>, change: Change) -> Answered {
         let old = search(call).installed();
         let (new, scans) = change.apply(&caller, &old.catalog)?;
         let reply = change.reply(&caller, &old.catalog, &new);
+        let name = old.catalog.resolve(caller.arg(1)).map_or(caller.arg(1), |index| index.name());
         if new != old.catalog {
-            search(call).install(&mut call.lease().space(DbIndex(0)), new, scans);
-        } else if matches!(change, Change::AddSynonyms) && scans {
+            // Only the nodes of a cluster compare stamps, and computing one reads every definition.
+            let stamp = if caller.control.config.cluster.enabled { new.stamp() } else { Stamp::new() };
+            search(call).install_changes(&mut call.lease().space(DbIndex(0)), new, stamp, &[name], scans);
+        } else if let Some((definition, live)) = old.indexes.get(name)
+            && matches!(change, Change::AddSynonyms)
+            && scans
+        {
             // Terms that were added with SKIPINITIALSCAN now apply to the older documents too.
-            let (definition, live) = &old.indexes[new.resolve(caller.arg(1))?.name()];
             live.set_synonyms(definition.clone(), false);
         } else {
             return reply;

@@ -140,7 +140,7 @@ pub async fn list(caller: Arc<Caller>) -> Answered {
     let newest = sync::newest(&caller).await?;
     caller.reply(|reply| {
         reply.set(newest.catalog.indexes.len());
-        for name in newest.catalog.indexes.keys() {
+        for name in newest.catalog.indexes.names() {
             if name.iter().all(u8::is_ascii_graphic) { reply.status_bytes(name) } else { reply.bulk(name) }
         }
     })

@@ -168,7 +168,7 @@ impl Reader {
         let now_ms = if self.caller.task.is_atomic() {
             // The query sees the earlier writes of its transaction. No other can take a version before that ends.
             space.publish_changes();
-            installed.build_briefly(&space);
+            installed.build_briefly(&space, installed.contents());
             space.now.0
         } else {
             server.engine.now().0

@@ -13,9 +13,7 @@
 //! A page is created when it would be a third full, so a document that comes and goes does not move values back and forth. After
 //! a page that is half full, the next one is created for its first value, so a field of every document bypasses the tree.
 
-use std::cmp::Ordering;
-
-use crate::index::{DocId, Pages, Sorted};
+use crate::index::{DocId, Keyed, Pages, Sorted};
 
 /// The default of `T` stands for no value.
 #[derive(Clone)]
@@ -25,9 +23,7 @@ pub struct Column<T> {
     vacant: T,
 }
 
-/// Compares by document.
-#[derive(Clone)]
-struct Entry<T>(DocId, T);
+type Entry<T> = Keyed<DocId, T>;
 
 impl<T: Clone + Default> Default for Column<T> {
     fn default() -> Self {
@@ -58,7 +54,7 @@ impl<T: Clone + Default + PartialEq> Column<T> {
         } else if self.dense.used(page) > 0 {
             *if is_new { self.dense.insert(doc) } else { self.dense.get_mut(doc) } = value;
         } else {
-            let entry = Entry(doc, value);
+            let entry = Keyed(doc, value);
             if !is_new {
                 self.sparse.remove(&entry);
             }
@@ -77,7 +73,7 @@ impl<T: Clone + Default + PartialEq> Column<T> {
         }
         let used = self.dense.used(page);
         if used == 0 {
-            let entry = Entry(doc, old.clone());
+            let entry = Keyed(doc, old.clone());
             self.sparse.remove(&entry);
             return entry.1;
         }
@@ -136,33 +132,11 @@ impl<T: Clone + Default + PartialEq> Column<T> {
     fn make_sparse(&mut self, page: usize) {
         for doc in (page * Self::ROWS..(page + 1) * Self::ROWS).map_while(|doc| DocId::try_from(doc).ok()) {
             if self.dense.get(doc).is_some_and(|value| *value != self.vacant) {
-                self.sparse.insert(Entry(doc, self.dense.remove(doc)));
+                self.sparse.insert(Keyed(doc, self.dense.remove(doc)));
             }
         }
     }
 }
-
-impl<T> Ord for Entry<T> {
-    #[inline]
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.0.cmp(&other.0)
-    }
-}
-
-impl<T> PartialOrd for Entry<T> {
-    #[inline]
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl<T> PartialEq for Entry<T> {
-    fn eq(&self, other: &Self) -> bool {
-        self.0 == other.0
-    }
-}
-
-impl<T> Eq for Entry<T> {}
 
 #[cfg(test)]
 mod tests {

@@ -23,7 +23,7 @@ pub use column::Column;
 pub use ids::Ids;
 pub use language::Language;
 pub use pages::Pages;
-pub use sorted::Sorted;
+pub use sorted::{Keyed, Sorted};
 
 /// The number of a document within one index.
 pub type DocId = u32;

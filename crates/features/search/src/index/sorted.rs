@@ -7,6 +7,7 @@
 //! A node that overflows at its end stays full, so ascending insertions, as in a new posting list, waste no room.
 
 use std::borrow::Borrow;
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 use structures::footprint::arc_size;
@@ -147,6 +148,11 @@ impl<T: Clone + Ord> Sorted<T> {
         count
     }
 
+    /// The greatest item for which `is_before` holds.
+    pub fn last_before(&self, is_before: impl Fn(&T) -> bool) -> Option<&T> {
+        self.root.as_ref()?.leaf_before(&is_before).last()
+    }
+
     /// The items for which `is_before` holds, from the greatest down.
     pub fn iter_back_from(&self, is_before: impl Fn(&T) -> bool) -> impl Iterator<Item = &T> {
         let root = self.root.as_deref();
@@ -165,6 +171,32 @@ impl<T: Clone + Ord> Sorted<T> {
         self.iter_from(|_| false)
     }
 }
+
+/// An item that compares by its key alone, which makes a set a map.
+#[derive(Clone)]
+pub struct Keyed<K, V>(pub K, pub V);
+
+impl<K: Ord, V> Ord for Keyed<K, V> {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.0.cmp(&other.0)
+    }
+}
+
+impl<K: Ord, V> PartialOrd for Keyed<K, V> {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl<K: Ord, V> PartialEq for Keyed<K, V> {
+    fn eq(&self, other: &Self) -> bool {
+        self.0 == other.0
+    }
+}
+
+impl<K: Ord, V> Eq for Keyed<K, V> {}
 
 pub struct Iter<'a, T> {
     set: &'a Sorted<T>,
