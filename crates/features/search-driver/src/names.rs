@@ -1,5 +1,6 @@
 //! A map by name whose clones share their entries. A clone is O(1), and a change O(log n).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use search::index::{Keyed, Sorted};
@@ -50,6 +51,15 @@ impl<V: Clone> ByName<V> {
         self.iter().map(|entry| entry.1)
     }
 
+    /// The names that only one of the maps has, or whose values differ, in byte order.
+    pub fn differences<'a>(&'a self, other: &'a Self) -> Vec<&'a [u8]>
+    where
+        V: PartialEq,
+    {
+        let names = BTreeSet::from_iter(self.names().chain(other.names()));
+        names.into_iter().filter(|name| self.get(name) != other.get(name)).collect()
+    }
+
     fn entry(&self, name: &[u8]) -> Option<&Keyed<Arc<[u8]>, V>> {
         self.0.leaf_from(|entry| *entry.0 < *name).first().filter(|entry| *entry.0 == *name)
     }
@@ -85,6 +95,7 @@ mod tests {
                 model.insert(name, value);
             }
             assert_eq!((map.get(&name), map == *old), (model.get(&name), model == *old_model));
+            assert_eq!(map.differences(old), Vec::from_iter((model != *old_model).then_some(&name[..])));
             versions.push((map, model));
         }
         for (map, model) in versions {

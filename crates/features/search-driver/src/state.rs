@@ -2,7 +2,6 @@
 
 use std::cell::LazyCell;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -169,8 +168,7 @@ impl Search {
     /// Replaces the catalog under the global lock. New and altered indexes read the existing keys if `scans`.
     pub(crate) fn install(&self, space: &mut Space<'_>, catalog: Catalog, scans: bool) {
         let (old, indexes, stamp) = (self.installed(), catalog.indexes.clone(), catalog.stamp());
-        let names = BTreeSet::from_iter(old.indexes.names().chain(indexes.names()));
-        self.install_changes(space, catalog, stamp, &Vec::from_iter(names), scans);
+        self.install_changes(space, catalog, stamp, &old.catalog.indexes.differences(&indexes), scans);
     }
 
     /// The same for a catalog in which only the indexes with these names are added, changed or removed.
