@@ -37,9 +37,11 @@ pub struct Contents {
     /// The earliest deadline of each document that has one.
     pub deadlines: Sorted<(i64, DocId)>,
     pub text: Terms,
-    /// Their values change only through [`Contents::change_field`], which keeps `totals`.
+    /// Their values change only through [`Contents::change_field`], which keeps `totals` and `fields_in_use`.
     pub fields: Vec<FieldIndex>,
     totals: Totals,
+    /// Those that have any value, in order.
+    fields_in_use: Arc<Vec<FieldId>>,
     /// The fields of the documents that lack many, so that a write need not visit the others.
     field_lists: Column<Option<Arc<[FieldId]>>>,
     /// The sum of [`Rank::length`].
@@ -60,8 +62,6 @@ pub struct Contents {
 struct Totals {
     bytes: usize,
     backlog: usize,
-    /// The fields that have any value.
-    in_use: usize,
 }
 
 #[derive(Clone)]
@@ -302,9 +302,8 @@ impl Contents {
 
     /// The fields that a document may have.
     fn fields_of(&self, doc: DocId) -> impl Iterator<Item = FieldId> + use<> {
-        let list = self.field_lists.get(doc).clone();
-        let len = list.as_ref().map_or(self.fields.len(), |list| list.len());
-        (0..len).map(move |at| list.as_ref().map_or(at as FieldId, |list| list[at]))
+        let (own, in_use) = (self.field_lists.get(doc).clone(), self.fields_in_use.clone());
+        (0..).map_while(move |at: usize| own.as_deref().unwrap_or(&in_use[..]).get(at).copied())
     }
 
     fn set_field_list(&mut self, doc: DocId, new: Option<Arc<[FieldId]>>) {
@@ -320,7 +319,11 @@ impl Contents {
         let new = field.totals();
         totals.bytes = totals.bytes + new.bytes - old.bytes;
         totals.backlog = totals.backlog + new.backlog - old.backlog;
-        totals.in_use = totals.in_use + new.in_use - old.in_use;
+        match self.fields_in_use.binary_search(&id) {
+            Ok(at) if new.bytes == 0 => _ = Arc::make_mut(&mut self.fields_in_use).remove(at),
+            Err(at) if new.bytes > 0 => Arc::make_mut(&mut self.fields_in_use).insert(at, id),
+            _ => {}
+        }
     }
 
     fn put(&mut self, known: Option<DocId>, key: &[u8], content: Content, stamp: u64) {
@@ -413,7 +416,7 @@ impl Contents {
             (rank.length, rank.top_frequency) = (f32::ceil(length) as u32, top);
             self.total_length += u64::from(rank.length);
         }
-        let lacks_many = self.totals.in_use >= content.fields.len() + MANY_MISSING.max(content.fields.len());
+        let lacks_many = self.fields_in_use.len() >= content.fields.len() + MANY_MISSING.max(content.fields.len());
         self.set_field_list(doc, lacks_many.then(|| content.fields.iter().map(|it| it.0).collect()));
         for (id, value) in content.fields {
             self.change_field(id, |field| field.set(doc, value));
@@ -459,7 +462,7 @@ impl FieldIndex {
     /// The share of its values.
     fn totals(&self) -> Totals {
         let bytes = self.column_bytes() + self.lookup.memory();
-        Totals { bytes, backlog: self.lookup.vectors().map_or(0, Vectors::backlog), in_use: usize::from(bytes > 0) }
+        Totals { bytes, backlog: self.lookup.vectors().map_or(0, Vectors::backlog) }
     }
 
     fn set(&mut self, doc: DocId, FieldContent { cell, tags, vectors }: FieldContent) {
@@ -514,5 +517,31 @@ impl Lookup {
             Lookup::Range(ranges) => ranges.memory(),
             Lookup::Vectors(vectors) => vectors.memory(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use value::{Hash, Limits};
+
+    use super::*;
+    use crate::engine::source::Source;
+
+    #[test]
+    fn a_write_visits_only_the_fields_in_use() {
+        let schema = format!("SCHEMA{}", String::from_iter((0..1000).map(|n| format!(" f{n} TAG"))));
+        let definition = Definition::parse(b"i", &Vec::from_iter(schema.split(' ').map(str::as_bytes))).unwrap();
+        let mut index = Index::new(definition.into());
+        let mut visited_after = |key: &[u8], fields: &[FieldId]| {
+            let mut hash = Hash::new();
+            for id in fields {
+                hash.set(format!("f{id}").as_bytes(), b"red", &Limits::default());
+            }
+            index.apply(key, index.definition().extract(key, Source::Hash(&hash), None), 1);
+            Vec::from_iter(index.0.fields_of(index.0.find(key).unwrap()))
+        };
+        assert_eq!(visited_after(b"a", &[3, 500, 999]), [3, 500, 999]);
+        assert_eq!(visited_after(b"b", &[3, 7]), [3, 7, 500, 999]);
+        assert_eq!(visited_after(b"a", &[500]), [3, 7, 500]);
     }
 }
