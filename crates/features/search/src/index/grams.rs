@@ -6,35 +6,57 @@
 //!
 //! A term has one entry of eight bytes for each of its bytes: the four bytes from there on, padded with zeros. A trie of whole
 //! suffixes would be exact, but takes memory and time that are quadratic in the length of a term.
+//!
+//! A term of more than [`MAX_TERM_BYTES`] has no grams, and is a candidate for every text.
 
 use crate::index::Sorted;
 use crate::index::sequence::TermId;
 
 const GRAM_BYTES: usize = 4;
+/// Bounds the insertions for one term, which a write makes under its shard's lock.
+const MAX_TERM_BYTES: usize = 256;
 
 #[derive(Clone, Default)]
-pub struct Grams(Sorted<(u32, TermId)>);
+pub struct Grams {
+    entries: Sorted<(u32, TermId)>,
+    long_terms: Sorted<TermId>,
+}
 
 impl Grams {
     pub fn insert(&mut self, text: &[u8], term: TermId) {
-        grams(text).for_each(|gram| _ = self.0.insert((gram, term)));
+        if text.len() > MAX_TERM_BYTES {
+            self.long_terms.insert(term);
+        } else {
+            grams(text).for_each(|gram| _ = self.entries.insert((gram, term)));
+        }
     }
 
     pub fn remove(&mut self, text: &[u8], term: TermId) {
-        grams(text).for_each(|gram| _ = self.0.remove(&(gram, term)));
+        if text.len() > MAX_TERM_BYTES {
+            self.long_terms.remove(&term);
+        } else {
+            grams(text).for_each(|gram| _ = self.entries.remove(&(gram, term)));
+        }
     }
 
-    /// Terms among which are all that contain the text, and their number with repetitions. `None` for the empty text.
+    /// The number of entries of the text's rarest gram, and their terms followed by the long ones. That includes all terms that
+    /// contain the text. `None` for the empty text.
     pub fn candidates(&self, text: &[u8]) -> Option<(usize, impl Iterator<Item = TermId> + use<'_>)> {
         let parts = text.windows(text.len().clamp(1, GRAM_BYTES));
         let ranges = parts.map(|part| (gram(part, 0), gram(part, u8::MAX)));
-        let count = |(low, high)| self.0.count_before(|it| it.0 <= high) - self.0.count_before(|it| it.0 < low);
+        let count =
+            |(low, high)| self.entries.count_before(|it| it.0 <= high) - self.entries.count_before(|it| it.0 < low);
         let (count, (low, _)) = ranges.map(|range| (count(range), range)).min()?;
-        Some((count, self.0.iter_from(move |it| it.0 < low).take(count).map(|it| it.1)))
+        let terms = self.entries.iter_from(move |it| it.0 < low).take(count).map(|it| it.1);
+        Some((count, terms.chain(self.long_terms.iter().copied())))
+    }
+
+    pub fn long_terms(&self) -> usize {
+        self.long_terms.len()
     }
 
     pub fn memory(&self) -> usize {
-        self.0.memory()
+        self.entries.memory() + self.long_terms.memory()
     }
 }
 

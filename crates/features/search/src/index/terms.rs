@@ -193,11 +193,12 @@ impl Terms {
     }
 
     /// In byte order, terms among which are all with grams that have this prefix and contain all parts. `None` if it is cheaper to
-    /// read all terms with the prefix.
+    /// read the terms with the prefix, for a caller that stops after `limit` matches.
     pub fn containing(
         &self,
         prefix: &[u8],
         parts: &[&[u8]],
+        limit: usize,
         budget: &Budget<'_>,
     ) -> Result<Option<Vec<TermId>>, Stopped> {
         let before = self.dictionary.count_before(|word| *word.text < *prefix);
@@ -205,9 +206,12 @@ impl Terms {
             self.dictionary.count_before(|word| *word.text < *prefix || word.text.starts_with(prefix)) - before;
         budget.spend(parts.iter().map(|part| 30 * part.len().min(MAX_PART_BYTES)).sum())?;
         let lists = parts.iter().filter_map(|part| self.grams.candidates(part.get(..MAX_PART_BYTES).unwrap_or(part)));
-        let Some((_, ids)) = lists.min_by_key(|it| it.0).filter(|it| it.0 < prefixed / CANDIDATE_COST) else {
+        let Some((count, ids)) = lists.min_by_key(|it| it.0) else { return Ok(None) };
+        // The estimate assumes that all terms with the gram match, and are spread evenly.
+        let scanned = if count > limit { (prefixed / count).saturating_mul(limit) } else { prefixed };
+        if count + self.grams.long_terms() >= scanned / CANDIDATE_COST {
             return Ok(None);
-        };
+        }
         let mut found = Vec::new();
         for id in ids {
             budget.spend(2 * CANDIDATE_COST)?;

@@ -128,6 +128,45 @@ fn a_suffix_trie_skips_most_terms_and_changes_no_result() {
 }
 
 #[test]
+fn a_suffix_trie_finds_a_long_term_without_indexing_its_parts() {
+    let long = String::from_iter((0..5000).map(|n| format!("{n}x")));
+    let short = Vec::from_iter((0..100).map(|n| format!("n{n}"))).join(",");
+    let mut store = Store::new("SCHEMA t TAG WITHSUFFIXTRIE", &[&format!("t {short}")]);
+    let before = store.index.memory();
+    store.set(2, hash(&format!("t {long}")).into(), None);
+    assert!(store.index.memory() < before + 2 * long.len(), "{}", store.index.memory() - before);
+    for (query, keys) in [("@t:{*x2500x*}", "2"), ("@t:{*4999x}", "2"), ("@t:{*77*}", "1 2"), ("@t:{*xx*}", "")] {
+        assert_eq!(store.keys(query), keys, "{query}");
+    }
+    (1..=2).for_each(|key| store.remove(key));
+    assert_eq!(store.index.memory(), store.index.emptied().memory());
+}
+
+#[test]
+fn a_common_pattern_stops_at_the_expansion_limit() {
+    let tags = Vec::from_iter((0..10_000).map(|n| format!("{n}{}", if n % 10 == 0 { "x" } else { "" }))).join(",");
+    let mut store = Store::new("SCHEMA t TAG WITHSUFFIXTRIE", &[&format!("t {tags}")]);
+    store.settings.max_expansions = 20;
+    for query in ["@t:{*x*}", "@t:{*990x}"] {
+        let line = format!("{query} LIMIT 0 0 DIALECT 2");
+        assert_eq!((store.search(&line), polls(&store, Command::Search, &line)), ("[1]".into(), 0), "{query}");
+    }
+}
+
+#[test]
+fn slop_decodes_short_documents() {
+    let texts = Vec::from_iter((0..500).map(|n| format!("a `red few{} many{}`", n % 30, n % 40)));
+    let store = Store::new("SCHEMA a TEXT", &Vec::from_iter(texts.iter().map(String::as_str)));
+    // The second pattern has so many terms that each document is decoded.
+    let [few, many] = ["few", "many"].map(|prefix| {
+        let line = format!("`red {prefix}*` SLOP 1 LIMIT 0 0");
+        assert_eq!(store.search(&line), "[500]");
+        polls(&store, Command::Search, &line)
+    });
+    assert!(few <= many, "{few} and {many}");
+}
+
+#[test]
 fn slop_skips_the_other_words() {
     let filler = "x ".repeat(1000);
     let text = format!("a `red {filler} fox {filler} red x x fox`");

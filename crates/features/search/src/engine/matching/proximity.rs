@@ -36,11 +36,12 @@ impl Matcher<'_> {
             let sequence = text.sequence(hit.doc);
             let is_match = match (&phrase, &set) {
                 (Some(phrase), _) => self.has_phrase(hit.doc, &slots, phrase),
-                (None, Some(set)) => {
+                // Decoding costs about one unit for each byte.
+                (None, Some(set)) if set.cost(sequence) < sequence.bytes().len() => {
                     self.budget.spend(set.cost(sequence))?;
                     self.is_close(hit.doc, set.tokens_in(sequence, reach), &slots, proximity)
                 }
-                (None, None) => self.is_close(hit.doc, sequence.tokens().enumerate(), &slots, proximity),
+                (None, _) => self.is_close(hit.doc, sequence.tokens().enumerate(), &slots, proximity),
             };
             close.extend(is_match?.then_some(*hit));
         }

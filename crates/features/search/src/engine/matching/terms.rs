@@ -144,7 +144,8 @@ impl Matcher<'_> {
         let (mut forms, prefix) = (Vec::new(), pattern.prefix());
         let parts = pattern.parts();
         let uses_grams = !parts.is_empty() && self.has_grams(place);
-        let narrowed = if uses_grams { terms.containing(prefix, &parts, self.budget)? } else { None };
+        let narrowed =
+            if uses_grams { terms.containing(prefix, &parts, self.max_expansions, self.budget)? } else { None };
         let mut narrowed = narrowed.map(|ids| ids.into_iter().map(|id| (&*terms.term(id).text, id)));
         let mut candidates = terms.starting_at(prefix);
         while let Some((text, term)) = narrowed.as_mut().map_or_else(|| candidates.next(), Iterator::next)
