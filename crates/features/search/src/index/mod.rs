@@ -7,6 +7,8 @@
 
 mod budget;
 mod chinese;
+mod column;
+mod grams;
 mod ids;
 mod language;
 mod pages;
@@ -17,10 +19,11 @@ pub mod terms;
 pub mod vectors;
 
 pub use budget::{Budget, Stopped};
+pub use column::Column;
 pub use ids::Ids;
 pub use language::Language;
 pub use pages::Pages;
-pub use sorted::Sorted;
+pub use sorted::{Keyed, Sorted};
 
 /// The number of a document within one index.
 pub type DocId = u32;

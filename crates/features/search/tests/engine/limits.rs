@@ -99,6 +99,91 @@ fn a_fuzzy_word_skips_most_terms() {
 }
 
 #[test]
+fn a_suffix_trie_skips_most_terms_and_changes_no_result() {
+    let [mut plain, mut indexed] = ["", "WITHSUFFIXTRIE"].map(|option| {
+        let mut store = Store::new(&format!("SCHEMA a TEXT NOSTEM {option} t TAG {option} b TEXT"), &["b other1234"]);
+        for key in 2..52 {
+            let terms = Vec::from_iter((0..100).map(|at| format!("n{}", at * 50 + key))).join(",");
+            store.set(key, hash(&format!("a {terms} t {terms}")).into(), None);
+        }
+        store
+    });
+    for query in ["@a:*234*", "@a:*234", "@t:{*1234*}", "@t:{*34}", "@t:{w'n*23?'}", "@a:w'?12*4'", "@t:{*none*}"] {
+        let line = format!("{query} NOCONTENT DIALECT 2");
+        assert!(polls(&plain, Command::Search, &line) > 0 && polls(&indexed, Command::Search, &line) == 0, "{query}");
+    }
+    for (removed, max_expansions) in [(0, usize::MAX), (35, 3)] {
+        for store in [&mut plain, &mut indexed] {
+            store.remove(removed);
+            store.settings.max_expansions = max_expansions;
+        }
+        for query in ["*1234", "@b:*1234", "@a:*23*", "@a:*n1*", "@t:{*34}", "@t:{w'n2*34*'}", r"@t:{w'*\23?'}"] {
+            let line = format!("{query} NOCONTENT WITHSCORES LIMIT 0 60 DIALECT 2");
+            let [expected, found] = [&plain, &indexed].map(|it| it.run(Command::Search, &line, 1, &|| false).unwrap());
+            assert!(expected != "[0]" && found == expected, "{query}: {found}");
+        }
+    }
+    (1..52).for_each(|key| [&mut plain, &mut indexed].into_iter().for_each(|store| store.remove(key)));
+    assert_eq!(indexed.index.memory(), plain.index.memory());
+}
+
+#[test]
+fn a_suffix_trie_finds_a_long_term_without_indexing_its_parts() {
+    let long = String::from_iter((0..5000).map(|n| format!("{n}x")));
+    let short = Vec::from_iter((0..100).map(|n| format!("n{n}"))).join(",");
+    let mut store = Store::new("SCHEMA t TAG WITHSUFFIXTRIE", &[&format!("t {short}")]);
+    let before = store.index.memory();
+    store.set(2, hash(&format!("t {long}")).into(), None);
+    assert!(store.index.memory() < before + 2 * long.len(), "{}", store.index.memory() - before);
+    for (query, keys) in [("@t:{*x2500x*}", "2"), ("@t:{*4999x}", "2"), ("@t:{*77*}", "1 2"), ("@t:{*xx*}", "")] {
+        assert_eq!(store.keys(query), keys, "{query}");
+    }
+    (1..=2).for_each(|key| store.remove(key));
+    assert_eq!(store.index.memory(), store.index.emptied().memory());
+}
+
+#[test]
+fn a_common_pattern_stops_at_the_expansion_limit() {
+    let tags = Vec::from_iter((0..10_000).map(|n| format!("{n}{}", if n % 10 == 0 { "x" } else { "" }))).join(",");
+    let mut store = Store::new("SCHEMA t TAG WITHSUFFIXTRIE", &[&format!("t {tags}")]);
+    store.settings.max_expansions = 20;
+    for query in ["@t:{*x*}", "@t:{*990x}"] {
+        let line = format!("{query} LIMIT 0 0 DIALECT 2");
+        assert_eq!((store.search(&line), polls(&store, Command::Search, &line)), ("[1]".into(), 0), "{query}");
+    }
+}
+
+#[test]
+fn slop_decodes_short_documents() {
+    let texts = Vec::from_iter((0..500).map(|n| format!("a `red few{} many{}`", n % 30, n % 40)));
+    let store = Store::new("SCHEMA a TEXT", &Vec::from_iter(texts.iter().map(String::as_str)));
+    // The second pattern has so many terms that each document is decoded.
+    let [few, many] = ["few", "many"].map(|prefix| {
+        let line = format!("`red {prefix}*` SLOP 1 LIMIT 0 0");
+        assert_eq!(store.search(&line), "[500]");
+        polls(&store, Command::Search, &line)
+    });
+    assert!(few <= many, "{few} and {many}");
+}
+
+#[test]
+fn slop_skips_the_other_words() {
+    let filler = "x ".repeat(1000);
+    let text = format!("a `red {filler} fox {filler} red x x fox`");
+    let store = Store::new("SCHEMA a TEXT", &[text.as_str(); 20]);
+    for (query, total) in [
+        ("`red fox` SLOP 2", 20),
+        ("`red fox` SLOP 1", 0),
+        ("`fox red` SLOP 999 INORDER", 0),
+        ("`fox red` SLOP 1000 INORDER", 20),
+        ("`fox red` INORDER", 20),
+    ] {
+        let line = format!("{query} LIMIT 0 0");
+        assert_eq!((store.search(&line), polls(&store, Command::Search, &line)), (format!("[{total}]"), 0), "{query}");
+    }
+}
+
+#[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_broad_knn_filter_is_checked_only_near_the_vector() {
     let mut store = Store::new(
