@@ -8,6 +8,7 @@
 //! | `CLUSTER NODES` | [`Node`] |
 //! | `CLUSTER SLOTS` | [`SlotMap`] |
 //! | `MOVED`, `ASK` and other errors of commands that were not executed | [`Refusal`] |
+//! | `rubellite_version`, and whether that release can run beside this one | [`release`] |
 //! | `ROLE` | [`Role`] |
 //! | `SENTINEL` replies and events | [`sentinel`] |
 //!
@@ -23,6 +24,7 @@ mod error;
 mod fields;
 mod node;
 mod refusal;
+pub mod release;
 mod role;
 pub mod sentinel;
 mod slot_map;
