@@ -12,7 +12,7 @@
 //! Invariants
 //! 1. A delayed message never counts against the server's clock.
 //! 2. Once the witnesses have confirmed the clock, the server follows a step only when they confirm that too.
-//! 3. Witnesses that report no time, as those of 0.6.0, hold no expiry.
+//! 3. Witnesses that report no time hold no expiry.
 
 use std::collections::BTreeMap;
 

@@ -130,8 +130,7 @@ impl Dataset {
                 }
                 _ if name.starts_with(b"sentinel_watcher") && it.watchers.len() < MOST_WATCHERS => {
                     let own = parsed::<IpAddr>(value, b"lip=").zip(parsed(value, b"lport=")).map(SocketAddr::from);
-                    // Releases up to 0.7.0 write `laddr`.
-                    let route = parsed(value, b"ip=").zip(own.or_else(|| parsed(value, b"laddr=")));
+                    let route = parsed(value, b"ip=").zip(own);
                     it.watchers.extend(item(value, b"id=").map(|id| Watcher { id: id.to_vec(), route }));
                 }
                 _ if name.starts_with(b"db") => {
@@ -202,11 +201,9 @@ mod tests {
 
     #[test]
     fn watchers_are_read_with_and_without_a_route() {
-        let it = Dataset::parse(b"sentinel_watcher0:id=x,ip=::1,laddr=[::1]:6379\r\nsentinel_watcher1:id=y\r\n");
+        let it = Dataset::parse(b"sentinel_watcher0:id=x,ip=::1,lip=::1,lport=6379\r\nsentinel_watcher1:id=y\r\n");
         let route = "::1".parse().ok().zip("[::1]:6379".parse().ok());
         assert_eq!(it.watchers, [Watcher { id: b"x".to_vec(), route }, Watcher { id: b"y".to_vec(), route: None }]);
-        let it = Dataset::parse(b"sentinel_watcher0:id=x,ip=::1,lip=::1,lport=6379\r\n");
-        assert_eq!(it.watchers, [Watcher { id: b"x".to_vec(), route }]);
     }
 
     #[test]

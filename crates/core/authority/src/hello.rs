@@ -10,7 +10,7 @@ pub const STOPPING: &[u8] = b"stopping";
 /// What a server publishes there when it wants to be called with `DURABILITY WITNESS`.
 pub const SUMMONS: &[u8] = b"durability";
 
-/// Begins an argument of `INFO` by which a Sentinel reports that setting. Earlier releases take it for an unknown section.
+/// Begins an argument of `INFO` by which a Sentinel reports that setting. Redis, Valkey and 0.9.0 take it for an unknown section.
 pub const DOWN_AFTER: &str = "down-after-milliseconds=";
 
 /// Epochs from here on are not believed: one lie would end all elections.

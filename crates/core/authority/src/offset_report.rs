@@ -14,7 +14,7 @@
 
 use journal::ReplId;
 
-/// The channel on which a primary reports to its Sentinels. Earlier releases log anything unknown on the hello channel.
+/// The channel on which a primary reports to its Sentinels. A Sentinel may log anything unknown on the hello channel.
 pub const OFFSET_CHANNEL: &[u8] = b"__sentinel__:offset";
 
 /// An offset that no replica reaches.

@@ -101,8 +101,6 @@ pub struct State {
 /// A replica's connection.
 #[derive(Default)]
 struct Connection {
-    /// The address that it has announced, while its handshake has had no claim.
-    anonymous: Option<String>,
     /// The address in its handshake.
     address: String,
     claim: Option<Claim>,
@@ -111,8 +109,6 @@ struct Connection {
     ack: Option<Ack>,
     /// When the roster was last repeated for it.
     announced_at: Option<u64>,
-    /// It has sent a report, which 0.5.0 does not.
-    has_reported: bool,
     /// Another process has its copy ID now, so its acknowledgements no longer count.
     is_replaced: bool,
 }
@@ -639,7 +635,7 @@ impl State {
     pub fn greet(&mut self, at: Moment, client: u64, address: String, greeting: &Greeting) -> Option<Greeting> {
         let claim = greeting.claim();
         if self.replicas.get(&client).is_some_and(|it| it.claim.is_some()) {
-            // A repetition for earlier releases.
+            // A replica of 0.9.0 repeats its greeting.
             return Some(self.member.greeting());
         }
         let mut is_duplicate = false;
@@ -654,13 +650,9 @@ impl State {
                 }
             }
         }
-        if let Some(claim) = claim.filter(|_| self.replicas.get(&client).is_none_or(|it| !it.has_reported)) {
-            self.member.claimed(at.now, &address, greeting.roster(), claim);
-        }
         let answer = self.member.greeted(at, greeting, is_duplicate);
         let copy = claim.map(|claim| claim.copy).filter(|_| !answer.rejects_claim());
-        let anonymous = claim.is_none().then(|| address.clone());
-        self.replicas.insert(client, Connection { anonymous, address, claim, copy, ..Connection::default() });
+        self.replicas.insert(client, Connection { address, claim, copy, ..Connection::default() });
         Some(answer)
     }
 
@@ -695,9 +687,7 @@ impl State {
 
     /// A client has disconnected. Its copy stays a member until it is late.
     pub fn detach(&mut self, client: u64) {
-        if let Some(address) = self.replicas.remove(&client).and_then(|it| it.anonymous) {
-            self.member.met_without_claim(&address);
-        }
+        self.replicas.remove(&client);
         if let Some((name, _)) = self.sentinels.remove(&client)
             && self.sentinels.values().all(|(other, _)| *other != name)
         {
@@ -725,7 +715,7 @@ impl State {
         (connection.copy, connection.ack) = (Some(ack.copy), Some(ack));
         let is_member = || self.member.roster().is_some_and(|roster| roster.members.contains(&ack.copy));
         if admits_newcomers || is_member() {
-            self.member.acknowledged(at, ack, connection.claim.is_some());
+            self.member.acknowledged(at, ack);
         }
     }
 

@@ -9,7 +9,7 @@ pub enum FullSyncReason {
     Empty,
     /// Its data may differ from its log, as after a restart without proof or a failed command.
     Unverified,
-    /// The primary has sent no history: it is Redis, Valkey or an earlier release.
+    /// The primary has sent no history: it is Redis or Valkey.
     OtherRelease,
     /// The histories share no ID, or their fork is not known exactly.
     UnknownHistory,

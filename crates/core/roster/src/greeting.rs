@@ -3,12 +3,11 @@
 //! ```text
 //!   <role> <roster> holds <copy> <former copy> <process> <end> <data end> <is verified> <is redirected>     a replica
 //!   <role> <roster> answer <end> <is rejected>                                                              the reply to that
-//!   <role> <roster>                                                                                         both ends, all releases
-//!   <role> <roster> copy <copy> <process> <end> <data end> <is electable>                                   a replica, shorter
+//!   <role> <roster>                                                                                         the reply to a repetition
 //! ```
 //!
-//! An earlier release answers a form that it does not know with an error, so a replica sends all three of its forms. The first claim
-//! on a connection counts. If the replica has declared a history, the reply has the primary's on a second line.
+//! A replica of 0.9.0 repeats its greeting twice: without a claim, and with `copy <copy> <process> <end> <data end> true`. The first
+//! claim on a connection counts. If the replica has declared a history, the reply has the primary's on a second line.
 
 use std::fmt;
 use std::str::FromStr;
@@ -81,18 +80,6 @@ impl Greeting {
     /// Whether this answer tells the replica to give up its copy ID.
     pub fn rejects_claim(&self) -> bool {
         matches!(self.detail, Detail::Answer { is_rejected: true, .. })
-    }
-
-    /// What a replica sends, in order. A primary that knows only the shorter claim needs it last.
-    pub fn forms(&self) -> [String; 3] {
-        let short = self.claim().map(|it| format!(" copy {} {} {} {} true", it.copy, it.process, it.end, it.data_end));
-        let plain = self.plain().to_string();
-        [self.to_string(), plain.clone(), plain + &short.unwrap_or_default()]
-    }
-
-    /// The form that all releases understand.
-    pub fn plain(&self) -> Greeting {
-        Greeting { detail: Detail::None, ..self.clone() }
     }
 }
 

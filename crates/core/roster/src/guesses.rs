@@ -1,4 +1,4 @@
-//! What has to be guessed about a server that reports no chain of replication IDs: Redis, Valkey, and Rubellite up to 0.6.0.
+//! What has to be guessed about a server that reports no chain of replication IDs: Redis and Valkey.
 //!
 //! Every topology compares logs with [`History::compare`]. This file derives its input from the two IDs that those servers
 //! show. Redis and Valkey also do not report what they started with, and recover no ID from an AOF, so an intact primary

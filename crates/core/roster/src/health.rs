@@ -130,7 +130,7 @@ impl Entry {
     }
 }
 
-/// The health of a leader's own copy and of its replicas. A replica of 0.6.0 reports none, and counts as healthy.
+/// The health of a leader's own copy and of its replicas.
 #[derive(Default, Debug)]
 pub(crate) struct HealthTable(BTreeMap<CopyId, Entry>);
 

@@ -9,7 +9,6 @@ use std::fmt;
 use structures::crc64::crc64;
 
 use crate::rank::LeaderEpoch;
-use crate::roster::Roster;
 
 /// How many reigns and replication IDs are remembered. Data that end before all of them have no known history.
 const MOST_REIGNS: usize = 16;
@@ -33,10 +32,6 @@ impl History {
     /// restart enters a reign in its middle.
     pub(crate) fn first_after(&self, offset: u64) -> Option<LeaderEpoch> {
         self.reigns.iter().skip(1).find(|(_, from)| *from >= offset).map(|(epoch, _)| *epoch)
-    }
-
-    pub(crate) fn ends_in(&self, roster: &Roster) -> bool {
-        self.epoch().is_some_and(|epoch| epoch.reign == roster.reign)
     }
 
     /// The stream belongs to this epoch from `offset` on. Returns whether that is new.

@@ -49,7 +49,7 @@ pub struct Ack {
     pub(crate) notice: Option<Notice>,
 }
 
-/// What a replica adds to an acknowledgement. Earlier releases ignore such an acknowledgement.
+/// What a replica adds to an acknowledgement.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Notice {
     /// It is shutting down. It keeps its copy ID.
@@ -99,8 +99,6 @@ struct Progress {
     has_resigned: bool,
     /// It is the new ID of a copy that has resigned.
     is_successor: bool,
-    /// It runs a release that resigns when asked.
-    can_resign: bool,
 }
 
 impl Progress {
@@ -231,7 +229,8 @@ impl Leader {
 
     /// Whether a copy can be expected to answer a request to resign.
     pub fn can_resign(&self, now: u64, copy: CopyId, terms: Terms<'_>) -> bool {
-        self.copies.get(&copy).is_some_and(|progress| progress.can_resign) && !self.is_late(now, copy, terms.timeout())
+        self.copies.get(&copy).is_some_and(|progress| progress.heard.is_some())
+            && !self.is_late(now, copy, terms.timeout())
     }
 
     /// The time until the next tick does not count against this copy.
@@ -269,7 +268,7 @@ impl Leader {
         }
     }
 
-    pub fn acknowledged(&mut self, at: Moment, ack: Ack, has_claim: bool, terms: Terms<'_>) {
+    pub fn acknowledged(&mut self, at: Moment, ack: Ack, terms: Terms<'_>) {
         let is_member = terms.roster.members.contains(&ack.copy);
         let has_room = is_member || self.copies.len() < MOST_COPIES || self.copies.contains_key(&ack.copy);
         if ack.reign != self.reign || ack.offset > at.end || !has_room {
@@ -291,7 +290,7 @@ impl Leader {
         self.uncompared.remove(&ack.copy);
         let progress = self.copies.entry(ack.copy).or_default();
         (progress.offset, progress.heard) = (progress.offset.max(ack.offset), Some(at.now));
-        (progress.leaves_at, progress.can_resign) = (None, has_claim);
+        progress.leaves_at = None;
         progress.is_successor |= ack.notice.is_some();
         // A distant replica is never level. It is as near as it gets when its delay has stopped falling.
         let is_steady = progress.owes.take_if(|owed| owed.end <= progress.offset).is_some_and(|owed| {

@@ -552,15 +552,15 @@ impl Member {
         self.shard
     }
 
-    /// A replica has acknowledged. `has_claim`: its greeting described its copy, which earlier releases do not.
-    pub fn acknowledged(&mut self, at: Moment, ack: Ack, has_claim: bool) {
+    /// A replica has acknowledged.
+    pub fn acknowledged(&mut self, at: Moment, ack: Ack) {
         if let (State::Leading(leader), Some(terms)) =
             (&mut self.state, terms(&self.stored, &self.proposer, self.settings, &self.servers))
         {
             if leader.wants_observation() {
                 leader.observe(at);
             }
-            leader.acknowledged(at, ack, has_claim, terms);
+            leader.acknowledged(at, ack, terms);
             self.advance(at);
         }
     }
@@ -707,7 +707,6 @@ impl Member {
         self.enter(at.now, State::Idle);
         if let Some(proof) = proof.filter(|_| self.roster().is_some()) {
             self.set_proof(proof);
-            self.omit_history();
         }
     }
 

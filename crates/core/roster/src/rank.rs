@@ -16,7 +16,7 @@
 //! | One is a member of the newest roster that either knows | That one |
 //! | Otherwise | Unknown |
 //!
-//! The later rows serve asynchronous groups, servers of 0.5.0, and directories that were wiped or restored from a backup.
+//! The later rows serve asynchronous groups, and directories that were wiped or restored from a backup.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -49,7 +49,7 @@ impl LeaderEpoch {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Contents {
     pub has_keys: bool,
-    /// Its replication IDs. 0.5.0 reports none.
+    /// Its replication IDs, if they are known.
     pub history: Option<Box<History>>,
 }
 
@@ -135,7 +135,8 @@ pub fn best_copy<T>(copies: impl IntoIterator<Item = (T, CopyInfo)>) -> Option<T
     names.into_iter().nth(best)
 }
 
-/// What a server reports to the others of its group. 0.6.0 ends before the chain, and later releases may append fields.
+/// What a server reports to the others of its group. Only 0.9.0 needs the three fields before the chain, and later
+/// releases may append fields.
 ///
 /// ```text
 ///   <copy> <former copy> <may resume> <epoch> <offset> <generation> <version> <is member> <has keys> <replid> <replid2> <its last offset> <chain>
@@ -169,9 +170,8 @@ impl FromStr for Report {
         let (copy, former, may_resume) = (fields.value()?, fields.optional()?, fields.value()?);
         let (epoch, offset) = (fields.optional()?, fields.value()?);
         let (roster, is_member) = ((fields.value()?, fields.value()?), fields.value()?);
-        let (has_keys, id, former_id, fork) = (fields.value()?, fields.word()?, fields.word()?, fields.optional()?);
-        let chain = fields.word().ok().and_then(|chain| History::parse(chain.as_bytes()));
-        let history = chain.or_else(|| guesses::history(id.as_bytes(), Some(former_id.as_bytes()).zip(fork)));
+        let (has_keys, _id, _former_id, _fork) = (fields.value()?, fields.word()?, fields.word()?, fields.word()?);
+        let history = fields.word().ok().and_then(|chain| History::parse(chain.as_bytes()));
         let contents = Contents { has_keys, history: history.map(Box::new) };
         Ok(Report { copy, former, may_resume, info: CopyInfo { epoch, offset, contents, roster, is_member } })
     }

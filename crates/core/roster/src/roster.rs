@@ -125,7 +125,7 @@ impl FromStr for Roster {
     }
 }
 
-/// What a leader tells its replicas in the stream. Earlier releases ignore one that asks for resignations.
+/// What a leader tells its replicas in the stream.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Announcement {
     pub(crate) roster: Roster,

@@ -115,7 +115,6 @@ pub struct Stored {
     pub roster: Option<Roster>,
     pub proof: Proof,
     pub marks: Marks,
-    /// A member that shuts down in sync leaves it out, so that earlier releases can read its file.
     pub history: History,
 }
 

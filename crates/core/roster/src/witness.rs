@@ -32,8 +32,7 @@ pub(crate) enum Step {
     Learn,
     Prepare(Ballot),
     Accept(Ballot, Roster),
-    /// Asks for a new stamp, and lists those that the witnesses have shown (rule 23). Earlier releases ignore the
-    /// request.
+    /// Asks for a new stamp, and lists those that the witnesses have shown (rule 23).
     Stamp(Stamps),
 }
 
@@ -59,11 +58,6 @@ pub struct Record {
 impl Record {
     fn new(id: WitnessId) -> Record {
         Record { id, newest: None, promised: Ballot::default(), accepted: None, stamps: Stamps::default() }
-    }
-
-    /// The form that all releases understand.
-    pub fn plain(&self) -> Record {
-        Record { stamps: Stamps::default(), ..self.clone() }
     }
 
     pub(crate) fn stamp(&self) -> u64 {

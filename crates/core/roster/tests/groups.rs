@@ -399,9 +399,8 @@ fn a_witness_that_has_forgotten_one_promise_takes_a_new_id() {
         let record = answer(witness, &format!("- stamp {stamps}"));
         assert_eq!((witness.take_rollback(), !record.starts_with(id)), (is_restored, is_restored));
     }
-    // Other Sentinels keep the format of 0.5.0, and so does what a server of that release is shown.
+    // Other Sentinels keep no stamps.
     assert_eq!(answer(&mut Witnesses::new(1), "- stamp ").split(' ').count(), 5);
-    assert_eq!(shown.parse::<Record>().unwrap().plain().to_string(), format!("{id} - 1.1 - -"));
 }
 
 #[test]

@@ -307,7 +307,7 @@ fn members_after_large_write(seconds: [u64; 2]) -> Result<usize, String> {
         for (copy, seconds) in replicas.into_iter().zip(seconds) {
             match end * step / (10 * seconds) {
                 offset if offset < end => leader.arrived(at, copy, offset),
-                _ => leader.acknowledged(at, format!("{copy}/{}/{end}", roster.reign).parse().unwrap(), true),
+                _ => leader.acknowledged(at, format!("{copy}/{}/{end}", roster.reign).parse().unwrap()),
             }
         }
     }
@@ -357,7 +357,7 @@ fn replicas_that_take_long_to_store_large_operations_are_no_reason_to_hand_over(
         for copy in replicas {
             leader.health_reported(at.now, copy, disks([2; 3])[0]);
             if step % 40 >= 20 {
-                leader.acknowledged(at, format!("{copy}/{reign}/{}", at.end).parse().unwrap(), true);
+                leader.acknowledged(at, format!("{copy}/{reign}/{}", at.end).parse().unwrap());
             }
         }
         assert_eq!(leader.impairment(at.now), None, "after {step} ticks");
@@ -382,7 +382,7 @@ fn late_replicas_are_noticed_under_a_steady_load_of_any_size() -> Verdict {
                 leader.health_reported(at.now, copy, disks([2; 3])[0]);
                 // Every three seconds, the acknowledgements pause for 0.8 s.
                 if step % 30 < 22 {
-                    leader.acknowledged(at, format!("{copy}/{reign}/{}", at.end).parse().unwrap(), true);
+                    leader.acknowledged(at, format!("{copy}/{reign}/{}", at.end).parse().unwrap());
                 }
             }
             leader.impairment(at.now) == Some(Impairment::ReplicasLate)

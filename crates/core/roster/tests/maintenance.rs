@@ -133,17 +133,6 @@ fn witnesses_are_not_replaced_without_a_member_that_may_be_with_them() {
 }
 
 #[test]
-fn a_member_of_an_earlier_release_keeps_the_others_from_resigning() -> Verdict {
-    let mut model = Model::new(1, 3, 3, 1);
-    model.servers[2].is_earlier_release = true;
-    model.run(2 * TIMEOUT)?;
-    wipe_witnesses(&mut model);
-    model.run(10 * TIMEOUT)?;
-    assert!(commits(&mut model, 0, 200)? && model.servers[1].member.is_member());
-    Ok(())
-}
-
-#[test]
 fn witnesses_that_fail_one_after_the_other_lose_their_seats() -> Verdict {
     let mut model = settled(2, 6, 1)?;
     for _ in 0..4 {

@@ -31,10 +31,6 @@ pub struct Server {
     pub is_up: bool,
     /// Whether its stream survives a crash.
     pub has_aof: bool,
-    /// It sends only the plain greeting, and does not resign.
-    pub is_earlier_release: bool,
-    /// It sends the shorter form of the claim.
-    pub has_short_claim: bool,
     /// It has started from an image, so it may lack writes until it is verified.
     is_restored: bool,
     pub follows: Option<usize>,
@@ -155,8 +151,6 @@ impl Model {
                 settings,
                 is_up: true,
                 has_aof: true,
-                is_earlier_release: false,
-                has_short_claim: false,
                 is_restored: false,
                 follows: (n > 0).then_some(0),
                 is_linked: false,
@@ -285,7 +279,7 @@ impl Model {
         if fork != shared as u64 {
             return Err(format!("server {n} would cut at {fork}, but the logs fork at {shared}"));
         }
-        if !server.has_aof || server.is_earlier_release || server.member.may_be_committed(fork) {
+        if !server.has_aof || server.member.may_be_committed(fork) {
             return Ok(());
         }
         let held = self.check().is_ok();
@@ -501,9 +495,7 @@ impl Model {
         let entries: Vec<Entry> = self.servers[primary].stream[from..].iter().take(most).cloned().collect();
         for entry in entries {
             self.servers[n].stream.push(entry.clone());
-            if let Entry::Heartbeat(_, Some(roster)) = entry
-                && !(self.servers[n].is_earlier_release && roster.to_string().contains("resign"))
-            {
+            if let Entry::Heartbeat(_, Some(roster)) = entry {
                 self.call(n, |member, at| member.announced(at, &roster))?;
             }
         }
@@ -516,10 +508,7 @@ impl Model {
         let heartbeats =
             self.servers[n].stream.iter().rev().take_while(|it| matches!(it, Entry::Heartbeat(..))).count();
         let greeting = self.call(n, |member, at| member.introduction(at, heartbeats as u64))?;
-        let [full, plain, short] = greeting.forms();
-        let claim = if self.servers[n].has_short_claim { short } else { full };
-        let greeting = if self.servers[n].is_earlier_release { plain } else { claim };
-        let greeting = greeting.parse().expect("a greeting can be parsed");
+        let greeting = greeting.to_string().parse().expect("a greeting can be parsed");
         let copy = self.servers[n].member.stored().copy;
         let holds = |it: &Server| it.is_linked && it.member.stored().copy == copy || it.stale_link == Some(copy);
         let holder = self.servers.iter().position(|it| it.follows == Some(primary) && holds(it));
@@ -542,9 +531,6 @@ impl Model {
             return self.connect(n, primary);
         }
         if verdict.is_err() {
-            if self.servers[n].is_earlier_release {
-                self.call(primary, |member, _| member.met_without_claim(&n.to_string()))?;
-            }
             return Ok(());
         }
         self.call(primary, |member, _| member.announce_roster())?;
@@ -572,8 +558,7 @@ impl Model {
         let Some(primary) = self.servers[n].follows.filter(|primary| self.reaches(n, *primary)) else { return Ok(()) };
         let Some(ack) = self.servers[n].acks.pop_front() else { return Ok(()) };
         let ack = ack.to_string().parse().expect("an acknowledgement can be parsed");
-        let has_claim = !self.servers[n].is_earlier_release;
-        self.call(primary, |member, at| member.acknowledged(at, ack, has_claim))
+        self.call(primary, |member, at| member.acknowledged(at, ack))
     }
 
     fn disconnect_replicas(&mut self, n: usize) {
@@ -617,7 +602,7 @@ impl Model {
         self.crash(n);
         let Some((notice, primary)) = notice else { return Ok(()) };
         let notice = notice.to_string().parse().expect("a notice can be parsed");
-        self.call(primary, |member, at| member.acknowledged(at, notice, true))
+        self.call(primary, |member, at| member.acknowledged(at, notice))
     }
 
     /// Whether a server has every acknowledged write.

@@ -79,17 +79,6 @@ fn an_uncommitted_write_does_not_make_a_copy_better_than_a_member() -> Verdict {
 }
 
 #[test]
-fn a_replica_that_sends_no_report_is_better_than_an_empty_primary() -> Verdict {
-    let mut model = volatile(1, 2, 3, false)?;
-    model.wipe(0);
-    model.restart(0)?;
-    let claim = model.call(1, |member, at| member.introduction(at, 0))?.claim().expect("a replica has a claim");
-    model.call(0, |member, at| member.claimed(at.now, "earlier", None, claim))?;
-    assert_eq!(better_copies(&mut model)?[0].as_deref(), Some("earlier"));
-    Ok(())
-}
-
-#[test]
 fn the_copy_with_the_later_history_resumes() {
     depends_on(Rule::Rank, || {
         let mut model = after_a_failover(true, usize::MAX)?;

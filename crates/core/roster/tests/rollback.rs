@@ -242,28 +242,25 @@ fn one_member_that_has_not_restarted_ends_the_wait() -> Verdict {
 }
 
 #[test]
-fn a_member_without_its_proof_or_of_an_earlier_release_ends_the_wait() -> Verdict {
-    for is_earlier_release in [false, true] {
-        let mut model = settled(2, 3, 1)?;
-        (model.servers[1].has_aof, model.servers[1].is_earlier_release) = (is_earlier_release, is_earlier_release);
-        assert!(commits(&mut model, 0, 200)?);
-        for n in [0, 1, 1] {
-            model.crash(n);
-            model.restart(n)?;
-        }
-        assert!(commits(&mut model, 0, 2 * TIMEOUT)?);
+fn a_member_without_its_proof_ends_the_wait() -> Verdict {
+    let mut model = settled(2, 3, 1)?;
+    model.servers[1].has_aof = false;
+    assert!(commits(&mut model, 0, 200)?);
+    for n in [0, 1, 1] {
+        model.crash(n);
+        model.restart(n)?;
     }
+    assert!(commits(&mut model, 0, 2 * TIMEOUT)?);
     Ok(())
 }
 
 #[test]
-fn a_replica_without_a_claim_stands_for_one_member_and_a_short_claim_is_compared() -> Verdict {
-    let (mut model, image) = with_image(3, 0)?;
-    (model.servers[1].has_short_claim, model.servers[2].is_earlier_release) = (true, true);
-    model.crash(1);
-    model.start_from(0, image)?;
-    model.run(10 * TIMEOUT)?;
-    replica_returns(&mut model, Reason::Behind)
+fn the_repeated_greetings_of_0_9_0_are_accepted() -> Verdict {
+    let claim = settled(2, 3, 1)?.call(1, |member, at| member.introduction(at, 0))?.claim().expect("a claim");
+    let copy_in = |text: &str| text.parse::<roster::Greeting>().unwrap().claim().map(|it| it.copy);
+    assert_eq!(copy_in("replica -"), None);
+    assert_eq!(copy_in(&format!("replica - copy {} {} 7 7 true", claim.copy, claim.process)), Some(claim.copy));
+    Ok(())
 }
 
 #[test]

@@ -44,8 +44,6 @@ pub(crate) struct Part {
     /// Its last roster has switched the mode off.
     is_closed: bool,
     pub is_member: bool,
-    /// Its release exchanges reports.
-    has_reports: bool,
     /// It is a primary that commits nothing, and reaches too few witnesses to change that.
     is_cut_off: bool,
 }
@@ -59,7 +57,6 @@ impl Part {
                 b"durability_version" => part.has_roster = value != b"0",
                 b"durability_copies" => part.is_closed = value == b"0",
                 b"durability_member" => part.is_member = value == b"1",
-                b"durability_history" => part.has_reports = true,
                 _ => {}
             }
         }
@@ -327,9 +324,7 @@ impl Sentinel {
             return;
         }
         let name = self.record_name(group);
-        let has_reports = self.instance(id).calls.part.has_reports;
-        let record = self.witness.witnesses.answer(&name, None);
-        let record = if has_reports { record.to_string() } else { record.plain().to_string() };
+        let record = self.witness.witnesses.answer(&name, None).to_string();
         if self.save_witness(out) {
             self.instance_mut(id).calls.is_wanted = true;
             return;
@@ -338,7 +333,7 @@ impl Sentinel {
         let me = text!(self.myid, "-", name[..8]);
         let mut args =
             vec![self.renamed(id, "DURABILITY"), b"WITNESS".to_vec(), me, text!(sentinels), record.into_bytes()];
-        args.extend(has_reports.then(|| self.reports_for(id)));
+        args.push(self.reports_for(id));
         self.send(id, args, Asked::Witness, out);
         let calls = &mut self.instance_mut(id).calls;
         (calls.last, calls.is_pending, calls.is_wanted) = (Some((conn, now)), true, false);

@@ -24,8 +24,7 @@ fn parse(list: &[u8]) -> impl Iterator<Item = (&str, Report)> {
 
 impl State {
     /// A client reports its copy before the handshake of a replica. Returns the answer.
-    pub fn replica_reported(&mut self, at: Moment, client: u64, address: &str, report: Report) -> String {
-        self.replicas.entry(client).or_default().has_reported = true;
+    pub fn replica_reported(&mut self, at: Moment, address: &str, report: Report) -> String {
         // A leader's report would soon be outdated, and the replica is about to get its data.
         let own = self.member.report(at).filter(|_| !self.member.leads());
         let others = self.member.direct_reports(at.now).filter(|(other, _)| own.is_some() && *other != address);

@@ -68,7 +68,7 @@ impl Silence {
     }
 }
 
-/// Whether the primary has a replica to which it has sent the stream up to this offset. 0.6.0 reports only its end.
+/// Whether the primary has a replica to which it has sent the stream up to this offset. Redis and Valkey report only its end.
 fn has_sent_only(info: &[u8], offset: u64) -> bool {
     let field = |wanted: &[u8]| fields(info).find(|(name, _)| *name == wanted).map(|(_, value)| value);
     let sent = field(b"durability_sent_offsets").or_else(|| field(b"master_repl_offset")).unwrap_or_default();

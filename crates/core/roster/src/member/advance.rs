@@ -102,13 +102,13 @@ impl Member {
             debug_assert!(!self.is_cutting || is_forced, "rule 28: a copy does not win during a cut");
             let compares = self.is_unverified() && !is_weak(Rule::Compare);
             let awaited = self.other_copies().filter(|copy| compares && Some(*copy) != former).collect();
-            let (anonymous, surplus, greeted) = Default::default();
-            let comparison = Comparison { reign, is_forced, failed, awaited, anonymous, surplus, intact: 1, greeted };
+            let (surplus, greeted) = Default::default();
+            let comparison = Comparison { reign, is_forced, failed, awaited, surplus, intact: 1, greeted };
             self.enter(at.now, State::Comparing(comparison));
             self.is_deposed = false;
         }
         let State::Comparing(it) = &self.state else { return };
-        if it.awaited.len() <= it.anonymous.len()
+        if it.awaited.is_empty()
             || self.has_compared_majority(at.now, it)
             || is_weak(Rule::Await) && at.now > self.state_since + 3 * self.timeout()
         {

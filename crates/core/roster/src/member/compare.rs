@@ -67,8 +67,6 @@ pub(super) struct Comparison {
     pub failed: Option<CopyId>,
     /// The copies that have yet to show their offset.
     pub awaited: BTreeSet<CopyId>,
-    /// The addresses of replicas whose release cannot show it. Each stands for one of those copies.
-    pub anonymous: BTreeSet<String>,
     /// The awaited members that have lost their copy IDs and shown more data, each with its new ID and that offset.
     pub surplus: BTreeMap<CopyId, (CopyId, u64)>,
     /// How many members have kept their copy IDs and shown no more data, this one included.
@@ -185,16 +183,6 @@ impl Member {
     pub fn still_connected(&mut self, at: Moment, claim: Claim) {
         self.compare(at, claim);
         self.advance(at);
-    }
-
-    /// The replica at this address has made its handshake without a claim. It runs an earlier release, and would be awaited for ever.
-    pub fn met_without_claim(&mut self, address: &str) {
-        if let State::Comparing(it) = &mut self.state
-            && it.anonymous.len() < it.awaited.len()
-            && it.anonymous.insert(address.to_owned())
-        {
-            self.warn(&format!("replica {address} runs an earlier release, so its data cannot be compared"));
-        }
     }
 
     /// Compares this copy with a replica's.

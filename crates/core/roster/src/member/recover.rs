@@ -143,23 +143,6 @@ impl Member {
         }
     }
 
-    /// A replica of 0.5.0 sends no report. Its greeting shows whether it is a member, and whether it has data.
-    pub fn claimed(&mut self, now: u64, address: &str, roster: Option<&Roster>, claim: Claim) {
-        let roster = roster.filter(|roster| roster.is_active);
-        let info = CopyInfo {
-            epoch: None,
-            offset: claim.data_end,
-            contents: Contents { has_keys: claim.data_end > 0, ..Contents::default() },
-            roster: roster.map(Roster::rank).unwrap_or_default(),
-            is_member: roster.is_some_and(|roster| roster.members.contains(&claim.copy)),
-        };
-        self.reported(
-            now,
-            address,
-            [(address.to_owned(), Report { copy: claim.copy, former: claim.former, may_resume: false, info })],
-        );
-    }
-
     /// The recent reports of other servers, with their addresses.
     pub(super) fn reports(&self, now: u64) -> impl Iterator<Item = (&str, &Report)> {
         let fresh = self.recovery.reports.values().filter(move |(at, _)| now.saturating_sub(*at) <= UP_MS);
@@ -192,7 +175,7 @@ impl Member {
         best.or_else(|| Some(better().next()?.0))
     }
 
-    /// Cuts the history to the data that were loaded. A member whose file has none was in sync, in the reign of its roster.
+    /// Cuts the history to the data that were loaded. Up to 0.9.0, a member that shut down in sync stored none.
     pub(super) fn load_history(&mut self, found: &Found<'_>) {
         let inherited = self.stored.marks.inherited;
         let was_in_sync = self.stored.history.epoch().is_none() && inherited.is_none() && self.is_member();
@@ -207,14 +190,6 @@ impl Member {
             Some((history.epoch()?, end))
         });
         self.is_unsaved |= self.stored.history.truncate(found.id, found.end.min(limit));
-    }
-
-    /// Leaves the history out of the last file of this process, if [`Member::load_history`] will restore it.
-    pub(super) fn omit_history(&mut self) {
-        let is_current = self.roster().is_some_and(|roster| self.stored.history.ends_in(roster));
-        if is_current && self.is_member() && self.stored.marks.inherited.is_none() {
-            self.forget_history();
-        }
     }
 
     /// The stream belongs to the reign of this roster from `offset` on.

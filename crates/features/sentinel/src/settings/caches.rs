@@ -4,7 +4,7 @@
 //!   # Server without persistence: 10.0.0.1:6379
 //! ```
 //!
-//! The lines are comments, because Redis Sentinel and earlier releases refuse a file with an unknown option.
+//! The lines are comments, because Redis Sentinel and 0.9.0 refuse a file with an unknown option.
 
 use std::collections::BTreeSet;
 

@@ -35,8 +35,8 @@ fn replica_address(call: &Call<'_, '_>) -> String {
 }
 
 pub(super) fn report(call: &mut Call<'_, '_>) -> Done {
-    let (report, client, address) = (parse(call.args.at(2))?, call.client.id(), replica_address(call));
-    let answer = call.executor.server.durability.with(|state, at| state.replica_reported(at, client, &address, report));
+    let (report, address) = (parse(call.args.at(2))?, replica_address(call));
+    let answer = call.executor.server.durability.with(|state, at| state.replica_reported(at, &address, report));
     call.client.out.bulk(answer.ok_or_else(loading)?.as_bytes());
     Ok(())
 }
@@ -50,7 +50,7 @@ pub(super) fn greet(call: &mut Call<'_, '_>) -> Done {
         state.greet(at, client, address, &greeting)
     });
     let Some(answer) = answer.ok_or_else(loading)? else {
-        // The shorter forms of the greeting follow, and the replica would take their answers.
+        // After an error, the replica would sync as from Redis.
         call.client.close_after_reply = true;
         return Ok(());
     };

@@ -168,8 +168,6 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                         let ack = ack.filter(|_| shares_config || !SharedConfig::has_value(server));
                         let health =
                             position(b"health").and_then(|at| super::durability::parse(args.get(at + 1)?).ok());
-                        // 0.6.0 reports none. After a rollback of the binary, the copy would otherwise count as silent.
-                        let health = health.or(ack.map(|_| roster::Health::default()));
                         server.durability.with(|state, at| {
                             if let Some(health) = health.filter(|_| is_listed || has_flag(b"member")) {
                                 state.health_reported(at.now, client, health);

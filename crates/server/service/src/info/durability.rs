@@ -20,7 +20,7 @@ pub(super) fn write(page: &mut Page<'_>) {
         // The data are not loaded yet.
         page.field("durability_state", if is_replicated { "outside" } else { "off" });
         if is_replicated {
-            // Sentinels send their time only to a server with this field, and their first votes must have it.
+            // Sentinels of 0.9.0 send their time only to a server with this field, and their first votes must have it.
             page.field("durability_history", "none");
         }
         return page.field("durability_version", 0u64);

@@ -57,16 +57,16 @@ impl Check {
             Check::Cluster => &sync_checks::PROBES,
         };
         let report = greeting.map(|_| ("durability-copy", report.map(Report::to_string).unwrap_or_default()));
-        let forms = greeting.into_iter().flat_map(Greeting::forms).map(|form| ("durability", form));
+        let greeting = greeting.map(|it| ("durability", it.to_string()));
         let handshake =
-            report.into_iter().chain(forms).map(|(name, it)| vec!["REPLCONF".to_owned(), name.to_owned(), it]);
+            report.into_iter().chain(greeting).map(|(name, it)| vec!["REPLCONF".to_owned(), name.to_owned(), it]);
         own.iter().map(|words| words.iter().map(|word| (*word).to_owned()).collect()).chain(handshake).collect()
     }
 
     /// Judges the replies to probes that included the handshake of `durability replicated`. A leader holds every committed write, so
     /// whatever else this replica has is of no value.
     pub fn greeted(&mut self, server: &Server, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError> {
-        let (others, [reports, _, _, _]) = replies.split_last_chunk().ok_or(LinkError::Lost)?;
+        let (others, [reports, _]) = replies.split_last_chunk().ok_or(LinkError::Lost)?;
         if let (Role::Replica { host, port, .. }, Some(list)) = (&server.control.load().role, reports) {
             server.durability.with(|state, at| state.reports_received(at.now, &format!("{host}:{port}"), list));
         }
@@ -161,10 +161,9 @@ fn discards_own_writes(server: &Server, primary: &Dataset) -> bool {
         && primary.fork_from(&sync_guard::dataset(server)).is_some_and(has_writes)
 }
 
-/// The primary's answer to the longest form of the handshake that it knows.
+/// The primary's answer to the greeting.
 pub(super) fn answer(replies: &[Option<Vec<u8>>]) -> Option<(Greeting, Option<History>)> {
-    let [full, plain, short] = replies.last_chunk()?;
-    Greeting::with_history(full.as_ref().or(short.as_ref()).or(plain.as_ref())?)
+    Greeting::with_history(replies.last()?.as_ref()?)
 }
 
 /// Whether this cluster node replicates a server outside the cluster. That has no node ID, and its roster is not this shard's.
