@@ -56,9 +56,9 @@ words! {
     GroupReason {
         BadConfig = "bad-config", CopiedDirectory = "copied-directory", ListedTwice = "listed-twice",
         NotListed = "not-listed", OtherData = "other-data", SeveralWithData = "several-with-data",
-        LoginRefused = "login-refused", ListsDiffer = "lists-differ", Damaged = "damaged", Unreachable = "unreachable",
-        Loading = "loading", NoSentinel = "no-sentinel", NoPrimary = "no-primary", NoGroupPort = "no-group-port",
-        Impaired = "impaired",
+        OldRelease = "old-release", LoginRefused = "login-refused", ListsDiffer = "lists-differ", Damaged = "damaged",
+        Unreachable = "unreachable", Loading = "loading", NoSentinel = "no-sentinel", NoPrimary = "no-primary",
+        NoGroupPort = "no-group-port", Impaired = "impaired",
     }
 }
 

@@ -31,8 +31,7 @@ impl Joining {
         // A replica may know its primary under another address than the listed one.
         let is_primary = |at: &Endpoint| at.is(&self.primary) || peers.iter().any(|(it, its)| its.leads && it.is(at));
         let is_ready = |report: &Report, member: &Endpoint| {
-            let ready = report.sentinel.as_ref().and_then(|sentinel| sentinel.ready.as_ref());
-            ready.is_none_or(|ready| ready.iter().any(|it| it.is(member)))
+            report.sentinel.as_ref().is_some_and(|sentinel| sentinel.ready.iter().any(|it| it.is(member)))
                 && report.view().is_some_and(|view| is_primary(&view.primary))
         };
         let mut joined = peers.iter().filter(|(_, theirs)| theirs.has_joined);

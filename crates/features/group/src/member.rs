@@ -281,7 +281,7 @@ impl Member {
                 let before = self.upstream_run.replace(theirs.run_id.clone());
                 self.has_dead_link |= !own.is_linked && before.is_some_and(|before| before != theirs.run_id);
             }
-            Some(Answer::Unreachable) => _ = self.upstream_run.get_or_insert_default(),
+            Some(Answer::Unreachable | Answer::OldRelease) => _ = self.upstream_run.get_or_insert_default(),
             _ => {}
         }
     }
@@ -349,6 +349,7 @@ impl Member {
     fn note_silence(&self, now: u64, address: &Endpoint, status: &mut Status) {
         match self.polls.answer(now, address) {
             Some(Answer::Unreachable) => status.note(Reason::Unreachable, [address.clone()]),
+            Some(Answer::OldRelease) => status.note(Reason::OldRelease, [address.clone()]),
             Some(Answer::LoginRefused) => status.note(Reason::LoginRefused, [address.clone()]),
             _ => {}
         }

@@ -13,6 +13,8 @@ pub enum Answer {
     Report(Box<Report>),
     /// A server without a group.
     NoGroup,
+    /// A server that is too old to run beside this one. It counts as unreachable, so it may have any data and any role.
+    OldRelease,
     LoginRefused,
     Unreachable,
 }

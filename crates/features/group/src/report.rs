@@ -1,17 +1,18 @@
 //! What a member shows the others: the field `group_report` of `INFO group`.
 //!
 //! ```text
-//!   run=4f1c…,list=shop db1:6379 db2:6379 db3:6379,version=2,holds=data,offset=912,history=9be0…,roster=77aa…/1/4,leads=1
+//!   run=4f1c…,list=shop db1:6379 db2:6379 db3:6379,version=2,holds=data,offset=912,chain=9be0…,roster=77aa…/1/4,leads=1
 //! ```
 //!
-//! Items that do not apply are left out, and unknown ones are ignored.
+//! Items that do not apply are left out, and unknown ones are ignored. This release writes two items that it does not read:
+//! `history` for 0.9.0, and `release` for later releases.
 
 use std::fmt;
 
 use authority::hello::{MAX_EPOCH, is_runid};
 use config::{Endpoint, GroupList};
 use journal::{History, ReplOffset};
-use roster::{GroupId, Roster, guesses};
+use roster::{GroupId, Roster};
 use sentinel::member::View;
 
 /// What a server would lose in a full sync.
@@ -49,8 +50,8 @@ pub struct SentinelReport {
     pub view: Option<View>,
     /// It is connected to the primary of its view.
     pub is_watching: bool,
-    /// The members that it could rely on in a failover now. 0.6.0 does not report them.
-    pub ready: Option<Vec<Endpoint>>,
+    /// The members that it could rely on in a failover now.
+    pub ready: Vec<Endpoint>,
 }
 
 /// See the head of this file.
@@ -63,7 +64,7 @@ pub struct Report {
     /// `group` has been set to nothing. `list` is the last one.
     pub is_dissolving: bool,
     pub is_loading: bool,
-    /// It cannot read its files. It also reports `is_loading`, so that no release founds a group without its data.
+    /// It cannot read its files. It also reports `is_loading`, so that no group is founded without its data.
     pub is_damaged: bool,
     /// It has served on its own, and does so until the first roster.
     pub is_standalone: bool,
@@ -75,7 +76,7 @@ pub struct Report {
     /// The roster group whose data it has had.
     pub lineage: Option<GroupId>,
     pub offset: u64,
-    /// Its replication IDs. 0.6.0 reads and writes only the last two.
+    /// Its replication IDs.
     pub history: Box<History>,
     /// The server that it replicates.
     pub upstream: Option<Endpoint>,
@@ -109,19 +110,13 @@ impl Report {
             Some(View { primary: Endpoint::parse(primary)?, epoch: epoch.parse().ok().filter(|it| *it < MAX_EPOCH)? })
         };
         let sentinel = |text: &str| {
-            let ready = optional(item("ready"), |text| text.split_terminator(' ').map(Endpoint::parse).collect())?;
             Some(SentinelReport {
                 id: id(text)?,
                 view: optional(item("view"), view)?,
                 is_watching: is_set("watching"),
-                ready,
+                ready: item("ready")?.split_terminator(' ').map(Endpoint::parse).collect::<Option<_>>()?,
             })
         };
-        let history =
-            optional(item("chain"), |text| History::parse(text.replace('/', ",").as_bytes()))?.or_else(|| {
-                let mut ids = item("history")?.split('/').map(str::as_bytes);
-                guesses::history(ids.next()?, ids.next().zip(Some(0)))
-            });
         Some(Report {
             run_id: id(item("run")?)?,
             list: GroupList::parse(item("list")?)?,
@@ -138,7 +133,7 @@ impl Report {
             },
             lineage: optional(item("lineage"), |text| text.parse().ok())?,
             offset: item("offset")?.parse().ok()?,
-            history: Box::new(history?),
+            history: Box::new(History::parse(item("chain")?.replace('/', ",").as_bytes())?),
             upstream: optional(item("upstream"), Endpoint::parse)?,
             is_linked: is_set("linked"),
             is_refusing: is_set("refusing"),
@@ -169,7 +164,7 @@ impl Report {
     }
 }
 
-/// 0.6.0 knows no backup, so that is `data` with a flag.
+/// A backup is written as `data` with a flag.
 const HOLDS: [(Holds, &str); 5] = [
     (Holds::Nothing, "nothing"),
     (Holds::Settings, "settings"),
@@ -192,6 +187,7 @@ impl fmt::Display for Report {
             write!(f, "/{former}")?;
         }
         write!(f, ",chain={}", self.history.to_string().replace(',', "/"))?;
+        write!(f, ",release={}", env!("CARGO_PKG_VERSION"))?;
         if let Some(lineage) = self.lineage {
             write!(f, ",lineage={lineage}")?;
         }
@@ -207,7 +203,7 @@ impl fmt::Display for Report {
         if let Some(View { primary, epoch }) = self.view() {
             write!(f, ",view={primary}/{epoch}")?;
         }
-        if let Some(ready) = self.sentinel.as_ref().and_then(|sentinel| sentinel.ready.as_ref()) {
+        if let Some(SentinelReport { ready, .. }) = &self.sentinel {
             write!(f, ",ready={}", Vec::from_iter(ready.iter().map(Endpoint::to_string)).join(" "))?;
         }
         let flags = [

@@ -30,6 +30,7 @@ pub enum Reason {
     NotListed,
     OtherData,
     SeveralWithData,
+    OldRelease,
     LoginRefused,
     ListsDiffer,
     Damaged,
@@ -72,8 +73,11 @@ impl Reason {
     }
 
     /// The explanation in the log, with the remedy.
-    pub fn text(self) -> &'static str {
-        self.words().1
+    pub fn text(self) -> String {
+        match self {
+            Reason::OldRelease => format!("{}. {}", self.words().1, discovery::release::advice()),
+            _ => self.words().1.to_owned(),
+        }
     }
 
     fn words(self) -> (&'static str, &'static str) {
@@ -94,6 +98,7 @@ impl Reason {
             Reason::SeveralWithData => {
                 ("several-with-data", "Only one server may bring data into a group. Empty the other directories")
             }
+            Reason::OldRelease => ("old-release", "That server runs a release that is too old for this one"),
             Reason::LoginRefused => {
                 ("login-refused", "Give all members the same member-password. Without one, protected-mode refuses them")
             }

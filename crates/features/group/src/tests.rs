@@ -43,7 +43,7 @@ fn blank(host: &str) -> Report {
         leads: false,
         is_current: false,
         has_joined: false,
-        sentinel: Some(SentinelReport { id: host.repeat(40), view: None, is_watching: false, ready: None }),
+        sentinel: Some(SentinelReport { id: host.repeat(40), view: None, is_watching: false, ready: Vec::new() }),
     }
 }
 
@@ -54,7 +54,8 @@ fn with_data(host: &str) -> Report {
 /// It and its Sentinel are attached to `primary`.
 fn attached(host: &str, primary: &str) -> Report {
     let view = Some(View { primary: at(primary), epoch: 0 });
-    let sentinel = Some(SentinelReport { id: host.repeat(40), view, is_watching: true, ready: None });
+    let sentinel =
+        Some(SentinelReport { id: host.repeat(40), view, is_watching: true, ready: list("a b c d e").members });
     let upstream = (host != primary).then(|| at(primary));
     Report { is_linked: upstream.is_some(), upstream, sentinel, history: chain(primary), ..blank(host) }
 }
@@ -123,6 +124,35 @@ fn founding_waits_for_every_member_and_says_for_which() {
     assert_waits(first(&[blank("d"), blank("a"), blank("b"), blank("c")]), Reason::NotListed, &[]);
 }
 
+/// The decision of a member whose peers answer `INFO` with these versions and reports.
+fn decide_among(own: &Own, others: [(&str, Report); 2]) -> Decision {
+    let mut member = started(None);
+    let all = Vec::from_iter([("0.10.0", own.report.clone())].into_iter().chain(others));
+    member.decide(0, own);
+    for address in member.due(0, &own.report.list) {
+        let (version, report) = all.iter().find(|(_, it)| it.run_id.as_bytes().starts_with(&address.host)).unwrap();
+        let info = format!("# Server\r\nrubellite_version:{version}\r\n\r\n# Group\r\ngroup_report:{report}\r\n");
+        member.answered(&address, driver::answer(Ok(resp::Value::Bulk(info.into_bytes()))));
+    }
+    member.decide(0, own)
+}
+
+#[test]
+fn a_member_of_an_old_release_is_named_and_counts_as_silent() {
+    let among = |report: Report, b, version, c| decide_among(&own(&report), [("0.9.0", b), (version, c)]);
+    assert_eq!(among(blank("a"), blank("b"), "0.9.0", blank("c")).status.state, State::Founding);
+    for old in [blank("c"), with_data("c"), serving("c", "c", 1)] {
+        assert_waits(among(blank("a"), blank("b"), "0.8.0", old), Reason::OldRelease, &["c"]);
+    }
+    // A member keeps its role and serves, whether the old one is its replica or its primary.
+    for primary in ["a", "c"] {
+        let it = among(serving("a", primary, 1), serving("b", primary, 1), "0.8.0", serving("c", primary, 1));
+        assert_eq!((it.status.reason, it.status.primary), (Some(Reason::OldRelease), Some(at(primary))));
+        assert!(!it.waits && it.step.is_none());
+    }
+    assert!(Reason::OldRelease.text().ends_with(&discovery::release::advice()));
+}
+
 #[test]
 fn the_founder_has_the_data_or_else_the_lowest_address() {
     assert_eq!(first(&[blank("c"), blank("a"), blank("b")]).step, Some(Step::Follow(at("a"))));
@@ -177,7 +207,7 @@ fn only_the_leader_of_the_newest_roster_is_followed() {
 fn a_member_is_joining_until_the_sentinels_could_fail_over_with_it() {
     let ready = |host, primary, hosts: &str| {
         let mut report = serving(host, primary, 3);
-        report.sentinel.as_mut().unwrap().ready = Some(hosts.split_terminator(' ').map(at).collect());
+        report.sentinel.as_mut().unwrap().ready = hosts.split_terminator(' ').map(at).collect();
         assert_eq!(Report::parse(&report.to_string()).as_ref(), Some(&report));
         report
     };

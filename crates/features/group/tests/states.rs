@@ -56,7 +56,7 @@ fn every_value_that_a_server_writes_is_parsed() {
     let states = all!(group::State: Waiting, Founding, Joining, Member, Leaving, Removed, Dissolving, Unlisted);
     check("group_state", states.iter().map(|it| it.name()), Fields::group_state, GroupState::Unknown);
     let reasons = all!(group::Reason: BadConfig, CopiedDirectory, ListedTwice, NotListed, OtherData, SeveralWithData,
-        LoginRefused, ListsDiffer, Damaged, Unreachable, Loading, NoSentinel, NoPrimary, NoGroupPort, Impaired);
+        OldRelease, LoginRefused, ListsDiffer, Damaged, Unreachable, Loading, NoSentinel, NoPrimary, NoGroupPort, Impaired);
     check("group_reason", reasons.iter().map(|it| it.name()), Fields::group_reason, GroupReason::Unknown);
     assert_eq!(Fields::of_lines("group_reason:none").group_reason(), None);
 }

@@ -250,7 +250,7 @@ impl Group {
         for address in due {
             let mut request =
                 PeerRequest { peer: peer(&address), command: Vec::new(), max_age: RECONNECT, timeout: TIMEOUT };
-            resp::encode::command(&mut request.command, &["INFO", "group"]);
+            resp::encode::command(&mut request.command, &["INFO", "server", "group"]);
             let (group, waker) = (Arc::downgrade(self), Arc::downgrade(host));
             let done = move |reply: PeerReply| {
                 let Some((group, host)) = group.upgrade().zip(waker.upgrade()) else { return };
@@ -278,13 +278,17 @@ fn announcement(config: &Config) -> Vec<u8> {
     command
 }
 
-fn answer(reply: PeerReply) -> Answer {
+pub(crate) fn answer(reply: PeerReply) -> Answer {
     const REFUSALS: [&[u8]; 4] = [b"NOAUTH", b"WRONGPASS", b"NOPERM", b"DENIED"];
     let is_refusal = |text: &[u8]| REFUSALS.iter().any(|code| text.starts_with(code)) || text.ends_with(b"_member");
+    let is_too_old = |(name, value): (&[u8], &[u8])| {
+        name == b"rubellite_version" && str::from_utf8(value).is_ok_and(discovery::release::is_too_old)
+    };
     match reply {
         Err(error) if error.to_string().contains("max number of clients") => Answer::Unreachable,
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Answer::LoginRefused,
         Ok(resp::Value::Error(text)) if is_refusal(&text) => Answer::LoginRefused,
+        Ok(resp::Value::Bulk(info)) if fields(&info).any(is_too_old) => Answer::OldRelease,
         Ok(resp::Value::Bulk(info)) => match fields(&info).find(|(name, _)| *name == b"group_report") {
             None => Answer::NoGroup,
             // It is empty for a moment after a start.

@@ -83,7 +83,7 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
             id: it.id,
             view: it.view,
             is_watching: it.is_watching,
-            ready: Some(it.ready),
+            ready: it.ready,
         }),
     };
     let is_stopping = server.life.shutdown.progress().is_some();

@@ -108,7 +108,7 @@ impl SimHost {
     fn new(desk: Arc<Desk>, disk: SimDisk, clock: Arc<Clock>) -> Self {
         let config_file = Some(CONFIG.into());
         let facts = ProcessFacts {
-            version: "0.0.0".to_owned(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
             config_file,
             boot_id: disk.boot_id(),
             ..ProcessFacts::default()
