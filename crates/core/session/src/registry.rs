@@ -27,8 +27,8 @@ pub enum Place {
     Disconnected,
 }
 
-/// An IP address, and whether the client uses the group port. The clients that a member of 0.6.0 relays have its
-/// address, and must not use up the connections of its replication link and its Sentinel.
+/// An IP address, and whether the client uses the group port. Clients of that port must not use up the connections
+/// that a member at the same address needs for its replication link and its Sentinel.
 type Source = (IpAddr, bool);
 
 /// The info of all connected clients.

@@ -51,8 +51,8 @@ impl Catalog {
         [self.epoch, (self.indexes.len() + self.dictionaries.count()) as u64, checksum].map(u64::to_be_bytes).concat()
     }
 
-    /// Whether it has something that release 0.4.0 cannot store.
-    pub fn is_extended(&self) -> bool {
+    /// Whether it needs [`RdbFeatures::INDEXES_2`].
+    fn is_extended(&self) -> bool {
         self.dictionaries.count() > 0 || self.indexes.values().any(|index| index.is_extended())
     }
 
@@ -71,12 +71,8 @@ impl Catalog {
 
     /// The argument of `FT._SYNC`. Synonyms and dictionaries are items that exist only if they are not empty.
     pub fn encode(&self) -> Vec<u8> {
-        if self.dictionaries.count() == 0 { self.encode_indexes(true) } else { self.encode_extended() }
-    }
-
-    /// The same in a form that release 0.4.0 always refuses.
-    pub fn encode_extended(&self) -> Vec<u8> {
-        [self.encode_indexes(true), frames::join([self.dictionaries.encode()])].concat()
+        let dictionaries = (self.dictionaries.count() > 0).then(|| self.dictionaries.encode());
+        [self.encode_indexes(true), frames::join(dictionaries)].concat()
     }
 
     fn encode_indexes(&self, with_synonyms: bool) -> Vec<u8> {
@@ -188,6 +184,5 @@ mod tests {
                 Catalog::decode(&catalog.encode()).unwrap() == catalog && Catalog::load(&catalog.save()) == catalog
             );
         }
-        assert!(Catalog::decode(&sample().encode_extended()).unwrap() == sample());
     }
 }

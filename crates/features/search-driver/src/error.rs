@@ -20,9 +20,6 @@ pub const NO_PERMISSION: Error = Error::fixed("NOPERM User does not have the req
 pub const BUILDING: Error = Error::fixed("LOADING The index is being built; FT.INFO shows its progress");
 /// A command that gets this resolves its index again, and returns it only after some seconds.
 pub const STALE: Error = Error::fixed("TRYAGAIN The definition of the index is changing, or a primary cannot store it");
-pub const OUTDATED_NODE: Error = Error::fixed(
-    "ERR A primary of the cluster does not support dictionaries, synonyms, PHONETIC or Chinese; upgrade it first",
-);
 
 pub fn unsupported_command(name: &str, alternative: &str) -> Error {
     Error::foreign(format!("Unsupported search feature: {}. Use {alternative}", name.to_uppercase()).as_bytes())

@@ -65,7 +65,9 @@ pub trait Subject: Sync {
     fn accept(&self, value: Arc<Self::Value>, base: Option<Stamp>)
     -> impl Future<Output = Result<Stamp, Error>> + Send;
     /// What a node's error means for the client.
-    fn explain(peer: &Peer, error: Error) -> Error;
+    fn explain(_peer: &Peer, error: Error) -> Error {
+        error
+    }
     /// Whether [`newest`] can do without the value of a node that does not order changes, and has failed like this.
     fn may_skip(_error: &Error) -> bool {
         false

@@ -8,7 +8,7 @@ pub const MALFORMED: Error = Error::fixed("ERR malformed message in a cluster-wi
 pub const UNCOVERED: Error =
     Error::fixed("TRYAGAIN A hash slot is changing its owner, so the result would be incomplete");
 
-/// How a node of an earlier release replies.
+/// How a node of Redis or Valkey replies.
 pub(crate) const UNKNOWN_COMMAND: &[u8] = b"ERR unknown command";
 
 pub(crate) fn unreachable(node: &str, why: &str) -> Error {

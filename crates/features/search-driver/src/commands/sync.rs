@@ -4,13 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster_driver::agreement::{self, Owner, Subject, Words};
-use cluster_driver::fanout::error::MALFORMED;
 use cluster_driver::fanout::peers::{self, has_slots};
 use keyspace::DbIndex;
 use node::run::task::{Lock, Task};
-use platform::sockets::Peer;
 use resp::Error;
-use resp::error::common::wrong_arity;
 use search::engine::Definition;
 
 use super::caller::{Answered, Caller, search};
@@ -69,9 +66,7 @@ impl Subject for Caller {
     }
 
     fn question(known: Option<&Installed>) -> Words {
-        // Release 0.4.0 takes no stamp, and its catalogs are small.
-        let stamp = known.filter(|it| it.catalog.is_extended()).map(Self::stamp);
-        [b"FT._CATALOG".to_vec()].into_iter().chain(stamp).collect()
+        [b"FT._CATALOG".to_vec()].into_iter().chain(known.map(Self::stamp)).collect()
     }
 
     async fn decode(&self, reply: Vec<u8>) -> Result<Installed, Error> {
@@ -84,11 +79,6 @@ impl Subject for Caller {
 
     async fn accept(&self, value: Arc<Installed>, base: Option<Stamp>) -> Result<Stamp, Error> {
         Ok(accept(self, value.catalog.clone(), base).await)
-    }
-
-    fn explain(_: &Peer, error: Error) -> Error {
-        let is_outdated = [MALFORMED, wrong_arity("ft._catalog")].iter().any(|it| it.text() == error.text());
-        if is_outdated { error::OUTDATED_NODE } else { error }
     }
 }
 
@@ -121,20 +111,11 @@ pub async fn newest_writable(caller: &Caller) -> Result<Arc<Installed>, Error> {
     Ok(newest)
 }
 
-/// Makes `catalog` the successor of `base` on all shards. False if another change has come first. It fails before any change
-/// if a node could not store it.
+/// Makes `catalog` the successor of `base` on all shards. False if another change has come first.
 pub async fn publish(caller: &Caller, mut catalog: Catalog, base: &Installed) -> Result<bool, Error> {
     let owners = owners(caller).await?;
-    if catalog.is_extended() && !base.catalog.is_extended() {
-        let probe = sync_command(base.catalog.encode_extended(), None);
-        for owner in &owners {
-            if !owner.is_me {
-                agreement::ask(caller, &owner.peer, &probe).await?;
-            }
-        }
-    }
     let now = caller.task.locked(Lock::Nothing, |call| call.server.engine.now()).await;
-    // A flush on release 0.4.0 adds 1. The time lets a change outrank one that a failover has lost.
+    // The time lets a change outrank one that a failover has lost.
     catalog.epoch = catalog.epoch.saturating_add(2).max(now.0 as u64);
     // Another owner may fail: the changed index answers no query until that node has caught up.
     Ok(agreement::publish(caller, &owners, &Arc::new(Installed::bare(catalog)), &base.stamp).await?.is_some())

@@ -210,8 +210,8 @@ impl GroupPortThread<'_> {
                     false => self.acceptor.refuse(client, &self.transport, &MAX_CLIENTS),
                 }
             }
-            Event::Probed(route, result) if self.route.has_leader_of(&route) => {
-                let Leader::At(leader) = route.leader else { return };
+            Event::Probed(route, result) if self.route.leader == route.leader => {
+                let Leader::At(leader, _) = route.leader else { return };
                 self.is_probing = false;
                 match result.and_then(|found| self.create_relay().map(|()| found)) {
                     Ok((target, heartbeats)) => {
@@ -222,7 +222,7 @@ impl GroupPortThread<'_> {
                     Err(error) => self.probe_failed(&leader, &error),
                 }
             }
-            Event::HeartbeatFailed(route) if self.route.has_leader_of(&route) => {
+            Event::HeartbeatFailed(route) if self.route.leader == route.leader => {
                 port::doubt_leader(self.server);
                 self.forget_target();
             }
@@ -255,11 +255,11 @@ impl GroupPortThread<'_> {
 
     fn update_route(&mut self) {
         let route = port::route(self.server);
-        if !route.has_leader_of(&self.route) || route.action == Action::Closed {
+        if route.leader != self.route.leader || route.action == Action::Closed {
             self.waiting.extend(self.relay.iter_mut().flat_map(Relay::clear));
             self.waiting.extend(self.headers.iter_mut().flat_map(Preambles::clear));
         }
-        if !route.has_leader_of(&self.route) {
+        if route.leader != self.route.leader {
             (self.is_probing, self.heartbeats, self.failed_probes) = (false, None, 0);
             self.forget_target();
         }
@@ -326,7 +326,8 @@ impl GroupPortThread<'_> {
             }
             Action::Relay => {
                 let keepalive = self.server.control.load().config.network.tcp_keepalive;
-                while let (Some(relay), Some(target)) = (&mut self.relay, self.target)
+                while let (Some(relay), Some(target), Leader::At(_, ticket)) =
+                    (&mut self.relay, self.target, &self.route.leader)
                     && let Some(client) = self.waiting.pop_front()
                 {
                     // Another member has not yet noticed that this one no longer leads.
@@ -337,9 +338,8 @@ impl GroupPortThread<'_> {
                         self.acceptor.refuse(client, &self.transport, &PROTECTED_MODE);
                         continue;
                     }
-                    let header = self.route.ticket.as_ref().map(|it| port::sign(self.server, it, client.info.peer));
-                    let greeting = header.map(|preamble| Greeting { preamble, confirmation: CONFIRMATION });
-                    match relay.add(client, target, greeting.unwrap_or_default(), keepalive) {
+                    let preamble = port::sign(self.server, ticket, client.info.peer);
+                    match relay.add(client, target, Greeting { preamble, confirmation: CONFIRMATION }, keepalive) {
                         None => {}
                         Some((client, Failure::Unreachable)) => self.connection_failed(client),
                         Some((client, Failure::Local(error))) => {
@@ -356,19 +356,21 @@ impl GroupPortThread<'_> {
 
     /// Looks for the address at which the leader accepts connections, unless that is known.
     fn probe(&mut self) {
-        let (Leader::At(leader), None, false) = (&self.route.leader, self.target, self.is_probing) else { return };
-        let (server, route, leader, mailbox) = (self.server, self.route.clone(), leader.clone(), self.mailbox.clone());
+        let (Leader::At(leader, ticket), None, false) = (&self.route.leader, self.target, self.is_probing) else {
+            return;
+        };
+        let (leader, ticket) = (leader.clone(), ticket.clone());
+        let (server, route, mailbox) = (self.server, self.route.clone(), self.mailbox.clone());
         let pause = PROBE_RETRY * self.failed_probes.min(4);
         let probe = move || {
             std::thread::sleep(pause);
-            let (stream, target) = match group_probe::connect(server, &leader, route.ticket.as_ref()) {
+            let (stream, target) = match group_probe::connect(server, &leader, &ticket) {
                 Ok(connected) => connected,
                 Err(error) => return mailbox.post(Event::Probed(route, Err(error))),
             };
             let (heartbeats, stop) = mpsc::channel();
             mailbox.post(Event::Probed(route.clone(), Ok((target, heartbeats))));
-            if route.ticket.as_ref().is_some_and(|it| group_probe::send_heartbeats(server, stream, it, &stop).is_err())
-            {
+            if group_probe::send_heartbeats(server, stream, &ticket, &stop).is_err() {
                 mailbox.post(Event::HeartbeatFailed(route));
             }
         };

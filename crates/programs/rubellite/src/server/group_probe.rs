@@ -13,17 +13,17 @@ use service::group::port::{self, Address, Ticket};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// With a ticket, only the leader itself passes. A leader of 0.6.0 gives none, and only has to accept.
-pub fn connect(server: &Server, (host, port): &Address, ticket: Option<&Ticket>) -> io::Result<(Stream, Target)> {
+/// Succeeds only if the leader itself confirms the ticket.
+pub fn connect(server: &Server, (host, port): &Address, ticket: &Ticket) -> io::Result<(Stream, Target)> {
     let source = server.control.load().config.network.bind_source_addr.clone();
     let attempt = |port| -> io::Result<_> {
         let mut stream = Dial::new(source.as_deref(), TIMEOUT).connect(host, port)?;
         let address = stream.peer_addr()?.ok_or(ErrorKind::AddrNotAvailable)?;
-        ticket.map_or(Ok(()), |ticket| heartbeat(server, &mut stream, ticket))?;
+        heartbeat(server, &mut stream, ticket)?;
         Ok((stream, Target { address, source: Source::new(source.as_deref()).for_target(address.ip()) }))
     };
     attempt(*port).or_else(|error| {
-        let other_port = ticket.map(|ticket| ticket.inner_port).filter(|inner| inner != port);
+        let other_port = Some(ticket.inner_port).filter(|inner| inner != port);
         other_port.and_then(|port| attempt(port).ok()).ok_or(error)
     })
 }

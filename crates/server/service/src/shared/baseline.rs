@@ -5,7 +5,7 @@
 //!   read set "maxmemory" "1073741824"
 //!   read user "default" "on" "#9f86…" "~*" "&*" "+@all"
 //!   written set "maxmemory" "2147483648"
-//!   read set "stock-lines" "appendonly"  no directive, so 0.7.0 skips it
+//!   read set "stock-lines" "appendonly"  this name is no directive
 //!   read set "provisional"               the same
 //! ```
 

@@ -34,8 +34,7 @@ fn rotation_tag(config: &Config) -> Option<u64> {
 pub(super) fn note_set(retired: &mut Retired, before: &Config, after: &Config) {
     let (old, new) = (words(before), words(after));
     if matches!(new[..], [kept] if old.contains(&kept)) {
-        // Release 0.8.0 knows only the plain tag.
-        retired.add(old.into_iter().map(tag).flat_map(|tag| [tag, tag | retired::LASTING]));
+        retired.add(old.into_iter().map(|password| tag(password) | retired::LASTING));
     }
     new.into_iter().map(tag).chain(rotation_tag(before)).for_each(|tag| retired.remove(tag));
     retired.add(rotation_tag(after).map(|tag| tag | retired::LASTING));

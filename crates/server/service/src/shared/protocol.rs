@@ -94,7 +94,7 @@ pub(super) fn split_base(base: &[u8]) -> (Stamp, Option<&[u8]>) {
     (parts.next().unwrap_or_default().to_vec(), parts.next())
 }
 
-/// Whether this is the error of Redis, Valkey, an earlier release or a node without `shared-config yes`.
+/// Whether this is the error of Redis, Valkey or a node without `shared-config yes`.
 pub(super) fn is_not_shared(error: &[u8]) -> bool {
     error.starts_with(resp::error::replication::unknown_replconf(OPTION).text())
 }

@@ -124,7 +124,7 @@ fn topic(config: &Config) -> &'static str {
 fn log(host: &dyn Host, config: &Config, names: &[&str]) {
     let lines = STOCK_LINES.iter().filter(|(name, _)| names.contains(name));
     let lines = Vec::from_iter(lines.map(|(name, value)| format!("'{name} {value}'"))).join(", ");
-    let advice = "To apply one of them, use CONFIG SET or repeat its line. Remove them before a downgrade to 0.7.0";
+    let advice = "To apply one of them, use CONFIG SET or repeat its line";
     let text = format!("{}: these lines of a stock redis.conf are ignored: {lines}. {advice}", topic(config));
     host.log(LogLevel::Notice, &text);
 }

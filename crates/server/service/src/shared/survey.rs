@@ -103,7 +103,6 @@ fn voters(control: &Control) -> Option<BTreeMap<String, Voter>> {
 fn vote(reply: PeerReply) -> Option<Vote> {
     match reply.ok()? {
         resp::Value::Bulk(text) => Some(Vote::Report(Box::new(Report::decode(str::from_utf8(&text).ok()?)?))),
-        resp::Value::Error(text) if text[..] == *resp::error::common::SYNTAX.text() => Some(Vote::Older),
         resp::Value::Error(text) if protocol::is_not_shared(&text) => Some(Vote::NotSharing),
         _ => None,
     }

@@ -45,8 +45,6 @@ impl Report {
 
 pub(super) enum Vote {
     Report(Box<Report>),
-    /// A release without the question. It agrees with every edit.
-    Older,
     /// It does not share the configuration, so it is no voter.
     NotSharing,
     /// It has stopped being a voter, and agrees with nothing.
@@ -117,7 +115,7 @@ impl Votes {
             Voter::Answered(Vote::Report(report)) => {
                 report.files.as_ref().is_some_and(|files| files.get_or_default(item, defaults) == *words)
             }
-            voter => matches!(voter, Voter::Answered(Vote::Older)),
+            _ => false,
         };
         2 * (1 + self.0.values().filter(agrees).count()) > 1 + self.0.len()
     }
@@ -146,7 +144,7 @@ mod tests {
         assert!(votes.due(9000).is_empty() && votes.has_asked_all() && !votes.is_complete());
         assert!(!votes.answered("b", None, 9000));
         assert_eq!(votes.due(9000 + RETRY_MS), ["b"]);
-        assert!(votes.answered("b", Some(Vote::Older), 11_000));
+        assert!(votes.answered("b", Some(Vote::Gone), 11_000));
         assert!(votes.due(20_000).is_empty() && votes.is_complete());
     }
 

@@ -20,7 +20,7 @@ pub fn spare_descriptors(server: &Server) -> usize {
     clients.descriptors().saturating_sub(clients.connected.len() + 2 * clients.group_port.unserved())
 }
 
-/// Whether protected mode refuses clients on other hosts. A leader of 0.6.0 cannot apply it to relayed ones.
+/// Whether protected mode refuses clients on other hosts.
 pub fn is_protected(server: &Server) -> bool {
     login::is_protected(&server.control.load())
 }

@@ -24,7 +24,6 @@ use node::server::{Leadership, Server};
 use parking_lot::Mutex;
 use platform::sockets::PeerReply;
 use replication::LinkStage;
-use resp::error::replication::unknown_replconf;
 
 use self::header::Header;
 use self::relays::Relays;
@@ -47,7 +46,8 @@ struct State {
 
 impl State {
     fn cannot_relay(&self) -> bool {
-        let is_unreached = matches!(&self.route.leader, Leader::At(leader) if self.unreached.as_ref() == Some(leader));
+        let is_unreached =
+            matches!(&self.route.leader, Leader::At(leader, _) if self.unreached.as_ref() == Some(leader));
         self.route.action == Action::Closed && is_unreached
     }
 }
@@ -213,15 +213,6 @@ fn ask(server: &Server, control: &Control, question: Question) {
         state.failure = answer.err();
         host.wake_control();
     };
-    let (host, info) =
-        (server.host.clone(), peers::request_to(peer.clone(), &["INFO", "group", "replication"], TIMEOUT));
-    let done = move |reply: PeerReply| match &reply {
-        // The primary runs 0.6.0.
-        Ok(resp::Value::Error(text)) if text[..] == *unknown_replconf(b"RELAY").text() => {
-            host.ask(info, Box::new(done))
-        }
-        _ => done(reply),
-    };
     let address = control.config.member_address().map(ToString::to_string).unwrap_or_default();
     let words = ["REPLCONF", "RELAY", &server.life.run_id, "MEMBER", &address];
     server.host.ask(peers::request_to(peer, &words, TIMEOUT), Box::new(done));
@@ -235,25 +226,28 @@ fn read_answer(reply: PeerReply) -> Result<Answer, String> {
     let info = String::from_utf8_lossy(info);
     let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
     let [port, sentinel] = ["group_port", "group_sentinel_port"].map(|name| field(name)?.parse::<u16>().ok());
+    if field("role") != Some("master") {
+        return Ok(Answer::Replica);
+    }
+    let (key, inner_port) = field("key").zip(port).ok_or("its reply is malformed")?;
     let default_port = sentinel.and_then(|port| port.checked_sub(SENTINEL_PORT_OFFSET - GROUP_PORT_OFFSET));
-    let ticket = field("key").zip(port).map(|(key, inner_port)| Ticket { key: key.to_owned(), inner_port });
-    // Only with a ticket can both ports be tried. A primary of 0.6.0 is dialled where its own release dials it.
-    let group_port = port.filter(|_| ticket.is_none() || port != default_port);
-    Ok(match field("role") {
-        Some("master") => Answer::Primary { group_port, ticket },
-        _ => Answer::Replica,
-    })
+    let ticket = Ticket { key: key.to_owned(), inner_port };
+    Ok(Answer::Primary { group_port: port.filter(|_| port != default_port), ticket })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn ticket(inner_port: u16) -> Ticket {
+        Ticket { key: "k".to_owned(), inner_port }
+    }
+
     #[test]
     fn only_a_port_that_is_closed_for_the_present_leader_is_a_fault() {
         let at = |host: &str| (host.to_owned(), 16379);
         let cannot_relay = |action, leader: &str| {
-            let route = Route { action, leader: Leader::At(at(leader)), ticket: None };
+            let route = Route { action, leader: Leader::At(at(leader), ticket(16379)) };
             State { route, unreached: Some(at("a")), ..State::default() }.cannot_relay()
         };
         assert!(cannot_relay(Action::Closed, "a"));
@@ -262,15 +256,13 @@ mod tests {
     }
 
     #[test]
-    fn the_role_and_the_group_port_are_read_from_info() {
+    fn the_role_and_the_group_port_are_read_from_the_reply() {
         let read = |info: &str| read_answer(Ok(resp::Value::Bulk(info.as_bytes().to_vec())));
-        let primary = |group_port| Ok(Answer::Primary { group_port, ticket: None });
-        let defaults = "role:master\r\ngroup_port:16379\r\ngroup_sentinel_port:26379\r\n";
-        let ticket = Some(Ticket { key: "k".to_owned(), inner_port: 16379 });
-        assert_eq!(read(defaults), primary(Some(16379)));
-        assert_eq!(read(&format!("{defaults}key:k\r\n")), Ok(Answer::Primary { group_port: None, ticket }));
-        assert_eq!(read("# Replication\r\nrole:master\r\n\r\n# Group\r\ngroup_port:7000\r\n"), primary(Some(7000)));
-        assert_eq!(read("role:master\r\ngroup_ports:7000\r\n"), primary(None));
+        let primary = |group_port, inner_port| Ok(Answer::Primary { group_port, ticket: ticket(inner_port) });
+        let reply = |port: u16| format!("role:master\r\ngroup_port:{port}\r\ngroup_sentinel_port:26379\r\nkey:k\r\n");
+        assert_eq!(read(&reply(16379)), primary(None, 16379));
+        assert_eq!(read(&reply(7000)), primary(Some(7000), 7000));
+        assert!(read("role:master\r\ngroup_port:7000\r\n").is_err());
         assert_eq!(read("role:slave\r\ngroup_port:7000\r\n"), Ok(Answer::Replica));
         assert_eq!(read_answer(Ok(resp::Value::Error(b"denied".to_vec()))), Err("denied".to_owned()));
     }

@@ -24,7 +24,7 @@ pub enum Announced {
     Client { relay: u64, address: SocketAddr },
 }
 
-/// `REPLCONF RELAY <run ID> MEMBER <address>`. The reply has the fields that 0.6.0 gives by `INFO`, and the key.
+/// `REPLCONF RELAY <run ID> MEMBER <address>`. The reply has the role, and a primary's ports and key.
 pub(crate) fn answer(server: &Server, client: &mut Client, run_id: &[u8], address: &[u8]) -> Result<(), Error> {
     let control = server.control.load();
     login::protect_member(server, &control, client)?;

@@ -43,7 +43,7 @@ pub enum Leader {
     Unknown,
     Here,
     /// With its group port.
-    At(Address),
+    At(Address, Ticket),
 }
 
 /// What a member needs to identify itself at its leader's group port.
@@ -59,15 +59,6 @@ pub struct Ticket {
 pub struct Route {
     pub action: Action,
     pub leader: Leader,
-    /// A leader of 0.6.0 gives none.
-    pub ticket: Option<Ticket>,
-}
-
-impl Route {
-    /// Whether the connections that were made under the other route can stay.
-    pub fn has_leader_of(&self, other: &Route) -> bool {
-        self.leader == other.leader && self.ticket == other.ticket
-    }
 }
 
 /// Where this server stands.
@@ -92,7 +83,7 @@ pub(super) enum Answer {
     /// The port is `None` if it has its default, which follows from the listed address.
     Primary {
         group_port: Option<u16>,
-        ticket: Option<Ticket>,
+        ticket: Ticket,
     },
     Replica,
     Failed,
@@ -108,8 +99,8 @@ enum Check {
 /// A replica's primary.
 struct Upstream {
     address: Address,
-    group_port: Option<u16>,
-    ticket: Option<Ticket>,
+    /// Its group port, while it is known to be a primary.
+    group_port: Option<(u16, Ticket)>,
     check: Check,
 }
 
@@ -143,18 +134,12 @@ impl Router {
         };
         self.waiting_since = (action == Action::Wait).then(|| self.waiting_since.unwrap_or(now));
         let is_overdue = self.waiting_since.is_some_and(|since| now >= since + WAIT_MS);
-        let ticket = self.upstream.as_ref().and_then(|upstream| upstream.ticket.clone());
-        (Route { action: if is_overdue { Action::Closed } else { action }, leader, ticket }, question)
+        (Route { action: if is_overdue { Action::Closed } else { action }, leader }, question)
     }
 
     fn follow(&mut self, now: u64, address: Address, is_linked: bool) -> (Action, Leader, Option<Question>) {
         self.upstream.take_if(|upstream| upstream.address != address);
-        let upstream = self.upstream.get_or_insert(Upstream {
-            address,
-            group_port: None,
-            ticket: None,
-            check: Check::Due { at: 0 },
-        });
+        let upstream = self.upstream.get_or_insert(Upstream { address, group_port: None, check: Check::Due { at: 0 } });
         let mut question = None;
         match upstream.check {
             _ if !is_linked => upstream.check = Check::Due { at: 0 },
@@ -164,19 +149,24 @@ impl Router {
             }
             _ => {}
         }
-        let leader = upstream.group_port.map(|port| (upstream.address.0.clone(), port));
-        let relays = upstream.check == Check::Done && leader.is_some() && leader == self.reached;
-        (if relays { Action::Relay } else { Action::Wait }, leader.map_or(Leader::Unknown, Leader::At), question)
+        let Some((port, ticket)) = upstream.group_port.clone() else {
+            return (Action::Wait, Leader::Unknown, question);
+        };
+        let leader = (upstream.address.0.clone(), port);
+        let relays = upstream.check == Check::Done && self.reached.as_ref() == Some(&leader);
+        (if relays { Action::Relay } else { Action::Wait }, Leader::At(leader, ticket), question)
     }
 
     pub fn answered(&mut self, now: u64, question: Question, answer: Answer) {
         let Some(upstream) = self.upstream.as_mut().filter(|it| it.check == Check::Asked(question)) else { return };
         let default_port = upstream.address.1.checked_add(GROUP_PORT_OFFSET);
-        (upstream.group_port, upstream.ticket) = match answer {
-            Answer::Primary { group_port, ticket } => (group_port.or(default_port), ticket),
-            Answer::Replica => (None, None),
-            Answer::Failed => (upstream.group_port, upstream.ticket.take()),
-        };
+        match answer {
+            Answer::Primary { group_port, ticket } => {
+                upstream.group_port = group_port.or(default_port).zip(Some(ticket))
+            }
+            Answer::Replica => upstream.group_port = None,
+            Answer::Failed => {}
+        }
         upstream.check = if upstream.group_port.is_some() { Check::Done } else { Check::Due { at: now + RETRY_MS } };
     }
 
@@ -196,14 +186,20 @@ impl Router {
 mod tests {
     use super::*;
 
-    const DEFAULT_PORT: Answer = Answer::Primary { group_port: None, ticket: None };
+    fn ticket() -> Ticket {
+        Ticket { key: "k".to_owned(), inner_port: 16379 }
+    }
+
+    fn primary(group_port: Option<u16>) -> Answer {
+        Answer::Primary { group_port, ticket: ticket() }
+    }
 
     fn replica(host: &str, is_linked: bool) -> Position {
         Position::Replica { primary: (host.to_owned(), 6379), is_linked }
     }
 
     fn to(action: Action, host: &str, port: u16) -> Route {
-        Route { action, leader: Leader::At((host.to_owned(), port)), ticket: None }
+        Route { action, leader: Leader::At((host.to_owned(), port), ticket()) }
     }
 
     fn answer(router: &mut Router, now: u64, host: &str, answer: Answer) -> Route {
@@ -216,7 +212,7 @@ mod tests {
 
     fn relaying() -> Router {
         let mut router = Router::default();
-        assert_eq!(answer(&mut router, 0, "a", DEFAULT_PORT), to(Action::Wait, "a", 16379));
+        assert_eq!(answer(&mut router, 0, "a", primary(None)), to(Action::Wait, "a", 16379));
         router.set_reached(Some(("a".to_owned(), 16379)));
         assert_eq!(router.step(0, replica("a", true)), (to(Action::Relay, "a", 16379), None));
         router
@@ -241,9 +237,9 @@ mod tests {
     fn a_broken_link_keeps_connections_and_another_primary_does_not() {
         let mut router = relaying();
         assert_eq!(router.step(1, replica("a", false)), (to(Action::Wait, "a", 16379), None));
-        assert_eq!(answer(&mut router, 2, "a", DEFAULT_PORT), to(Action::Relay, "a", 16379));
+        assert_eq!(answer(&mut router, 2, "a", primary(None)), to(Action::Relay, "a", 16379));
         assert_eq!(router.step(3, replica("b", false)).0, Route { action: Action::Wait, ..Route::default() });
-        let route = answer(&mut router, 4, "b", Answer::Primary { group_port: Some(7000), ticket: None });
+        let route = answer(&mut router, 4, "b", primary(Some(7000)));
         assert_eq!(route, to(Action::Wait, "b", 7000), "only the former leader has been reached");
     }
 
@@ -265,7 +261,7 @@ mod tests {
             let question = router.step(0, replica("a", true)).1.unwrap();
             router.step(1, between);
             router.step(2, replica("a", true));
-            router.answered(3, question, DEFAULT_PORT);
+            router.answered(3, question, primary(None));
             assert_eq!(router.step(3, replica("a", true)).0.leader, Leader::Unknown);
         }
     }

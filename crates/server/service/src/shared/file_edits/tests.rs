@@ -74,7 +74,6 @@ fn an_edit_needs_the_files_of_a_majority() {
         (vec![new()], "hz"),
         (vec![old(), old()], "hz=no-majority"),
         (vec![new(), None], "hz"),
-        (vec![old(), Some(Vote::Older)], "hz"),
         (vec![old(), unreadable], "hz=no-majority"),
         (vec![Some(Vote::Gone)], "hz=no-majority"),
         (vec![new(), old(), old()], "hz=no-majority"),
@@ -120,7 +119,6 @@ fn a_wiped_node_takes_over_what_a_majority_has_as_it_is_shared() {
     assert_eq!(wiped(new, old, vec![voter(old, new)]), "user app");
     assert_eq!(wiped("", old, vec![voter(old, ""), voter(old, "")]), "user app");
     assert_eq!(wiped(new, old, vec![voter(old, new), None]), "");
-    assert_eq!(wiped(new, old, vec![voter(old, new), Some(Vote::Older)]), "");
     let saved = || report(baseline("hz 20", "hz 30"), "hz 40");
     assert_eq!(wiped("hz 40", "hz 30", vec![saved(), saved()]), "hz");
 }
