@@ -21,7 +21,7 @@
 //! New lines come in the order of the table, where the peers' order is that of a hash table.
 
 use crate::directive::Directive;
-use crate::directives::group::{COMPARE_INTERVAL, MIN_COPIES};
+use crate::directives::group::MIN_COPIES;
 use crate::directives::{self, Config};
 use crate::kind::RewriteLine;
 use crate::line::{self, Place};
@@ -64,10 +64,6 @@ pub fn rewrite(old: &[u8], config: &Config, generated: &[Generated], mode: Mode,
             // With a line, it would no longer grow with the group.
             Stands::Nowhere if directive.name == MIN_COPIES && config.has_default_min_copies() => {
                 page.put(option, Vec::new(), every);
-            }
-            Stands::Nowhere if directive.name == COMPARE_INTERVAL => {
-                let line = RewriteLine::new(name, &directive.show(config), !config.has_default_compare_interval());
-                page.put(option, vec![line], every);
             }
             // Without its line, the server would start with the default of `group` or `cluster`.
             Stands::Nowhere if differs_from_implied_default(directive, config) => {

@@ -38,6 +38,8 @@ pub struct Observed {
     pub source: Option<Result<Fields, String>>,
     /// Why Kubernetes does not create a missing pod, or does not bind a claim.
     pub refusal: Option<String>,
+    /// Why the last pass has refused the image of this spec.
+    pub refused_image: Option<String>,
     pub expiry: Option<Expiry>,
     /// The configured domain, and those of the pods.
     pub domains: BTreeMap<String, Lookup>,
@@ -67,6 +69,8 @@ pub struct Pod {
     /// Empty if unknown.
     pub zone: String,
     pub revision: String,
+    /// That of the server or Sentinel.
+    pub image: String,
     /// Whether `kubectl rollout restart` was run on its StatefulSet after the pod was created.
     pub is_restart_due: bool,
     /// Whether its StatefulSet would now create it differently. No revision covers the operator's options.
@@ -189,6 +193,7 @@ impl Observed {
             trial: deployment("trial").map(|it| Trial { pods: pods("trial"), failure: refusal(it) }),
             claims,
             refusal: None,
+            refused_image: None,
             expiry: None,
             domains: BTreeMap::new(),
             had_volumes: false,
@@ -304,6 +309,10 @@ fn pod(object: &Value) -> Pod {
         ip: text(&status["podIP"]).to_owned(),
         node: text(&object["spec"]["nodeName"]).to_owned(),
         revision: text(&object["metadata"]["annotations"][names::REVISION]).to_owned(),
+        image: items(&object["spec"]["containers"])
+            .filter(|it| matches!(text(&it["name"]), "server" | "sentinel"))
+            .map(|it| text(&it["image"]))
+            .collect(),
         is_restart_due: false,
         has_old_template: false,
         domain: domain::of_pod(object).unwrap_or_default().to_owned(),

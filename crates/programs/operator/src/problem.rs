@@ -5,6 +5,7 @@
 pub enum Cause {
     InvalidSpec,
     InvalidSecret,
+    ImageTooOld,
     /// An object of the same name has another owner.
     Conflict,
     ApiError,

@@ -184,6 +184,7 @@ impl Model {
         Pod {
             name: name.into(),
             memory_limit: text(&template["spec"]["containers"][0]["resources"]["limits"]["memory"]).into(),
+            image: desired.image.clone(),
             ip: name.into(),
             node: if fits { format!("{}{name}", if is_large { "large-" } else { "" }) } else { String::new() },
             revision: desired.revision(group).into(),

@@ -45,6 +45,10 @@ pub fn findings(deployment: &Deployment, request: &Request) -> Vec<Finding> {
         )));
     }
     for server in &old {
+        findings.extend(server.unsupported_version().map(|version| {
+            let what = format!("{} runs Rubellite {version}", server.address);
+            Finding::blocker(what, "it could not replicate a server of this release", discovery::release::advice())
+        }));
         findings.extend(rights(server));
         findings.extend(commands(server, command::table::rows()));
         findings.extend(scripts(server));

@@ -411,6 +411,11 @@ impl Server {
         names.into_iter().find_map(|(name, field)| Some((name, self.info.get(field)?))).unwrap_or(("a server", ""))
     }
 
+    /// Its Rubellite version, if that is too old to run beside this release.
+    pub fn unsupported_version(&self) -> Option<&str> {
+        self.info.get("rubellite_version").filter(|version| discovery::release::is_too_old(version))
+    }
+
     /// Whether it copies its process to save: ours does not.
     pub fn forks(&self) -> bool {
         self.program().0 != "Rubellite"

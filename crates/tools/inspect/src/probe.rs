@@ -204,7 +204,7 @@ impl Reading<'_> {
         server.ips.extend(client.stream().peer_addr().ok().flatten().map(|peer| peer.ip().to_canonical()));
         traffic.identify(&server.address, server.info.text("run_id"));
         server.certified = client.stream().peer().map(|names| names.hosts);
-        // Redis reports nothing of its certificate, and Valkey and 0.8.0 not its lifetime. But they have presented it.
+        // Redis reports nothing of its certificate, and Valkey not its lifetime. But they have presented it.
         let is_unreported = !server.info.is_empty() && server.info.get("tls_server_cert_lifetime_seconds").is_none();
         if let Some(presented) = client.stream().peer_validity().filter(|_| is_unreported) {
             server.info.set("tls_server_cert_lifetime_seconds", presented.lifetime());
@@ -334,7 +334,7 @@ impl Reading<'_> {
         Ok(())
     }
 
-    /// `otherwise` finds what it can on Redis, Valkey and earlier releases.
+    /// `otherwise` finds what it can on Redis and Valkey.
     fn logins(&mut self, otherwise: impl FnOnce(&mut Self) -> Result<Option<Login>, Failure>) -> Result<(), Failure> {
         if self.server.program().0 == "Rubellite" {
             let reply = self.ask(&["ACL", "LOGINS"])?;

@@ -8,6 +8,7 @@ use std::process::ExitStatus;
 use client::{Address, os_text};
 use cluster_admin::apply::Stop;
 use cluster_admin::order::DataLoss;
+use discovery::release;
 use inspect::access::Failure;
 use inspect::survey::Gap;
 use inspect::text::shown;
@@ -55,6 +56,9 @@ pub enum Error {
     ProxyRefuses(String),
     #[error("{0}; nothing was changed")]
     Survey(#[from] Gap),
+    /// Each item is an address with its version.
+    #[error("these servers are too old to run beside this release:\n  {}\n{}", .0.join("\n  "), release::advice())]
+    TooOld(Vec<String>),
     #[error("all servers must be healthy first:\n  {}{hint}", problems.join("\n  "))]
     Unhealthy { problems: Vec<String>, hint: &'static str },
     #[error("{}", Vec::from_iter(.0.iter().map(Error::to_string)).join("\n"))]

@@ -94,7 +94,7 @@ fn run(host: &str, mount: &Path, directory: &Path, offline: Offline) -> Result<(
     if let Some(follow) = settings.follows(host)
         && (previous.is_none() || lines.iter().any(|line| line.starts_with("replicaof ")))
     {
-        // The operator leaves the guard out of its files, because an older image would not start with it.
+        // The operator leaves the guard out of its files.
         lines = follow.lines().chain(["repl-sync-guard yes"]).map(str::to_owned).collect();
     }
     lines.extend(previous.iter().flat_map(|previous| kept_databases(previous, &template)));
@@ -178,7 +178,7 @@ fn first_start(host: &str, mount: &Path, directory: &Path, offline: Offline) -> 
             return Ok(None);
         }
         let primary = primary::for_server(settings, host, ask)?;
-        if primary == host && needs_data(settings) && settings.had_data() && settings.archive.is_none() {
+        if primary == host && needs_data(settings) && settings.had_data && settings.archive.is_none() {
             return Err(Error::DataLost);
         }
         Ok(Some((primary, settings.clone())))
@@ -188,7 +188,7 @@ fn first_start(host: &str, mount: &Path, directory: &Path, offline: Offline) -> 
     // The deployment's own archive is newer than the backup from which it once started.
     if let Some(url) = settings.archive.as_ref().filter(|_| primary == host && needs_data(&settings)) {
         let is_unused = |error: &Error| {
-            !settings.had_data() && matches!(error, Error::Restore(archive::Error::NoArchive | archive::Error::Empty))
+            !settings.had_data && matches!(error, Error::Restore(archive::Error::NoArchive | archive::Error::Empty))
         };
         match restore::from_own_archive(url, directory, offline) {
             Ok(()) => is_restored = true,
@@ -264,7 +264,8 @@ mod tests {
         let common = r#""group":"g","port":1,"user":"u","tls":false,"cluster":false,"has_volumes_in_use":true"#;
         let domain = host.find('.').map_or("", |at| &host[at..]);
         let common = format!(r#"{common},"shards":[["a{domain}","b{domain}"]]"#);
-        let json = format!("{{{common},{settings}}}");
+        let had_data = if settings.contains("had_data") { "" } else { r#","had_data":true"# };
+        let json = format!("{{{common}{had_data},{settings}}}");
         for (name, text) in [("pod.json", &*json), ("server.conf", "hz 2\n"), ("sentinel.conf", "hz 3\n"), (name, text)]
         {
             fs::write(directory.path().join(name), text).unwrap();
@@ -296,7 +297,7 @@ mod tests {
 
     #[test]
     fn copied_settings_are_not_used() {
-        let json = r#"{"group":"g","port":1,"user":"u","tls":false,"cluster":false,"sentinels":[],"shards":[["a.live"]],"has_volumes_in_use":false}"#;
+        let json = r#"{"group":"g","port":1,"user":"u","tls":false,"cluster":false,"sentinels":[],"shards":[["a.live"]],"has_volumes_in_use":false,"had_data":false}"#;
         assert!(matches!(start("a.staging", "", ("pod.json", json)), Err(Error::CopiedSettings(_))));
     }
 

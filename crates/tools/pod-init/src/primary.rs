@@ -42,7 +42,7 @@ fn info(host: &str, ask: Ask<'_>) -> Result<Fields, Silence> {
 
 /// The primary of an empty server, which may be itself. It must not serve while another pod may have the data: as the primary it
 /// stays down until a replica is promoted. As a replica it waits until it can sync, because Sentinels promote an empty replica in a
-/// cache that starts from a backup, and up to 0.5.0 in any group.
+/// cache that starts from a backup.
 pub fn for_server(settings: &Settings, own: &str, ask: Ask<'_>) -> Result<String, Error> {
     if settings.sentinels.is_empty() {
         return Ok(own.to_owned());
@@ -62,7 +62,7 @@ pub fn for_server(settings: &Settings, own: &str, ask: Ask<'_>) -> Result<String
         if let Some(host) = settings.servers().filter(|host| *host != own).find(may_have_data) {
             return Err(Error::ReplicaMayHaveData(host.clone()));
         }
-    } else if (settings.had_data() || settings.restore.is_some()) && !info(&primary, ask).is_ok_and(can_sync) {
+    } else if (settings.had_data || settings.restore.is_some()) && !info(&primary, ask).is_ok_and(can_sync) {
         return Err(Error::PrimaryIsDown(primary));
     }
     Ok(primary)

@@ -19,8 +19,8 @@ pub struct Settings {
     /// The host names of the servers whose volumes have data.
     #[serde(default)]
     pub volumes_in_use: Vec<String>,
-    /// See [`Settings::had_data`].
-    pub had_data: Option<bool>,
+    /// The deployment has had data on volumes, and no person has accepted their loss.
+    pub had_data: bool,
     /// A person has accepted a start without the data.
     #[serde(default)]
     pub may_start_empty: bool,
@@ -34,11 +34,6 @@ pub struct Settings {
 impl Settings {
     pub fn servers(&self) -> impl Iterator<Item = &String> + Clone {
         self.shards.iter().flatten()
-    }
-
-    /// Whether the deployment has ever had data on volumes, and no person has accepted their loss. The operator of 0.4.0 does not say.
-    pub fn had_data(&self) -> bool {
-        self.had_data.unwrap_or(self.has_volumes_in_use)
     }
 
     pub fn follows(&self, host: &str) -> Option<&str> {

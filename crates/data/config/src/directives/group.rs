@@ -30,9 +30,6 @@ pub struct Membership {
 /// The directive whose default on a member is only a lower bound: a group of five or more needs more copies.
 pub const MIN_COPIES: &str = "durability-min-copies";
 
-/// Releases up to 0.8.0 refuse this directive, so its default is not written to files.
-pub const COMPARE_INTERVAL: &str = "compare-interval";
-
 /// The directives that have another default on a member, with that default.
 pub const GROUP_DEFAULTS: [(&str, &str); 6] = [
     ("appendonly", "yes"),
@@ -40,7 +37,7 @@ pub const GROUP_DEFAULTS: [(&str, &str); 6] = [
     (MIN_COPIES, "2"),
     ("shutdown-on-sigterm", "failover"),
     ("repl-diskless-sync-delay", "0"),
-    (COMPARE_INTERVAL, "1d"),
+    ("compare-interval", "1d"),
 ];
 
 /// `rubellite group switch` fences a group by setting `min-replicas-to-write` to this value.
@@ -95,15 +92,6 @@ impl Config {
     /// Whether this is a member whose files and flags leave [`MIN_COPIES`] to the group.
     pub fn has_default_min_copies(&self) -> bool {
         self.membership.is_some() && self.replication.durability_min_copies == 2 && !self.sources.names(MIN_COPIES)
-    }
-
-    /// Whether [`COMPARE_INTERVAL`] has the value that this server gets without a line for it.
-    pub(crate) fn has_default_compare_interval(&self) -> bool {
-        let mut usual = Config::default();
-        if self.has_group_guarantees() {
-            usual.apply_defaults(&GROUP_DEFAULTS);
-        }
-        self.replication.compare_interval == usual.replication.compare_interval
     }
 
     /// The directives that protect less than [`GROUP_DEFAULTS`].

@@ -143,7 +143,7 @@ impl Following {
         ];
         let mut file = Directives::default();
         values.iter().try_for_each(|(name, value)| file.set(name, value))?;
-        // An older image does not start with the guard in its file, so `pod-init` adds it there.
+        // `pod-init` adds the guard to the file.
         let directives = values.into_iter().chain([(GUARD, "yes")]);
         let directives = directives.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         let lines = format!("{}replicaof {} {}\n", file.text(), source.host, source.port);
@@ -151,7 +151,7 @@ impl Following {
     }
 }
 
-/// Whether the primary has been a replica. With an image that knows no migrations, it starts as an empty primary.
+/// Whether the primary has been a replica.
 pub fn is_promoted(observed: &Observed) -> bool {
     observed.primaries().any(|primary| primary.report.info.text("master_replid2").contains(|digit| digit != '0'))
 }

@@ -8,6 +8,7 @@ pub mod memory;
 pub mod migration;
 mod programs;
 pub mod quantity;
+pub mod release;
 pub mod secrets;
 #[cfg(test)]
 mod tests;
@@ -89,6 +90,9 @@ impl<'a> Desired<'a> {
         is_serving: bool,
     ) -> Result<Self, Problem> {
         let (names, password, mut state) = (&observed.names, &secrets.system_password, secrets.state.clone());
+        let image =
+            spec.image.as_ref().unwrap_or(state.default_image.get_or_insert_with(|| default_image.to_owned())).clone();
+        release::check(&image, observed)?;
         check_names(spec, &names.resource)?;
         check_system_password(secrets, observed)?;
         check_metadata(spec)?;
@@ -148,8 +152,6 @@ impl<'a> Desired<'a> {
         memory::check(&directives, observed)?;
         check_databases(&server, observed)?;
 
-        let image =
-            spec.image.as_ref().unwrap_or(state.default_image.get_or_insert_with(|| default_image.to_owned())).clone();
         let credentials = spec.archive_secret().map(|name| secrets.get(name)).transpose()?;
         // The password is a salt: a pod's annotation must not confirm a guess of the credentials.
         let digest = |settings: Value| hash(settings.to_string())[..16].to_owned();
@@ -220,8 +222,6 @@ impl<'a> Desired<'a> {
             files.extend(secrets.mounted.get("server.conf").map(|old| ("server.conf".to_owned(), old.clone())));
         }
         files.extend(access.mounted.clone());
-        // Proxies that an earlier operator has created read this file, whatever their revision.
-        files.insert("proxy.conf".to_owned(), files[&revisions.proxy_file()].clone());
         let mut desired =
             Desired { spec, image, state, files, directives, unset, access, sets, revisions, trials, following };
         if !desired.are_proxies_done(observed) {

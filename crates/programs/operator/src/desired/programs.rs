@@ -36,7 +36,7 @@ pub fn server(spec: &Spec, names: &Names, password: &str, limits: Limits) -> Res
     file.set("aclfile", format!("{MOUNT}/users.acl"))?;
     file.set("primaryuser", SYSTEM_USER)?;
     file.set("primaryauth", password)?;
-    // The image may be of 0.5.0 or earlier, where a replica that waits for its snapshot never joins the in-sync set.
+    // A replica waits for no others before its full sync, because pods restart one at a time.
     file.set("repl-diskless-sync-delay", 0)?;
     file.set("save", "")?;
     file.set(if spec.storage.is_some() { "appendonly" } else { "rdb-del-sync-files" }, "yes")?;

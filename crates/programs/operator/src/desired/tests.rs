@@ -170,7 +170,8 @@ fn directives_about_clients_reach_the_proxies() {
     let config = json!({"TLS-Auth-Clients": true, "timeout": 5, "maxclients": 200, "hz": 20});
     let mut model =
         Model::settled(json!({"topology": "sentinel", "config": config, "proxy": {"config": {"maxclients": 300}}}));
-    let text = file(&mut model, "proxy.conf");
+    let name = model.with_desired("first", |_, desired, _| desired.revisions.proxy_file()).unwrap();
+    let text = file(&mut model, &name);
     let lines = ["tls-auth-clients yes\n", "timeout 5\n", "maxclients 300\n", "hz"];
     assert_eq!(lines.map(|line| text.contains(line)), [true, true, true, false]);
 }
@@ -182,7 +183,7 @@ fn a_proxy_keeps_its_file_until_the_rollout_has_ended() {
     let old = name(&mut model);
     model.spec["proxy"] = json!({"config": {"unixsocket": "/absent/socket"}});
     let new = name(&mut model);
-    assert_eq!([&old, "proxy.conf", &new].map(|it| file(&mut model, it).contains("absent")), [false, false, true]);
+    assert_eq!([&old, &new].map(|it| file(&mut model, it).contains("absent")), [false, true]);
     assert!(pod(&mut model, "Deployment", "db-proxy").to_string().contains(&new));
     model.run();
     assert!(!model.with_desired("first", |_, desired, _| desired.files.contains_key(&old)).unwrap());

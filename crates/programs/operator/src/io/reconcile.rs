@@ -22,7 +22,7 @@ use super::servers::{Pool, Servers};
 use crate::desired::access::Access;
 use crate::desired::migration::{Source, fence};
 use crate::desired::secrets::Secrets;
-use crate::desired::{Desired, Options, defaults, is_mutual};
+use crate::desired::{Desired, Options, defaults, is_mutual, release};
 use crate::names::{self, Names};
 use crate::observed::{self, Observed};
 use crate::plan::{self, Action, Next, Step, health};
@@ -153,6 +153,7 @@ impl<'a> Pass<'a> {
         let servers = Servers::new(resource.spec.tls.is_some(), &secrets, context.pool.clone());
         let mut observed = Observed::new(names, resource.uid().unwrap_or_default(), resource.spec.topology, &existing);
         (observed.had_volumes, observed.domains) = (secrets.state.had_volumes, domains);
+        observed.refused_image = release::last_refusal(resource);
         context.zones.locate(&context.client, &mut observed).await;
         let spec = defaults::apply(&resource.spec, &mut secrets, &observed);
         servers.ask_all(&mut observed, &spec, &secrets).await;

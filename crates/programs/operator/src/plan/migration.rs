@@ -12,7 +12,7 @@ use super::step::{Action, Next, send, step};
 use super::{pods, trial};
 use crate::desired::Desired;
 use crate::desired::migration::{
-    Following, fence, fenced_earlier, has_started_over, is_fenced, is_promoted, limits, unfence_command,
+    Following, fence, fenced_earlier, has_started_over, is_fenced, limits, unfence_command,
 };
 use crate::desired::secrets::State;
 use crate::names::{Group, pod_of};
@@ -60,11 +60,6 @@ pub fn follower<'a>(desired: &Desired<'_>, observed: &'a Observed) -> Option<&'a
 
 pub fn next(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
     let Following { source: address, directives, .. } = desired.following.as_ref()?;
-    if observed.primaries().next().is_some() && !is_promoted(observed) {
-        return refused(
-            "the image is too old for migrateFrom. Create the resource again with a newer one, and new volumes",
-        );
-    }
     let first = follower(desired, observed)?;
     let (host, port, own) = (&address.host, address.port.to_string(), &first.report.info);
     let report = observed.source.as_ref().and_then(|it| it.as_ref().ok());
@@ -75,10 +70,11 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
         && (has_lost_data || !report.is_some_and(|it| it.is("role", "master") && it.keys() > 0));
     let (wants_cutover, is_forced) =
         desired.spec.migrate_from.as_ref().map(|it| (it.cut_over, it.cut_over && it.force))?;
-    // An older image does not know every directive.
-    let known = directives.keys().filter(|name| first.report.config.get(name).is_some());
-    let own_values: Vec<String> =
-        known.filter_map(|name| Some([name.clone(), desired.directives.get(name)?.clone()])).flatten().collect();
+    let own_values: Vec<String> = directives
+        .keys()
+        .filter_map(|name| Some([name.clone(), desired.directives.get(name)?.clone()]))
+        .flatten()
+        .collect();
     let can_take_over =
         own.keys() > 0 && own.is("loading", "0") && !own.is_linked() && !own.is("master_sync_in_progress", "1");
     if is_forced && can_take_over && (has_lost_data || report.is_none()) {

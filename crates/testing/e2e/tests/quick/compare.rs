@@ -266,7 +266,7 @@ fn a_group_compares_by_itself_and_a_cluster_shard_by_shard() {
     assert_eq!(leader.run("CONFIG GET compare-interval").items()[1].text(), "1d");
     run_all(leader, &["CONFIG REWRITE"]);
     let file = fs::read_to_string(leader.info("config_file")).unwrap();
-    assert!(!file.contains("compare-interval"), "0.8.0 could not start with {file}");
+    assert!(file.contains("compare-interval 1d"), "{file}");
     run_all(leader, &["CONFIG SET compare-interval 1"]);
     members.servers[follower].wait_for_info("compare_last_status", "equal");
     run_all(leader, &["CONFIG SET compare-interval 0"]);

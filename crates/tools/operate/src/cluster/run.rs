@@ -11,6 +11,7 @@ use super::options::Request;
 use super::plan;
 use crate::error::{Error, Result};
 use crate::screen::{Screen, say};
+use crate::upgrade::release::check_supported;
 
 pub fn run(request: &Request, layout: &Layout) -> Result<()> {
     let mut connections = Connections::new(&request.access, Some(Screen::default()));
@@ -20,6 +21,7 @@ pub fn run(request: &Request, layout: &Layout) -> Result<()> {
     };
     let unchanged = |reason: String| Error::Check(format!("{reason}\nNothing was changed."));
     let mut survey = converge(request, layout, &mut connections, check).map_err(|it| unchanged(it.to_string()))?;
+    check_supported(survey.listed().map(|it| (&it.name, &it.report.info)))?;
     let (mut changes, warnings) = (plan::changes(&survey), plan::warnings(&survey));
     match survey.next(request.may_remove) {
         Next::Wait(state) | Next::Blocked(_, state) => changes.insert(0, format!("wait while {state}")),

@@ -14,6 +14,7 @@ use crate::error::{Error, Result};
 use crate::screen::say;
 use crate::upgrade::fleet::{DEPTH, address_of};
 use crate::upgrade::members::{lost_node, silence};
+use crate::upgrade::release::check_supported;
 
 pub struct Layout {
     /// The named server comes first.
@@ -44,6 +45,7 @@ impl Layout {
     pub fn read(request: &Request) -> Result<Layout> {
         let layout = Layout::of(survey(request)?)?;
         layout.check_kind(request)?;
+        check_supported(layout.picture.servers.iter().map(|it| (&it.address, &it.info)))?;
         let is_complete = request.listed.len() <= layout.members.len() && lost_node(&layout.picture).is_none();
         ensure!(
             is_complete || !layout.is_cluster,
@@ -153,16 +155,6 @@ pub fn leads(server: &Server) -> bool {
 
 pub fn is_stopped(server: &Server) -> bool {
     server.away == Some(Failure::NotListening)
-}
-
-/// 0.6.0 does not report its command line, and ignores a part of the state that a restore prepares.
-pub fn check_release(server: &Server) -> Result<()> {
-    ensure!(
-        server.info.get("config_arguments").is_some(),
-        "{} runs an earlier release. Upgrade it first",
-        server.address
-    );
-    Ok(())
 }
 
 /// Fails if a primary refuses all writes. One that is out of memory passes, since it still serves deletes.

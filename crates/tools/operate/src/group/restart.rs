@@ -122,8 +122,6 @@ impl Roll {
 
     fn run(&self, request: &Request, operation: &mut Operation, mut record: Record) -> Result<String> {
         record.set_addresses("servers", &self.servers);
-        // Only 0.7.0 reads this, and would restart nothing without it.
-        record.fields.set("processes", self.run_ids.join(" "));
         record.save("restarting")?;
         operation.fleet = request.fleet(&self.servers);
         operation.outdated.processes.clone_from(&self.run_ids);

@@ -27,7 +27,7 @@ use statefile::SHARED;
 
 use super::archive::{Backups, HISTORIES, TAKE_OVER, has_other_writer, take_over};
 use super::directory::Directory;
-use super::layout::{Layout, check_login, check_release, check_writes, is_stopped, leads, survey};
+use super::layout::{Layout, check_login, check_writes, is_stopped, leads, survey};
 use super::options::Request;
 use super::plan::{carry_out, ensure, joined};
 use super::record::Record;
@@ -38,6 +38,7 @@ use crate::link::Link;
 use crate::screen::say;
 use crate::upgrade::operation::Operation;
 use crate::upgrade::preflight;
+use crate::upgrade::release::check_supported;
 use crate::wait::Seen;
 
 const LATEST: &str = "latest";
@@ -358,7 +359,7 @@ impl Restore<'_> {
     }
 }
 
-/// A record of 0.7.0 is about a group.
+/// A record without that field is about a group.
 fn founders(record: &Record) -> usize {
     record.fields.number("founders").max(1) as usize
 }
@@ -417,6 +418,7 @@ fn lineage(server: &Server) -> Option<String> {
 /// Notes what a rerun needs while the servers are stopped.
 fn describe(request: &Request, record: &mut Record, only_lost: bool, backups: Backups) -> Result<Readings> {
     let picture = survey(request)?;
+    check_supported(picture.servers.iter().map(|it| (&it.address, &it.info)))?;
     check_login(request, &picture)?;
     // The node may be blank, and so know no other.
     let node = picture.data().find(|it| it.info.get("cluster_name").is_some());
@@ -430,7 +432,6 @@ fn describe(request: &Request, record: &mut Record, only_lost: bool, backups: Ba
     };
     for (at, server) in servers.iter().enumerate() {
         Directory::describe(record, at, server)?;
-        check_release(server)?;
         if lost.as_ref().is_none_or(|lost| at < lost.shards.len()) {
             files::check_restart(request, server)?;
             preflight::check_configuration(&mut Link::open(&request.access, &server.address)?, server)?;

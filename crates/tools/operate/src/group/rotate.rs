@@ -10,7 +10,7 @@ use inspect::picture::Server;
 use inspect::survey::Gap;
 
 use super::files::{self, PASSWORD};
-use super::layout::{Layout, check_release, survey};
+use super::layout::{Layout, survey};
 use super::options::Request;
 use super::plan::{carry_out, ensure, joined};
 use crate::error::{Error, Result};
@@ -43,7 +43,6 @@ pub fn run(mut request: Request, file: &Path) -> Result<()> {
     servers.retain(|server| layout.is_cluster || server.is_member() || server.has_member_password());
     for server @ Server { address, .. } in &servers {
         ensure!(server.has_member_password(), "{address} has no {PASSWORD}");
-        check_release(server)?;
         files::check(request, server, PASSWORD)?;
     }
     files::update_copy(request, &layout, PASSWORD, None)?;

@@ -13,7 +13,7 @@ use inspect::picture::Server;
 use super::archive::{TAKE_OVER, take_over};
 use super::files;
 use super::hand_over::{self, HandOver};
-use super::layout::{Layout, check_release, check_writes, leads, survey};
+use super::layout::{Layout, check_writes, leads, survey};
 use super::options::Request;
 use super::plan::{carry_out, ensure};
 use super::record::Record;
@@ -48,9 +48,6 @@ pub fn run(request: &Request, is_group_lost: bool) -> Result<()> {
             || standby.info.is_linked() && standby.info.number("master_last_io_seconds_ago") < 3;
         ensure!(!is_alive, "the group is not lost. Switch without --group-is-lost, which loses no write");
         ensure!(standby.info.offset() > 1 || standby.keys() > 0, "{address} has never had the group's data");
-        if check_release(standby).is_err() {
-            say(&format!("Warning: if {address} has --replicaof on its command line, remove it before a restart."))?;
-        }
         if !standby.shares_config() {
             say(&format!("Warning: {address} lacks `shared-config yes`, so it may not have the group's users."))?;
         }
@@ -62,7 +59,6 @@ pub fn run(request: &Request, is_group_lost: bool) -> Result<()> {
                  the group is gone, add --group-is-lost"
             ))
         })?;
-        check_release(standby)?;
         members = Layout::read(request)?.members;
         hand_over::check(primary, standby)?;
     }

@@ -26,7 +26,7 @@ pub(crate) mod members;
 pub(crate) mod operation;
 pub(crate) mod options;
 pub(crate) mod preflight;
-mod release;
+pub(crate) mod release;
 mod roll;
 mod run;
 

@@ -3,14 +3,18 @@
 use std::fmt;
 
 use discovery::Fields;
+use discovery::release::is_too_old;
 use inspect::picture::Server;
+use inspect::text::shown;
+
+use crate::error::{Error, Result};
 
 /// A program, as servers name theirs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Release {
     pub program: String,
     pub version: String,
-    /// The fingerprint of the source code; empty for releases that do not report one.
+    /// The fingerprint of the source code; empty for Redis and Valkey.
     pub source: String,
     /// The first digits of the linker's number, as INFO has them.
     pub build: String,
@@ -71,6 +75,14 @@ impl fmt::Display for Release {
     }
 }
 
+/// Fails if any of these servers, each given by its name and its `INFO`, is too old to run beside this release.
+pub fn check_supported<'a>(servers: impl IntoIterator<Item = (impl fmt::Display, &'a Fields)>) -> Result<()> {
+    let versions = servers.into_iter().map(|(name, info)| (name, info.text("rubellite_version")));
+    let old = versions.filter(|(_, version)| is_too_old(version));
+    let old = Vec::from_iter(old.map(|(name, version)| shown(&format!("{name} runs {version}"))));
+    old.is_empty().ok_or(Error::TooOld(old))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -82,6 +94,15 @@ mod tests {
             source: String::new(),
             build: "abcdef0123456789abcd".to_owned(),
         }
+    }
+
+    #[test]
+    fn only_a_rubellite_before_the_oldest_release_blocks_a_task() {
+        let [old, oldest, redis] =
+            ["rubellite_version:0.8.0", "rubellite_version:0.9.0", "redis_version:0.1.0"].map(Fields::of_lines);
+        assert!(check_supported([("a", &oldest), ("b", &redis), ("c", &Fields::default())]).is_ok());
+        let text = check_supported([("a", &oldest), ("b", &old)]).unwrap_err().to_string();
+        assert!(text.ends_with(&format!(":\n  b runs 0.8.0\n{}", discovery::release::advice())), "{text}");
     }
 
     #[test]

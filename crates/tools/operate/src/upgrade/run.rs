@@ -11,7 +11,7 @@ use super::members::{self, Outdated, defects};
 use super::operation::{Operation, line};
 use super::options::{Request, Target};
 use super::preflight::{Findings, check_installed};
-use super::release::Release;
+use super::release::{Release, check_supported};
 use crate::error::{Error, Result};
 use crate::screen;
 
@@ -23,6 +23,10 @@ pub fn run(request: &Request, ours: Release, open_directory: OpenDirectory) -> R
     for standby in inspect::standbys::stale(&picture).into_iter().filter(|it| picture.find(it).is_none()) {
         let name = shown(&standby.to_string());
         screen::print(&format!("Warning: the standby {name} is left out, because it does not follow the group.\n\n"))?;
+    }
+    // The restart of a single server mixes no releases.
+    if picture.servers.len() > 1 {
+        check_supported(fleet.names.iter().zip(picture.servers.iter().map(|it| &it.info)))?;
     }
     let is_down = picture.servers.iter().any(|it| it.away.is_some()) && matches!(request.target, Target::Folder(_));
     let hint = if is_down { "\n`rubellite up` starts the servers that are down." } else { "" };

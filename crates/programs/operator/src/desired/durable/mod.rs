@@ -6,7 +6,7 @@
 #[cfg(test)]
 mod tests;
 
-use config::directives::group::{COMPARE_INTERVAL, GROUP_DEFAULTS};
+use config::directives::group::GROUP_DEFAULTS;
 use discovery::DurabilityState;
 
 use super::directives::Directives;
@@ -32,8 +32,7 @@ pub fn set(file: &mut Directives, spec: &Spec, name: &str) -> Result<(), Problem
         // DNS caches keep the former address of a replaced pod.
         ("cluster-preferred-endpoint-type", "ip"),
     ];
-    let defaults = GROUP_DEFAULTS.into_iter().filter(|(name, _)| *name != COMPARE_INTERVAL);
-    defaults.chain(own).try_for_each(|(name, value)| file.set(name, value))
+    GROUP_DEFAULTS.into_iter().chain(own).try_for_each(|(name, value)| file.set(name, value))
 }
 
 /// Checks the servers' complete file, and the way to it from the one that they have.

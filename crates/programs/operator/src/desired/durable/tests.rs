@@ -32,7 +32,7 @@ fn the_file_has_the_directive_and_states_all_its_defaults() {
     // A directive that is removed from `config` would otherwise return to the default of a server without `cluster`.
     for (name, _) in config.implied_defaults() {
         let is_stated = text.lines().any(|line| line.split(' ').next() == Some(name));
-        assert_eq!(is_stated, name != "compare-interval", "{name}: an image of 0.8.0 refuses only that one");
+        assert!(is_stated, "{name}");
     }
 }
 

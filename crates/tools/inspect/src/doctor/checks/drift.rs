@@ -1,4 +1,4 @@
-//! Whether all nodes have the same users, settings and functions, now and after a restart.
+//! Whether all nodes run supported releases, and have the same users, settings and functions, now and after a restart.
 
 use super::Gravity::{Advice, Warning};
 use super::{Case, Check, Look};
@@ -8,6 +8,19 @@ use crate::picture::{Picture, Server};
 use crate::text::{bytes, listed, shell_word, shown};
 
 pub const CHECKS: &[Check] = &[
+    Check {
+        name: "old-release",
+        gravity: Warning,
+        title: "A node runs a release that is too old for this one",
+        why: "Servers of this release refuse it as a replica, a member or a site, so a rolling upgrade would lose copies.",
+        look: Look::Cases(|picture| {
+            let case = |server: &Server| {
+                let case = Case::new(shown(&format!("it runs Rubellite {}", server.unsupported_version()?)));
+                Some(Case { place: server.address.to_string(), ..case }.say(discovery::release::advice() + "."))
+            };
+            picture.servers.iter().filter_map(case).collect()
+        }),
+    },
     Check {
         name: "replica-differs",
         gravity: Warning,
@@ -71,7 +84,7 @@ pub const CHECKS: &[Check] = &[
             }
             let other = picture.data().find(|other| other.shares_config())?;
             let case = Case::new(format!("shared-config is off, and on at {}", shown(&other.address.to_string())));
-            Some(case.say("Start it with shared-config yes. Redis, Valkey and earlier releases need replacing first."))
+            Some(case.say("Start it with shared-config yes. Redis and Valkey need replacing first."))
         }),
     },
     Check {
@@ -223,6 +236,7 @@ fn case(server: &Server, difference: &Difference, reference: &str) -> Case {
 
 #[cfg(test)]
 pub const EXAMPLES: &[(&str, &str)] = &[
+    ("old-release", "rubellite_version:0.8.0"),
     ("unsaved-users", "acl_unsaved:1; aclfile=users.acl"),
     ("unsaved-users", "acl_unsaved:1; aclfile=; config_file:/a.conf; shared_config_items:hz"),
     ("shared-config-failed", "shared_config_status:cannot-save"),

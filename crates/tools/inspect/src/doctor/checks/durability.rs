@@ -122,7 +122,7 @@ pub fn group<'p>(picture: &'p Picture, server: &'p Server) -> impl Iterator<Item
     })
 }
 
-/// False for Redis, Valkey and earlier releases.
+/// False for Redis and Valkey.
 fn supports_mode(server: &Server) -> bool {
     server.info.get("durability_mode").is_some()
 }

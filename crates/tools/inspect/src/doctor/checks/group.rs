@@ -274,6 +274,7 @@ fn remedy(reason: &str) -> &'static str {
             "Its directory is a copy of another member's. Stop it, and empty the directory or run rubellite \
              reset-identity on it."
         }
+        "old-release" => "The finding old-release has the remedy.",
         "impaired" => "The finding server-impaired has the cause and the remedy.",
         "no-group-port" => "Open the group port of every member to the other members.",
         "no-sentinel" => {

@@ -32,7 +32,7 @@ pub const CHECKS: &[Check] = &[
     },
 ];
 
-/// The code of the error that every write gets. Redis, Valkey and earlier releases report only their good replicas.
+/// The code of the error that every write gets. Redis and Valkey report only their good replicas.
 pub fn write_error(server: &Server) -> Option<&str> {
     let derived = || {
         let is_short = server.info.int("min_slaves_good_slaves")? < server.config.int("min-replicas-to-write")?;

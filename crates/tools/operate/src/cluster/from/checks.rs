@@ -17,6 +17,7 @@ use crate::error::{Error, Result};
 use crate::fence::{MIN_REPLICAS, WriteLimit};
 use crate::finding::Finding;
 use crate::link::Link;
+use crate::upgrade::release::check_supported;
 use crate::{renames, settings};
 
 /// `sampling` is given while the nodes are blank. Only then are the traffic and the sizes sampled.
@@ -28,6 +29,7 @@ pub fn run(
 ) -> Result<Vec<Finding>> {
     let group = Probe::new(access, primary.clone()).read(Depth { front: false, ..Depth::ALL });
     group.failure().map_or(Ok(()), |reason| Err(Error::Connect { address: primary.clone(), reason }))?;
+    check_supported([(primary, &group.info)])?;
     let mut last_database = group.info.numbered("db").filter_map(|(number, _)| number.parse::<u32>().ok()).max();
     let (mut findings, mut sizes) = (Vec::new(), vec![0; lines.len()]);
     if let Some(sampling) = sampling {
@@ -60,7 +62,9 @@ pub fn run(
     // Nodes with the same file have the same findings, which are shown once.
     let mut shared: Vec<(Finding, Vec<String>)> = Vec::new();
     for (address, size) in lines.iter().zip(sizes).flat_map(|(line, size)| line.iter().map(move |it| (it, size))) {
-        for finding in of_node(&group, &settings::read(access, address)?, size, last_database.unwrap_or(0).into()) {
+        let node = settings::read(access, address)?;
+        check_supported([(address, &node.info)])?;
+        for finding in of_node(&group, &node, size, last_database.unwrap_or(0).into()) {
             match shared.iter_mut().find(|(known, _)| *known == finding) {
                 Some((_, names)) => names.push(address.to_string()),
                 None => shared.push((finding, vec![address.to_string()])),
@@ -84,9 +88,6 @@ fn of_node(group: &Server, node: &Server, size: u64, last_database: u64) -> Vec<
                 "start the nodes with `cluster NAME`, and its defaults",
             );
         }
-    }
-    if node.info.get("config_arguments").is_none() {
-        block("an earlier release", "a restart would end its link to the group", "install this release");
     }
     if node.config.text("tls-replication") != group.config.text("tls-replication") {
         block("tls-replication differs from the group's", "the first node replicates the group", "use the same value");
