@@ -41,8 +41,8 @@ fn an_upgrade_keeps_the_data_directory_of_a_server_whose_dir_line_had_no_effect(
     }
     put(root, "etc/rubellite/never-started.conf", "dir /srv\n");
     put(root, "lib/systemd/system/rubellite.service", "ExecStart=rubellite server --dir /var/lib/rubellite\n");
-    // No real dpkg runs. The comparison with 0.8.0 fails, and any other holds.
-    put(root, "bin/dpkg", "#!/bin/sh\n[ \"$4\" != 0.8.0 ]\n");
+    // No real dpkg runs. 0.9.0 is not below the oldest release, and any other comparison holds.
+    put(root, "bin/dpkg", "#!/bin/sh\n[ \"$3\" != lt ]\n");
     symlink("/bin/true", root.join("bin/dpkg-divert")).unwrap();
     let upgrade = || {
         let script = "chmod +x bin/dpkg; PATH=$PWD/bin:$PATH sh $0/debian/preinst upgrade 0.9.0 >/dev/null
@@ -54,6 +54,28 @@ fn an_upgrade_keeps_the_data_directory_of_a_server_whose_dir_line_had_no_effect(
     assert_eq!(upgrade(), "rubellite /var/lib/rubellite\nrubellite@including /var/lib/rubellite/including\n");
     put(root, "lib/systemd/system/rubellite.service", &unit("rubellite"));
     assert_eq!(upgrade(), "", "a later upgrade");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn an_upgrade_from_before_the_oldest_release_is_refused_before_any_change() {
+    let host = tempfile::tempdir().unwrap();
+    let is_older = format!("#!/bin/sh\n[ \"$2 $3 $4\" = '0.8.0 lt {}' ]\n", discovery::release::OLDEST);
+    put(host.path(), "bin/dpkg", &is_older);
+    put(host.path(), "bin/dpkg-divert", "#!/bin/sh\necho diverted\n");
+    let preinst = |arguments: &str| {
+        let script = format!("chmod +x bin/*; PATH=$PWD/bin:$PATH sh $0/debian/preinst {arguments}");
+        let mut command = Command::new("sh");
+        command.args(["-ec", &script, UTILS]).current_dir(host.path()).env("DPKG_ROOT", host.path());
+        e2e::Output::of(command)
+    };
+    let refusal = preinst("upgrade 0.8.0");
+    assert!(!refusal.status.success() && refusal.stdout.is_empty(), "{refusal:?}");
+    assert!(refusal.stderr.contains(&discovery::release::advice()), "{refusal:?}");
+    // dpkg also names the version of a package that was removed and not purged.
+    for arguments in ["upgrade 0.9.0", "install", "install 0.8.0"] {
+        assert_eq!(preinst(arguments).success(), "diverted\n");
+    }
 }
 
 #[test]
