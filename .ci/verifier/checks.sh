@@ -50,7 +50,7 @@ check_static() {
 check_old_builds() {
   RUBELLITE_TEST_TIMEOUT=7200
   use_test_build
-  run_tests --workspace --test slow -- --exact upgrade::the_earlier_releases_build
+  run_tests --workspace --test slow -- --exact upgrade::the_last_release_builds
 }
 
 # The next four are the quick tier.

@@ -204,11 +204,11 @@ macro_rules! rubellite_only {
     };
 }
 
-/// The source of 0.8.0 with its programs in `target/debug`: `RUBELLITE_RELEASED`, or an unoptimised build from git history.
+/// The source of 0.9.0 with its programs in `target/debug`: `RUBELLITE_RELEASED`, or an unoptimised build from git history.
 pub fn released() -> &'static Path {
     static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
     DIRECTORY.get_or_init(|| {
-        let build = || build_commit("665a3f15", "-p rubellite -p operator");
+        let build = || build_commit("8512cd42", "-p rubellite -p operator");
         std::env::var_os("RUBELLITE_RELEASED").map_or_else(build, PathBuf::from)
     })
 }

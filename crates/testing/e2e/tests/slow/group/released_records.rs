@@ -1,11 +1,11 @@
-//! The tasks of `rubellite group` resume from their records as 0.7.0 wrote them.
+//! The tasks of `rubellite group` resume from their records as 0.9.0 wrote them.
 
 use std::fs;
 
 use super::operator::{Operator, STANDBY};
 
 #[test]
-fn a_task_that_0_7_0_has_left_unfinished_resumes() {
+fn a_task_that_0_9_0_has_left_unfinished_resumes() {
     let group = Operator::start();
     let [a, b, c, standby] = [0, 1, 2, STANDBY].map(|at| group.address(at));
     let write = |name: &str, text: String| {
@@ -16,7 +16,8 @@ fn a_task_that_0_7_0_has_left_unfinished_resumes() {
     // Only the standby is still the process that ran when the restart began. The files may have changed since.
     let (gone, left) = ("cd7d78c80eeba4166ecaa2f088befbd25c293e87", group.servers[STANDBY].info("run_id"));
     let processes = format!("{gone} {gone} {gone} {left}");
-    write("restart", format!("named:{a}\nprocesses:{processes}\nservers:{a} {b} {c} {standby}\nstage:restarting\n"));
+    let servers = format!("{a} {b} {c} {standby}");
+    write("restart", format!("current:{c}\nnamed:{a}\nprocesses:{processes}\nservers:{servers}\nstage:restarting\n"));
     let plan = group.run("restart", 0, "").success();
     assert!([&a, &b, &c, &standby].iter().all(|it| plan.contains(&format!(". restart {it}"))), "{plan}");
 
@@ -34,8 +35,8 @@ fn a_task_that_0_7_0_has_left_unfinished_resumes() {
             "appenddirname0:appendonlydir\nappenddirname1:appendonlydir\nappenddirname2:appendonlydir\n\
              appendfilename0:appendonly.aof\nappendfilename1:appendonly.aof\nappendfilename2:appendonly.aof\n\
              archive:file:///archive\ndbfilename0:dump.rdb\ndbfilename1:dump.rdb\ndbfilename2:dump.rdb\n\
-             dir0:{dir0}\ndir1:{dir1}\ndir2:{dir2}\nhistory:84cd1a93a72111faf8daeee5dea42e32d3d7aef5\n\
-             list:shop {a} {b} {c}\nnamed:{a}\nservers:{a} {b} {c}\nstage:{stage}\nstandbys:{standby}\n"
+             dir0:{dir0}\ndir1:{dir1}\ndir2:{dir2}\nfounders:1\nhistory:84cd1a93a72111faf8daeee5dea42e32d3d7aef5\n\
+             list:shop {a} {b} {c}\nnamed:{a}\nservers:{a} {b} {c}\nstage:{stage}\nstandbys:{standby}\ntime:2020-01-03T10:24:33.000Z\n"
         );
         write(name, record);
         let plan = group.run("restore", 0, "--to-time 2020-01-03T10:24:33Z --shell sh").success();
@@ -44,6 +45,6 @@ fn a_task_that_0_7_0_has_left_unfinished_resumes() {
 
     group.servers[STANDBY].connect().expect("REPLICAOF NO ONE", "OK");
     assert!(group.run("switch", STANDBY, "").stderr.contains("this task has not promoted it"));
-    write(&format!("switch-{standby}"), format!("named:{standby}\nstage:promoting\n"));
+    write(&format!("switch-{standby}"), format!("members:\nnamed:{standby}\nstage:promoting\n"));
     assert!(group.run("switch", STANDBY, "").success().contains(&format!("1. promote {standby}")));
 }

@@ -43,7 +43,7 @@ fn backed_up(group: &Operator) -> String {
 #[test]
 fn a_restart_restarts_every_server_whatever_its_record_says() {
     let mut group = Operator::start();
-    // As 0.7.0 leaves it: all its processes have ended since, and a server that it lists is no member any more.
+    // As 0.9.0 leaves it before its first step: all its processes have ended since, and a server that it lists is no member any more.
     let servers = Vec::from_iter((0..=STANDBY).map(|at| group.address(at))).join(" ");
     let (named, gone) = (group.address(0), e2e::ports::claim());
     let record = format!("named:{named}\nservers:{servers} 127.0.0.1:{gone}\nprocesses:a b c d e\nstage:restarting\n");

@@ -8,13 +8,13 @@ use crate::support::doctor;
 fn replicas_that_cannot_compare_stay_in_sync_and_are_called_unchecked() {
     let primary = Builder::ours().server();
     let _ours = Builder::ours().online_replica_of(&primary);
-    let programs = [Program::valkey(), Program::redis(), Program::released()];
+    let programs = [Program::valkey(), Program::redis()];
     let replicas = programs.map(|program| Builder::of(&program).online_replica_of(&primary));
     let syncs = || ["sync_full", "sync_partial_ok"].map(|field| primary.info(field));
     let before = syncs();
     primary.run("SET before 1");
     let (code, output) = doctor::run(&["compare", &primary.address().to_string()]).unwrap();
-    assert!(code == 1 && output.contains("0 different, 3 not checked, 1 equal"), "{output}");
+    assert!(code == 1 && output.contains("0 different, 2 not checked, 1 equal"), "{output}");
     primary.run("SET after 1");
     replicas.iter().for_each(|replica| dataset::wait_until_equal(&primary, replica));
     assert_eq!(syncs(), before);

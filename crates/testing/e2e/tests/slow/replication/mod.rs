@@ -12,7 +12,7 @@ mod redis_8_8;
 mod replicated;
 mod restarts;
 mod rollback;
-pub mod shared;
+mod shared;
 mod silent_link;
 mod sites;
 mod sites_cluster;

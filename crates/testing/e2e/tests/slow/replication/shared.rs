@@ -5,7 +5,7 @@ use e2e::{Builder, Program, wait};
 use crate::support::admits;
 
 /// They skip the record and keep their users, and a sharing replica can follow them.
-pub fn replicates_in_both_directions_with(program: &Program) {
+fn replicates_in_both_directions_with(program: &Program) {
     let sharing = Builder::ours().password("secret").shared("member");
     let (primary, other) = (sharing.server(), Builder::of(program).password("secret").config("appendonly yes"));
     let mut replica = other.replica_of(&primary);

@@ -229,8 +229,6 @@ fn a_daemon_with_relative_paths_runs_the_replaced_binary_and_leaks_nothing() {
         install(&path, &target);
         assert_refused(&mut server.connect(), "SHUTDOWN RESTART", text);
     }
-    install(&path, &Program::rubellite_0_6().folder().join("rubellite"));
-    assert_refused(&mut server.connect(), "SHUTDOWN RESTART", "older release");
 
     let before = resources();
     // A link is moved, and then a file is replaced.

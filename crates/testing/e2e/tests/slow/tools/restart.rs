@@ -213,9 +213,10 @@ fn a_server_that_refuses_its_restart_stops_the_roll() {
 }
 
 #[test]
-fn older_servers_and_separate_sentinels_need_a_hook() {
-    let (old, programs) = (Builder::of(&Program::rubellite_0_6()), Programs::find().unwrap());
-    let (members, older) = (old.members(3), Program::named_by(&programs.older));
+fn servers_without_config_and_separate_sentinels_need_a_hook() {
+    let programs = Programs::find().unwrap();
+    let older = Program::named_by(&programs.older);
+    let members = Builder::of(&older).config_file().config("rename-command CONFIG hidden").members(3);
     let watched = Builder::ours().config_file().sentinel_programs(&[older]).group(1, 1);
     for (task, server, option, text) in [
         ("restart", &members.servers[0], "--service", "lacks CONFIG CHECK"),

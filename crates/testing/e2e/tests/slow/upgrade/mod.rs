@@ -1,7 +1,6 @@
 //! Rolling upgrades from the last release under writes, as in `docs/guide/upgrade.md`. `tools::upgrade` tests the tool's own options.
 
 mod shards;
-mod shared_edits;
 mod sites;
 
 use std::process::Command;
@@ -81,14 +80,10 @@ fn upgrade_group(group: &mut Group, loads: &[&Load]) {
     assert_ne!(group.settle(), 0, "a replica has taken over");
 }
 
-/// `.ci/verify` runs this first, so that no other test runs beside these builds.
+/// `.ci/verify` runs this first, so that no other test runs beside the build.
 #[test]
-fn the_earlier_releases_build() {
-    let releases =
-        [(Program::released(), "0.8.0"), (Program::rubellite_0_6(), "0.6.0"), (Program::rubellite_0_5(), "0.5.0")];
-    for (program, version) in releases {
-        assert_eq!(Server::start_program(&program, &[]).info("rubellite_version"), version);
-    }
+fn the_last_release_builds() {
+    assert_eq!(Server::start_program(&Program::released(), &[]).info("rubellite_version"), "0.9.0");
 }
 
 #[test]
@@ -227,9 +222,4 @@ fn two_active_active_sites_lose_no_write() {
     for (load, peer) in loads.iter().zip(sites.iter().rev()) {
         load.verify_at(&Endpoint::sentinels(peer));
     }
-}
-
-#[test]
-fn a_release_without_shared_config_follows_a_primary_with_it() {
-    crate::replication::shared::replicates_in_both_directions_with(&Program::rubellite_0_5());
 }
