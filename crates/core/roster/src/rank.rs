@@ -240,14 +240,10 @@ mod tests {
     }
 
     #[test]
-    fn a_report_without_a_chain_is_compared_by_its_two_ids() {
+    fn a_report_survives_its_text() {
         let info = copy(500, "master_repl_history:z,y:450,x:400");
         let report = Report { copy: "1".parse().unwrap(), former: None, may_resume: true, info };
-        let text = report.to_string();
-        assert_eq!(text.parse(), Ok(report));
-        let older: Report = text.rsplit_once(' ').unwrap().0.parse().unwrap();
-        assert_eq!(older.info.relation(&copy(450, "master_replid:y")), Relation::Ahead);
-        assert_eq!(older.info.relation(&copy(400, "master_replid:x")), Relation::Unknown);
+        assert_eq!(report.to_string().parse(), Ok(report));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The rules that apply only in a group, where each member's directory holds a copy and a witness (rules 22 to 25).
 
 use roster::weaken::{self, Rule};
-use roster::{Found, Member, Moment, Reason, Record, Refusal, Request, Settings, Standing, Upstream, Witnesses};
+use roster::{Found, Member, Moment, Reason, Refusal, Request, Settings, Standing, Upstream, Witnesses};
 
 use crate::model::{Image, Model, TIMEOUT, Verdict};
 use crate::safety::number;
