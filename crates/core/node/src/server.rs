@@ -60,6 +60,8 @@ pub struct Complaints {
     pub aside: Complaint,
     /// A disk call is slow.
     pub slow_disk: Complaint,
+    /// A replica of an unsupported release is refused.
+    pub old_replica: Complaint,
     /// A module command was called and logged.
     pub module_command: OnceLock<()>,
 }

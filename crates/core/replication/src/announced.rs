@@ -2,8 +2,10 @@
 
 use command::family::{self, Family};
 use config::Config;
+use discovery::release;
 use journal::{History, Relation, ReplId, ReplOffset};
 use keyspace::RdbFeatures;
+use resp::error::Error;
 
 /// The `REPLCONF capa` with which a replica tells a restarted primary that it has newer data.
 pub const NEWER_DATA: &[u8] = b"newer-data";
@@ -17,8 +19,11 @@ pub const DATA_STATE: &str = "data-state";
 /// The `REPLCONF capa` of a replica with `shared-config yes`.
 pub(crate) const SHARED_CONFIG: &[u8] = b"shared-config";
 
-/// The `REPLCONF capa` of a replica that reads `journal::RecordKind::SiteSplice`.
+/// The `REPLCONF capa` of a replica that reads `journal::RecordKind::SiteSplice`. A primary of 0.9.0 looks for it.
 pub(crate) const SITE_SPLICES: &[u8] = b"site-splices";
+
+/// The start of the `REPLCONF capa` that carries a replica's Rubellite version. 0.9.0 and earlier send none.
+pub(crate) const RELEASE: &str = "release=";
 
 /// The start of the `REPLCONF capa` that carries a replica's [`History`]. Other servers ignore an unknown capability,
 /// whereas they would count an unknown option as an error.
@@ -51,8 +56,10 @@ pub struct Announced {
     pub verifies_primary: bool,
     /// It saves the shared configuration before it acknowledges the record of a change.
     pub shares_config: bool,
-    /// It reads the splices of a site. A Rubellite that does not stops at one; Redis and Valkey skip them.
+    /// It reads the splices of a site, as Rubellite does from 0.9.0 on.
     pub reads_splices: bool,
+    /// Whether the Rubellite version that it has named is too old.
+    pub has_old_release: Option<bool>,
     /// The history of its log. It expects the primary's in return.
     pub history: Option<Box<History>>,
     /// It wants the snapshot and no stream.
@@ -123,16 +130,30 @@ impl Announced {
         }
     }
 
-    /// Notes a `REPLCONF capa` that may declare data types, `shared-config` or a history.
+    /// Notes a `REPLCONF capa` that may declare data types, `shared-config`, a history or a release.
     pub fn declare(&mut self, capability: &[u8]) {
         if let Some(text) = capability.strip_prefix(HISTORY.as_bytes()) {
             self.history = History::parse(text).map(Box::new);
+        }
+        if let Some(version) = capability.strip_prefix(RELEASE.as_bytes()) {
+            self.has_old_release = str::from_utf8(version).ok().map(release::is_too_old);
         }
         self.shares_config |= capability == SHARED_CONFIG;
         self.reads_splices |= capability == SITE_SPLICES;
         let types = RdbFeatures::EXTENSIONS.types().filter(|known| known.capability.as_bytes() == capability);
         CATALOGS.iter().for_each(|(of, word, _)| self.knows |= of.when(capability == *word));
         types.for_each(|known| self.knows |= RdbFeatures::of_type(known));
+    }
+
+    /// Fails for a Rubellite that is too old to follow this one, because it would stop at some records or skip them.
+    pub fn check_release(&self) -> Result<(), Error> {
+        // Only Rubellite verifies its primary. Without a version, its capabilities show the latest release that it can be.
+        let latest = if self.reads_splices { "0.9.0" } else { "0.8.0" };
+        if self.has_old_release.unwrap_or_else(|| self.verifies_primary && release::is_too_old(latest)) {
+            let refusal = b"ERR The release of the replica is too old for its primary. ";
+            return Err(Error::composed(&[refusal, release::advice().as_bytes()]));
+        }
+        Ok(())
     }
 
     /// The position of its `PSYNC`, under the ID of a log that continues it. That log may never have had the replica's

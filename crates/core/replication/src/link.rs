@@ -335,7 +335,8 @@ impl Link {
         }
         capabilities.dedup();
         capabilities.push(b"verifies-primary");
-        capabilities.push(crate::announced::SITE_SPLICES);
+        let release = [crate::announced::RELEASE, env!("CARGO_PKG_VERSION")].concat();
+        capabilities.extend([crate::announced::SITE_SPLICES, release.as_bytes()]);
         capabilities.extend(self.settings.shares_config.then_some(crate::announced::SHARED_CONFIG));
         let history = self.settings.history.map(|history| format!("{}{history}", crate::announced::HISTORY));
         capabilities.extend(history.as_ref().map(String::as_bytes));

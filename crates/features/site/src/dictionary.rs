@@ -8,7 +8,7 @@
 //!   packed body   127  plain  (entry has-base length block  plain)…       `plain` is a part of the body as it is
 //! ```
 //!
-//! The sender chooses the entries, so it can forget them at any time. Protocol 2 has no packed bodies.
+//! The sender chooses the entries, so it can forget them at any time.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -17,7 +17,6 @@ use crate::changes::{Change, Garbage, Name};
 use crate::inherit::InheritedNames;
 use crate::pages::{self, PageName};
 use crate::scratch::Scratch;
-use crate::settings::Folding;
 use crate::{Site, live, shadow, splice, visible};
 
 /// Notes for the journal, each with its database.
@@ -37,7 +36,7 @@ enum RootState {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Form {
     Whole,
-    /// As a [`splice`], if that is allowed and shorter.
+    /// As a [`splice`], if that is shorter.
     Spliced,
 }
 
@@ -62,14 +61,11 @@ pub(crate) struct Editor<'e> {
     pub inherited: InheritedNames,
     root: Stored<Root>,
     base: Base,
-    folding: Folding,
     root_state: RootState,
     is_root_listed: bool,
     /// False if nothing reads the journal, so that notes are not needed.
     is_logged: bool,
     is_stored: bool,
-    /// The whole shadow was removed before the changes in `note`.
-    must_log_removal: bool,
     note: Option<NoteWriter>,
     /// The changed pages, which are journaled once.
     pages: Option<BTreeSet<PageName>>,
@@ -90,12 +86,10 @@ impl<'e> Editor<'e> {
             inherited: InheritedNames::default(),
             root,
             base,
-            folding: site.folding(),
             root_state: RootState::Unchanged,
             is_root_listed: false,
             is_logged: true,
             is_stored: false,
-            must_log_removal: false,
             note: None,
             pages: None,
             buffer: Scratch::take(),
@@ -195,20 +189,11 @@ impl<'e> Editor<'e> {
         }
     }
 
-    /// Whether this operation may fold the key's JSON document.
-    pub fn folds(&self, space: &Space<'_>) -> bool {
-        self.folding == Folding::All || self.folding == Folding::Folded && self.was_folded(space)
-    }
-
-    /// Whether the stored root begins with [`FOLDED`].
-    pub fn was_folded(&self, space: &Space<'_>) -> bool {
-        space.shadow(&self.key).and_then(|shadow| shadow.get(ROOT)).is_some_and(|root| root.starts_with(&[FOLDED]))
-    }
-
-    /// Whether it must from now on. If that changes, the root is stored.
+    /// Whether the stored root must begin with [`FOLDED`]. If that changes, the root is stored.
     fn update_format(&mut self, space: &Space<'_>) -> bool {
-        let was_folded = self.was_folded(space);
-        let is_folded = (was_folded || self.folding == Folding::All) && shadow::needs_format_7(space, &self.key);
+        let root = space.shadow(&self.key).and_then(|shadow| shadow.get(ROOT));
+        let was_folded = root.is_some_and(|root| root.starts_with(&[FOLDED]));
+        let is_folded = self.site.folds() && shadow::needs_format_7(space, &self.key);
         if was_folded != is_folded {
             self.store_root();
         }
@@ -217,15 +202,12 @@ impl<'e> Editor<'e> {
 
     /// Without a form, the field is removed.
     fn store_buffer(&mut self, space: &mut Space<'_>, name: &[u8], form: Option<Form>) {
-        let (value, readers) = (form.map(|_| &self.buffer.0[..]), &self.site.readers);
+        let value = form.map(|_| &self.buffer.0[..]);
         if self.is_logged {
             let note = self.note.get_or_insert_with(|| NoteWriter::new(self.key.bytes));
-            let new = value.filter(|_| form == Some(Form::Spliced) && readers.take_splices());
+            let new = value.filter(|_| form == Some(Form::Spliced));
             match new.and_then(|new| splice::between(space.shadow(&self.key)?.get(name)?, new)) {
-                Some(splice) => {
-                    readers.note_splice();
-                    note.add_splice(self.key.bytes, name, &splice);
-                }
+                Some(splice) => note.add_splice(self.key.bytes, name, &splice),
                 None => note.add(name, value),
             }
         }
@@ -399,9 +381,6 @@ impl<'e> Editor<'e> {
             self.base.put(&mut self.buffer.0);
             self.root.encode(&mut self.buffer.0);
             self.store_buffer(space, ROOT, self.root.state.head.kind().map(|_| Form::of(&self.root.state.string)));
-        }
-        if self.must_log_removal {
-            notes.extend(shadow::removal_notes(self.key.bytes).map(|note| (space.db, note)));
         }
         if let Some(note) = self.note {
             notes.extend(note.finish().map(|note| (space.db, note)));

@@ -1,17 +1,19 @@
 //! The errors of this crate. Those that other crates also use are in [`resp::error::site`].
 
+use discovery::release;
 use newtypes::Slot;
 use resp::error::Error;
 use resp::error::site::PATCH_MISSED;
 use structures::number;
 
-/// The reply to a peer that speaks protocol 1. It shows the text in its log and in `INFO`.
-pub const TOO_OLD: Error =
-    Error::fixed("ERR Release 0.3.0 is too old for this site. Upgrade to 0.5.0 or later and the link resumes");
+/// The reply to the greeting of an unsupported release, which shows the text in its log and in `INFO`.
+pub fn too_old() -> Error {
+    Error::composed(&[b"ERR Your release is too old for this site. ", release::advice().as_bytes()])
+}
 
 const IN_SLOT: &[u8] = b" in slot ";
 
-/// [`PATCH_MISSED`] as protocol 3 has it.
+/// [`PATCH_MISSED`] for a round, with the slot of the key.
 pub fn patch_missed(slot: Slot) -> Error {
     Error::composed(&[PATCH_MISSED.text(), IN_SLOT, &number::unsigned(slot.number().into())])
 }

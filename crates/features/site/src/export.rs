@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use crate::crdt::json::{BASE, is_edit};
+use crate::crdt::json::BASE;
 use crate::crdt::{Cell, Cleared, DeltaWriter, Dot, Header, Kind, Root, Stamp, Stored};
 use keyspace::shadow::ROOT;
 use keyspace::{Key, Space};
@@ -27,16 +27,6 @@ fn limit_horizon(horizon: Option<Stamp>, listed: Stamp, entries: impl FnOnce(&dy
         });
     }
     Some(limit.get())
-}
-
-/// A key has a state that the receiver's protocol cannot carry. The link goes down, and delivers nothing after it.
-#[derive(Debug)]
-pub(crate) struct NeedsUpgrade;
-
-/// Whether protocol 2 has no encoding for this root. Such a state is not written while
-/// [`Site::has_old_peer`](crate::Site::has_old_peer), but a peer can join late or be downgraded.
-fn needs_protocol_3(root: &Root) -> bool {
-    !root.cleared.is_empty()
 }
 
 /// Cells that travel together, with their names.
@@ -69,8 +59,6 @@ fn keep_one_horizon(
 /// Encodes messages about keys.
 pub(crate) struct Exporter<'e> {
     pub header: Header,
-    /// That of the receiver.
-    pub protocol: u8,
     /// The receiver has the changes before this.
     pub acknowledged: Stamp,
     /// Set if a long string may be sent as a patch.
@@ -94,11 +82,11 @@ impl Exporter<'_> {
         key: &Key<'_>,
         names: &[impl AsRef<[u8]>],
         out: &mut Vec<u8>,
-    ) -> Result<Option<usize>, NeedsUpgrade> {
-        let is_whole = self.protocol >= 3 && is_whole(names);
+    ) -> Option<usize> {
+        let is_whole = is_whole(names);
         match self.encode_as(space, key, names, is_whole, out)? {
-            Some(sent) if is_whole && sent < names.len() => self.encode_as(space, key, names, false, out),
-            sent => Ok(sent),
+            sent if is_whole && sent < names.len() => self.encode_as(space, key, names, false, out),
+            sent => Some(sent),
         }
     }
 
@@ -109,12 +97,9 @@ impl Exporter<'_> {
         names: &[impl AsRef<[u8]>],
         is_whole: bool,
         out: &mut Vec<u8>,
-    ) -> Result<Option<usize>, NeedsUpgrade> {
+    ) -> Option<usize> {
         let (Stored { state: mut root, listed }, base) = root_and_base(space, key);
-        let Some(kind) = root.head.kind() else { return Ok(None) };
-        if self.protocol < 3 && needs_protocol_3(&root) {
-            return Err(NeedsUpgrade);
-        }
+        let kind = root.head.kind()?;
         if listed < self.acknowledged && names.first().is_none_or(|name| name.as_ref() != ROOT) {
             root.cleared = Cleared::default();
         }
@@ -124,9 +109,6 @@ impl Exporter<'_> {
         let patch = self.patcher.as_ref().and_then(|patcher| patcher.patch(space, key, &root.string));
         if patch.is_none() {
             fill(space, key, ROOT, &mut root.string);
-        }
-        if self.protocol < 3 {
-            root.string.finalize();
         }
         let of_root = limit_horizon(self.header.horizon, listed, |visit| root.cancel_unknown(&Root::default(), visit));
         let horizon_of = |Stored { state, listed }: &mut Stored<Cell>| {
@@ -160,14 +142,6 @@ impl Exporter<'_> {
             let mut is_full = false;
             for (name, Stored { state: cell, .. }) in &mut cells {
                 fill(space, key, name, cell);
-                if self.protocol < 3 {
-                    match is_edit(name) {
-                        true if cell.is_live() => return Err(NeedsUpgrade),
-                        // A peer of that protocol has never had the edit, so it needs no tombstone.
-                        true => continue,
-                        false => cell.finalize(),
-                    }
-                }
                 is_abridged |= abridge(cell);
                 is_full |= !cell.is_empty() && writer.add(name, cell) >= self.max_bytes;
             }
@@ -179,7 +153,7 @@ impl Exporter<'_> {
         if is_abridged {
             out.insert(0, ABRIDGED);
         }
-        Ok(Some(sent))
+        Some(sent)
     }
 
     /// The cells that go with the first name, and how many of the names they cover.
@@ -232,7 +206,6 @@ mod tests {
         let header = Header { horizon: Some(Stamp(100)), ..Header::default() };
         let exporter = Exporter {
             header,
-            protocol: 3,
             acknowledged: Stamp::NEVER,
             patcher: None,
             ended: None,
@@ -241,7 +214,7 @@ mod tests {
         };
         let (names, mut sent, mut messages, mut out) = (shadow::names(space, &key), 0, Vec::new(), Vec::new());
         while sent < names.len() {
-            sent += exporter.encode(space, &key, &names[sent..], &mut out).unwrap().unwrap();
+            sent += exporter.encode(space, &key, &names[sent..], &mut out).unwrap();
             let delta = Delta::parse(&out).unwrap();
             messages.push((delta.header.horizon.unwrap().0, delta.elements.len()));
         }

@@ -8,7 +8,6 @@ use resp::args::Args;
 use resp::error::{self, Error};
 
 use crate::editor::{Editor, Notes};
-use crate::inherit::InheritedNames;
 use crate::merge::apply;
 use crate::{Site, record};
 
@@ -37,7 +36,6 @@ pub(crate) fn flush(site: &Site, ctx: &mut Context<'_, '_>) -> Done {
             for name in &names {
                 let (mut editor, mut notes) =
                     (Editor::open(site, ctx.space, ctx.space.key(name), limits), Notes::new());
-                editor.inherited = InheritedNames::before_delete(site, ctx.space, &editor.key);
                 apply::delete(ctx, &editor.key);
                 editor.cancel_elements(ctx.space);
                 editor.cancel_root();

@@ -18,7 +18,7 @@ use crate::abridged::{self, ABRIDGED};
 use crate::dictionary::Unpacker;
 use crate::ledger::Ledger;
 use crate::merge::patch;
-use crate::message::{ABRIDGED_PROTOCOL, Beat, OLDEST_PROTOCOL, PROTOCOL, Status};
+use crate::message::{Beat, OLDEST_GREETING, PROTOCOL, Status};
 use crate::round::{self, Cut, Item, Redirected};
 
 /// No sender exceeds these. One cell can hold the longest string of several sites.
@@ -32,7 +32,6 @@ const MAX_RESERVED_ITEMS: usize = 4096;
 /// The state of a connection on which a peer has said `SITE HELLO`.
 pub struct Inbound {
     peer: String,
-    protocol: u64,
     unpacker: Unpacker,
     sequence: u64,
     body: Vec<u8>,
@@ -77,11 +76,6 @@ impl Inbound {
         }
         let body = self.unpacker.unpack(body, MAX_BYTES).map_err(|_| MALFORMED)?;
         Round::parse(body, site.databases).map(Some).ok_or(MALFORMED)
-    }
-
-    /// The reply to a round that has failed, as the sender understands it.
-    pub fn refusal(&self, error: Error) -> Error {
-        if self.protocol < 3 && error.text().starts_with(PATCH_MISSED.text()) { PATCH_MISSED } else { error }
     }
 
     /// The last part will be received again.
@@ -188,19 +182,14 @@ impl Site {
         if args.at(3) != self.name.as_bytes() {
             return Err(error::site::wrong_name(&self.name, args.at(3)));
         }
-        let mut ledger = self.ledger.lock();
+        let ledger = self.ledger.lock();
         let peer = self.accept(&ledger, args.at(2))?;
-        if protocol < PROTOCOL.into() {
-            let least = ledger.protocol_of(peer).min(protocol as u8);
-            ledger.set_protocol(peer, least);
-            self.publish_state(&mut ledger);
-        }
-        if protocol < OLDEST_PROTOCOL.into() {
-            return Err(crate::error::TOO_OLD);
+        if protocol < OLDEST_GREETING.into() {
+            return Err(crate::error::too_old());
         }
         let status = self.status(&ledger, peer, u64::MAX, keys);
         let (peer, (unpacker, body)) = (peer.to_owned(), Default::default());
-        let inbound = Inbound { peer, protocol, unpacker, sequence: 0, body, postponed: None, is_current: false };
+        let inbound = Inbound { peer, unpacker, sequence: 0, body, postponed: None, is_current: false };
         Ok((status.to_bytes(), inbound))
     }
 
@@ -236,7 +225,7 @@ impl Site {
             slots: ledger.standing(peer, basis),
             primaries: ledger.primaries.clone(),
             terms: ledger.terms.clone(),
-            protocol: ABRIDGED_PROTOCOL,
+            protocol: PROTOCOL,
             keys: if ledger.refill.is_missing() { 0 } else { keys },
             digests: None,
         }

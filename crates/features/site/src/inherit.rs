@@ -74,14 +74,9 @@ pub(crate) fn names(space: &Space<'_>, key: &Key<'_>) -> Vec<Vec<u8>> {
 pub(crate) struct InheritedNames(pub Option<Vec<Vec<u8>>>);
 
 impl InheritedNames {
-    /// Protocol 2 has no key tombstone.
-    pub fn before_delete(site: &Site, space: &Space<'_>, key: &Key<'_>) -> Self {
-        InheritedNames(site.has_old_peer().then(|| names(space, key)))
-    }
-
     /// Only a cell can have an expiry mark.
     pub fn before_expiry(site: &Site, space: &Space<'_>, key: &Key<'_>) -> Self {
         let deadline = || space.stored(key)?.expire().map(|at| at.0);
-        InheritedNames((site.has_old_peer() || site.may_be_extended(deadline())).then(|| names(space, key)))
+        InheritedNames(site.may_be_extended(deadline()).then(|| names(space, key)))
     }
 }

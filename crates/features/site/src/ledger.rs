@@ -24,7 +24,7 @@ use self::refill::Refill;
 pub use self::refill::Serving;
 pub use self::saved::is_valid_state;
 use crate::backlog::{Behind, Overflow};
-use crate::message::{Beat, Claim, PROTOCOL, Standing};
+use crate::message::{Beat, Claim, Standing};
 use crate::round::Cut;
 use crate::vector::VersionVector;
 use crate::{Address, BySlot, Layout, Role};
@@ -95,11 +95,6 @@ pub(crate) struct Ledger {
     /// peer's memory of any other writer, or of a later time, is about other data.
     pub terms: Vec<Dot>,
     pub vector: VersionVector,
-    /// By peer, the earliest protocol that one of its nodes may speak. The default is ours.
-    protocols: BTreeMap<String, u8>,
-    /// The same for this site's nodes, as each peer sees them: a replica must understand its shadows when it is promoted.
-    /// Release 0.6.0 does not report protocol 3, so that is assumed until the first heartbeat after the peer's upgrade.
-    own_protocols: BTreeMap<String, u8>,
     /// A primary without `site-name` has changed the keys, so the shadows do not describe them.
     pub is_untracked: bool,
     pub refill: Refill,
@@ -131,25 +126,6 @@ impl Ledger {
 
     pub fn is_peer(&self, name: &str) -> bool {
         self.configured.iter().any(|peer| peer == name)
-    }
-
-    /// The earliest protocol that a node of any site, this one included, may speak.
-    pub fn least_protocol(&self) -> u8 {
-        let known = self.configured.iter().flat_map(|name| [self.protocols.get(name), self.own_protocols.get(name)]);
-        known.flatten().copied().min().unwrap_or(PROTOCOL)
-    }
-
-    pub fn protocol_of(&self, peer: &str) -> u8 {
-        self.protocols.get(peer).copied().unwrap_or(PROTOCOL)
-    }
-
-    pub fn set_protocol(&mut self, peer: &str, protocol: u8) {
-        if protocol != self.protocol_of(peer) {
-            self.must_journal = true;
-            self.protocols.insert(peer.to_owned(), protocol);
-            let reported = self.own_protocols.entry(peer.to_owned()).or_insert(3);
-            *reported = (*reported).min(3);
-        }
     }
 
     fn contacts(&self) -> impl Iterator<Item = &BySlot<Contact>> {
@@ -284,12 +260,6 @@ impl Ledger {
 
     /// Accepts the claims of a peer's heartbeat, where they are still valid.
     pub fn hear(&mut self, peer: &str, beat: &Beat) {
-        let reported = match beat.has_old_node.0 {
-            Some(true) => 2,
-            None if self.protocol_of(peer) == PROTOCOL => PROTOCOL,
-            _ => 3,
-        };
-        self.must_journal |= self.own_protocols.insert(peer.to_owned(), reported).unwrap_or(PROTOCOL) != reported;
         let Some(contacts) = self.peers.get_mut(peer).filter(|_| beat.receiver == self.writer) else { return };
         let claims = beat.claims.zip(&self.own, |claim, own| claim.filter(|_| own.role == Role::Stable));
         let is_news = |it: Contact, claim: Option<Claim>| {

@@ -128,7 +128,6 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
     match ctx.space.stored(&key).map(|view| visible::kind(&view)) {
         Some(old) if is_emptied && old != Some(Kind::String) => apply::delete(ctx, &key),
         Some(old) if old != Some(kind) => {
-            editor.inherited = InheritedNames::before_delete(site, ctx.space, &key);
             apply::delete(ctx, &key);
             editor.cancel_elements(ctx.space);
             root.cleared.merge(&editor.root().state.cleared);

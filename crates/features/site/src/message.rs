@@ -5,10 +5,6 @@
 //!   SITE ROUND …                 ─►  OK          any number of them (`round.rs`)
 //!   SITE BEAT from Beat          ─►  Status      sent only when all earlier rounds are acknowledged
 //! ```
-//!
-//! Protocol 3 (release 0.6.0) has the same messages, but its nodes cannot read folded JSON documents.
-//! Protocol 2 (releases 0.4.0 and 0.5.0) lacks expiry marks, and gets expired entries as cancelled ones. Protocol 1
-//! (release 0.3.0) names no protocol in `SITE HELLO`, and is refused.
 
 use crate::crdt::codec::{Codec, Tail};
 use crate::crdt::{Dot, Malformed, Stamp, Writer, codec};
@@ -18,15 +14,12 @@ use crate::reads::Batch;
 use crate::vector::VersionVector;
 use crate::{Address, BySlot};
 
-/// The version of the protocol, as `SITE HELLO` names it.
-pub(crate) const PROTOCOL: u8 = 4;
+/// The version of the protocol, in `SITE HELLO` and in a [`Status`]. A link to a node with a lower one stays down.
+pub(crate) const PROTOCOL: u8 = 5;
 
-/// A [`Status`] names this version, which adds [abridged](crate::abridged) counters. It concerns one connection and no
-/// stored state, so neither `SITE HELLO` nor the ledger has it.
-pub(crate) const ABRIDGED_PROTOCOL: u8 = 5;
-
-/// The earliest version that a peer may speak.
-pub(crate) const OLDEST_PROTOCOL: u8 = 2;
+/// Release 0.9.0 speaks [`PROTOCOL`], but names this version in `SITE HELLO`. So do 0.7.0 and 0.8.0, whose rounds are
+/// therefore merged although they get none.
+pub(crate) const OLDEST_GREETING: u8 = 4;
 
 /// What a primary is to a slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -163,9 +156,9 @@ pub(crate) struct Beat {
     pub receipts: Vec<Dot>,
     /// The stamp of a `SITE CHECK`, and that from which on a change may be in flight.
     pub check: Option<(Stamp, Stamp)>,
-    /// Keys that the sender's clients have read. Protocol 2 lacks them.
+    /// Keys that the sender's clients have read.
     pub reads: Tail<Batch>,
-    /// Present if a node of the receiver's own site speaks an earlier protocol: true for 2, false for 3. It follows `reads`.
+    /// Only release 0.9.0 sends it, and it is ignored.
     pub has_old_node: Tail<bool>,
 }
 

@@ -81,14 +81,14 @@ impl Site {
 /// The patches that one receiver has refused.
 #[derive(Default)]
 pub(crate) struct Misses {
-    /// Until when strings are sent whole, by slot. `None` stands for all, because protocol 2 does not name the slot.
-    until_ms: BTreeMap<Option<u16>, u64>,
+    /// Until when strings are sent whole, by slot.
+    until_ms: BTreeMap<u16, u64>,
     /// The rounds that were refused since the last one was accepted.
     refusals: u32,
 }
 
 impl Misses {
-    pub fn note_refused(&mut self, slot: Option<u16>, now_ms: u64) {
+    pub fn note_refused(&mut self, slot: u16, now_ms: u64) {
         self.until_ms.retain(|_, until_ms| now_ms < *until_ms);
         self.until_ms.insert(slot, now_ms + MISSED_MS);
         self.refusals += 1;
@@ -99,9 +99,8 @@ impl Misses {
     }
 
     fn allow(&self, key: &[u8], now_ms: u64) -> bool {
-        let is_off = |slot| self.until_ms.get(&slot).is_some_and(|until_ms| now_ms < *until_ms);
-        self.refusals < MAX_REFUSALS
-            && (self.until_ms.is_empty() || !is_off(None) && !is_off(Some(Slot::of(key).number())))
+        let is_off = || self.until_ms.get(&Slot::of(key).number()).is_some_and(|until_ms| now_ms < *until_ms);
+        self.refusals < MAX_REFUSALS && (self.until_ms.is_empty() || !is_off())
     }
 }
 
@@ -134,8 +133,6 @@ pub(crate) struct Patcher<'p> {
     pub receiver: Writer,
     pub misses: &'p Misses,
     pub now_ms: u64,
-    /// Whether the connection has a [dictionary](crate::dictionary).
-    pub has_dictionary: bool,
     pub sent: Delivered,
 }
 
@@ -159,7 +156,7 @@ impl Patcher<'_> {
             Cancelled::Increments(_) => false,
         };
         // A patch would often miss, and the dictionary saves as much.
-        if self.has_dictionary && cell.cancelled().any(is_rival) && is_hyperloglog(space, key) {
+        if cell.cancelled().any(is_rival) && is_hyperloglog(space, key) {
             return None;
         }
         let len = string.len();
@@ -198,13 +195,11 @@ mod tests {
     fn a_missed_patch_stops_those_of_its_slot_and_a_round_is_not_refused_for_ever() {
         let allowed = |misses: &Misses, now_ms| [b"a", b"b"].map(|key| misses.allow(key, now_ms));
         let mut misses = Misses::default();
-        misses.note_refused(Some(Slot::of(b"a").number()), 0);
+        misses.note_refused(Slot::of(b"a").number(), 0);
         assert_eq!([allowed(&misses, 1), allowed(&misses, MISSED_MS)], [[false, true], [true, true]]);
-        (1..MAX_REFUSALS).for_each(|slot| misses.note_refused(Some(slot as u16), 0));
+        (1..MAX_REFUSALS).for_each(|slot| misses.note_refused(slot as u16, 0));
         assert_eq!(allowed(&misses, MISSED_MS), [false; 2]);
         misses.note_accepted();
         assert_eq!(allowed(&misses, 1), [false, true]);
-        misses.note_refused(None, 0);
-        assert_eq!([allowed(&misses, 1), allowed(&misses, MISSED_MS)], [[false; 2], [true; 2]]);
     }
 }

@@ -135,8 +135,7 @@ pub(crate) fn record_delete(
     kind: Kind,
     notes: &mut Notes,
 ) -> bool {
-    // Protocol 2 has no key tombstone.
-    (kind == Kind::String || inherit::is_kind(kind) && !site.has_old_peer())
+    (kind == Kind::String || inherit::is_kind(kind))
         && store(site, ctx, &Place { key, kind, name: ROOT, exists: true }, notes, |_| {
             Some(Write { new: None, now: site.clock.tick(), origin: Writer::NONE, is_direct: false })
         })
@@ -202,7 +201,7 @@ fn element_of(name: &[u8]) -> &[u8] {
 }
 
 impl Exporter<'_> {
-    /// Like [`Exporter::encode`] for one name, in a form that only protocol 3 has.
+    /// Like [`Exporter::encode`] for one name, in the short form.
     pub fn encode_plain(&self, space: &Space<'_>, key: &Key<'_>, name: &[u8], out: &mut Vec<u8>) -> bool {
         let mut put = |plain: Plain<'_>| {
             out.clear();

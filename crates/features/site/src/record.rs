@@ -38,7 +38,6 @@ struct Target<'a> {
     before: Option<Before>,
     edit: Edit<'a>,
     existed: Existed,
-    inherited: InheritedNames,
     string: Option<Box<StringEdit>>,
 }
 
@@ -110,7 +109,7 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
         let has_written = ctx.effects.dirty > 0 || intent::writes_if_equal(ctx.row.fullname);
         let mut is_changed = !notes.is_empty();
         for target in &mut targets {
-            let &mut Target { db, key, before, ref mut edit, ref existed, ref mut inherited, ref mut string } = target;
+            let &mut Target { db, key, before, ref mut edit, ref existed, ref mut string } = target;
             // A client also deletes what has expired here, which an extension would otherwise bring back.
             let is_delete = is_from_client && matches!(edit, Edit::Delete | Edit::Remove(_));
             ctx.in_db(db, |ctx| {
@@ -126,7 +125,6 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
                     edit => edit,
                 };
                 let mut editor = Editor::in_command(site, ctx, key);
-                editor.inherited = std::mem::take(inherited);
                 string.take().into_iter().for_each(|string| string.record(&editor, ctx.space));
                 edit.record(&mut editor, ctx, before, existed, &reply);
                 is_changed |= editor.finish(ctx.space, &mut notes);
@@ -182,10 +180,7 @@ fn plan<'a>(
             let string = view.as_ref().and_then(|view| StringEdit::of(row.fullname, &args, view));
             let edit = intent(&Request { args, nth, view: view.as_ref() });
             let existed = view.as_ref().map(|view| edit.existing(view)).unwrap_or_default();
-            let may_drop = before.is_some_and(|before| edit.may_drop_elements(before));
-            let inherited =
-                if may_drop { InheritedNames::before_delete(site, ctx.space, &key) } else { Default::default() };
-            targets.push(Target { db, key, before, string, edit, existed, inherited });
+            targets.push(Target { db, key, before, string, edit, existed });
             if let Some(last) = expiring {
                 *expired = record_expired(site, ctx, *expired, last, notes);
             }

@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 use crate::crdt::{Stamp, Writer};
 
 use crate::link::Down;
-use crate::message::{OLDEST_PROTOCOL, PROTOCOL};
 use crate::{Serving, Site};
 
 /// What the link to one peer publishes.
@@ -84,7 +83,7 @@ pub struct PeerReport {
     pub pending: usize,
     /// Why operations do not arrive whole and in order, if they do not.
     pub state: Option<&'static str>,
-    /// The protocol that the peer speaks, if it is an earlier one.
+    /// The protocol that the peer speaks, if the link is down because that is too old.
     pub protocol: Option<u8>,
 }
 
@@ -123,14 +122,14 @@ impl Site {
         }
         let down = if self.writer() == Writer::NONE { Some(Down::NotPrimary) } else { link.down };
         let lag_ms = self.clock.unix_millis() - oldest.millis();
-        let protocol = self.ledger.lock().protocol_of(name).max(OLDEST_PROTOCOL - u8::from(down == Some(Down::TooOld)));
+        let protocol = if let Some(Down::TooOld(protocol)) = down { Some(protocol) } else { None };
         PeerReport {
             name: name.to_owned(),
             down: down.map(|down| down.to_string()),
             lag_ms: lag_ms
                 .max(link.pending_since_ms.map_or(0, |since| self.clock.monotonic_ms().saturating_sub(since) as i64)),
             state: link.is_exchanging.then_some("full-exchange").or(link.is_catching_up.then_some("catching-up")),
-            protocol: (protocol < PROTOCOL).then_some(protocol),
+            protocol,
             pending: pending.max(link.is_exchanging.into()),
         }
     }

@@ -38,17 +38,6 @@ pub struct Settings {
     pub evicts_by_reads: bool,
     /// `site-serve-stale-data`.
     pub serves_stale_data: bool,
-    /// `site-json-folding no`.
-    pub unfolds_json: bool,
-}
-
-/// Which edited JSON documents are stored folded, in the form that release 0.6.0 cannot read.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Folding {
-    All,
-    /// Those that are folded already. Some node runs an earlier release, so it may be promoted, or this one rolled back.
-    Folded,
-    None,
 }
 
 /// What a primary serves.

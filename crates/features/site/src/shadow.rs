@@ -14,7 +14,7 @@ use std::borrow::Cow;
 use crate::crdt::codec::Codec;
 use crate::crdt::json::{BASE, HEADER_BYTES, is_edit, is_folded};
 use crate::crdt::{Base, Cell, Kind, Root, Stamp, Stored, page};
-use keyspace::shadow::{Note, ROOT, Shadow};
+use keyspace::shadow::{Note, NoteWriter, ROOT, Shadow};
 use keyspace::{Key, Space};
 use value::{Limits, Zset};
 
@@ -111,14 +111,11 @@ pub(crate) fn cell_count(space: &Space<'_>, key: &Key<'_>) -> usize {
     space.shadow(key).map_or(0, Shadow::element_count)
 }
 
-/// The notes that remove a shadow with all its cells, while its key stays on this node.
-///
-/// Release 0.5.0 needs the second, because the first removes only the root there. A former primary follows an upgraded
-/// one until it is restarted, and would keep the cells. The first tells later releases that the key has not migrated.
-pub(crate) fn removal_notes(key: &[u8]) -> impl Iterator<Item = Vec<u8>> + use<> {
-    let mut update = keyspace::shadow::NoteWriter::new(key);
+/// Begins an update that removes a shadow with all its cells. A [`Note::Remove`] would mean that the key has left this node.
+pub(crate) fn removal(key: &[u8]) -> NoteWriter {
+    let mut update = NoteWriter::new(key);
     update.add(ROOT, None);
-    update.finish().chain([Note::removal(key)])
+    update
 }
 
 /// Applies a note from a journal. An update that begins by removing the root removes all cells too.

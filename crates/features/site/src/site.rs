@@ -21,16 +21,14 @@ use crate::clock::Clock;
 use crate::expiry::Pass;
 use crate::export::Exporter;
 use crate::ledger::{Ledger, Serving};
-use crate::message::PROTOCOL;
 use crate::outbox::Outbox;
 use crate::patches::EditLog;
 use crate::reads::Reads;
 use crate::receipts::Receipts;
 use crate::refusal::refusal;
 use crate::report::LinkState;
-use crate::settings::Folding;
 use crate::shadow;
-use crate::splice::{self, Readers};
+use crate::splice;
 use crate::{BySlot, Layout, MERGE, Settings, Unmergeable, flush, merge, record, visible};
 
 /// One node of an active-active site.
@@ -43,8 +41,6 @@ pub struct Site {
     writer: AtomicU32,
     /// More copies of what the ledger says. See [`Site::publish_state`].
     serving: AtomicU8,
-    has_old_peer: AtomicBool,
-    pub(crate) folding: AtomicU8,
     /// `serving` has changed since the links last reported it.
     pub(crate) has_new_state: AtomicBool,
     /// A note has come from the present primary, so that is a node of a site.
@@ -60,7 +56,6 @@ pub struct Site {
     pub(crate) outbox: Mutex<Outbox>,
     pub(crate) receipts: Mutex<Receipts>,
     pub(crate) reads: Reads,
-    pub(crate) readers: Readers,
     pub(crate) checks: Mutex<Checks>,
     pub(crate) expiry_passes: Mutex<BTreeMap<(ShardId, DbIndex), Pass>>,
     pub(crate) is_memory_short: AtomicBool,
@@ -84,6 +79,8 @@ pub struct Site {
     /// How many writes have taken the short path; `None` turns it off.
     #[cfg(test)]
     pub(crate) short_writes: Option<AtomicUsize>,
+    #[cfg(test)]
+    pub(crate) folds: AtomicBool,
 }
 
 impl fmt::Debug for Site {
@@ -134,8 +131,6 @@ impl Site {
             lists: (0..map.shards()).map(|_| Mutex::default()).collect(),
             edits: (0..map.shards()).map(|_| Mutex::default()).collect(),
             serving: AtomicU8::new(Serving::Open as u8),
-            has_old_peer: AtomicBool::new(false),
-            folding: AtomicU8::new(Folding::All as u8),
             has_new_state: AtomicBool::new(false),
             has_seen_note: AtomicBool::new(false),
             tombstone_bytes: AtomicUsize::new(0),
@@ -143,7 +138,6 @@ impl Site {
             outbox: Mutex::default(),
             receipts: Mutex::default(),
             reads: Reads::default(),
-            readers: Readers::default(),
             checks: Mutex::default(),
             expiry_passes: Mutex::default(),
             is_memory_short: AtomicBool::new(false),
@@ -160,6 +154,8 @@ impl Site {
             wake: OnceLock::new(),
             #[cfg(test)]
             short_writes: Some(AtomicUsize::new(0)),
+            #[cfg(test)]
+            folds: AtomicBool::new(true),
         }
     }
 
@@ -178,27 +174,16 @@ impl Site {
         all[usize::from(self.serving.load(Ordering::Acquire))]
     }
 
-    /// Whether a node of a peer is known to speak protocol 2. Then a write must make only states that
-    /// protocol 2 can carry. A peer in the ledger of an earlier release counts as old until it has answered.
-    pub(crate) fn has_old_peer(&self) -> bool {
-        self.has_old_peer.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn folding(&self) -> Folding {
-        [Folding::All, Folding::Folded, Folding::None][usize::from(self.folding.load(Ordering::Relaxed))]
+    /// Whether edited JSON documents are folded. Only tests turn that off, to get their oracle and the documents of old files.
+    pub(crate) fn folds(&self) -> bool {
+        cfg_select! {
+            test => self.folds.load(Ordering::Relaxed),
+            _ => true,
+        }
     }
 
     /// Copies from the ledger what commands read without a lock.
     pub(crate) fn publish_state(&self, ledger: &mut Ledger) {
-        self.has_old_peer.store(ledger.least_protocol() < 3, Ordering::Relaxed);
-        let folding = match self.settings.lock().unfolds_json {
-            true => Folding::None,
-            false if ledger.least_protocol() < 4 => Folding::Folded,
-            false => Folding::All,
-        };
-        if self.folding.swap(folding as u8, Ordering::Relaxed) != folding as u8 && folding != Folding::Folded {
-            ledger.rescan();
-        }
         let is_forced = self.settings.lock().serves_stale_data;
         let serving = if is_forced { Serving::Open } else { ledger.serving(self.clock.monotonic_ms()) };
         if self.serving.swap(serving as u8, Ordering::AcqRel) != serving as u8 {
@@ -305,7 +290,6 @@ impl Site {
         if let Some(layout) = layout {
             ledger.activate(self.draw_writer(), layout);
         }
-        self.readers.doubt();
         self.passed_ms.store(0, Ordering::Relaxed);
         self.writer.store(ledger.writer.0, Ordering::Release);
     }
@@ -337,12 +321,11 @@ impl Site {
         match note {
             Note::State(state) => self.restore(Some(state)),
             // The primary has reset the slot when it began to migrate. A replica may not have heard of that.
-            // If the shadow is gone already, this is one of the `shadow::removal_notes`.
+            // If the shadow is gone already, the key has stayed: up to 0.9.0, this note followed each `shadow::removal`.
             Note::Remove(key) if self.writer() == Writer::NONE && space.shadow(&space.key(key)).is_some() => {
                 self.ledger.lock().reset(&BySlot::only(Slot::of(key)))
             }
             Note::Splice(key, name, splice) => {
-                self.readers.note_splice();
                 let key = space.key(key);
                 match space.shadow(&key).and_then(|shadow| shadow.get(name)).map(|old| splice::apply(old, splice)) {
                     Some(Some(new)) => space.set_shadow_field(&key, name, Some(&new), limits),
@@ -379,17 +362,10 @@ impl Site {
         }
         self.ledger.lock().note_left(&BySlot::only(Slot::of(key.bytes)));
         let header = Header { sender: self.writer(), ..Header::default() };
-        let exporter = Exporter {
-            header,
-            protocol: PROTOCOL,
-            acknowledged: Stamp::NEVER,
-            patcher: None,
-            ended: None,
-            max_bytes: usize::MAX,
-            limits,
-        };
+        let exporter =
+            Exporter { header, acknowledged: Stamp::NEVER, patcher: None, ended: None, max_bytes: usize::MAX, limits };
         let (names, mut message) = (shadow::names(space, key), Vec::new());
-        exporter.encode(space, key, &names, &mut message).ok()?.map(|_| message)
+        exporter.encode(space, key, &names, &mut message).map(|_| message)
     }
 
     /// `SITE RESYNC`.

@@ -100,7 +100,6 @@ impl Upkeep {
     /// Advances `settled` and journals the ledger. Nothing is collected before the journal says that it has settled.
     pub fn settle(&mut self, site: &Site, keyspace: &mut dyn Keyspace, settings: &Settings) {
         let (now_ms, now) = (site.clock.monotonic_ms(), site.clock.tick());
-        site.readers.tick(now_ms, settings.settle_ms);
         let overflow = self.backlog.overflow(site, settings.backlog_bytes, (now_ms, now));
         // Once each shard has been free, the operations with earlier stamps are journaled.
         let is_quiescent = measure(site, keyspace);

@@ -41,7 +41,7 @@ pub fn site_merge(bytes: &[u8]) {
 
 /// The bodies of rounds from site `us`, each a word of a line. They are compressed here, so that mutations reach their items.
 pub fn site_round(bytes: &[u8]) {
-    let hello = ["SITE", "HELLO", "us", "eu", "2"].map(|word| word.as_bytes().to_vec()).to_vec();
+    let hello = ["SITE", "HELLO", "us", "eu", "5"].map(|word| word.as_bytes().to_vec()).to_vec();
     let rounds = lines_of_words(bytes).flatten().flat_map(|body| {
         let words = ["SITE", "ROUND", "0", "0"].map(|word| word.as_bytes().to_vec());
         [hello.clone(), words.into_iter().chain([lz4_flex::block::compress_prepend_size(&body)]).collect()]

@@ -36,9 +36,6 @@ impl Acknowledgement {
         if store.is_unlisted_member() {
             args.extend([&b"MEMBER"[..], b"1"]);
         }
-        if store.has_old_replica() {
-            args.extend([&b"OLD-REPLICA"[..], b"1"]);
-        }
         args.extend(health.iter().flat_map(|health| [&b"HEALTH"[..], health.as_bytes()]));
         args.extend(ack.iter().flat_map(|ack| [&b"DURABILITY"[..], ack.as_bytes()]));
         let mut bytes = Vec::with_capacity(256);

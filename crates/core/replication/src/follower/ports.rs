@@ -148,8 +148,6 @@ pub trait Store {
     fn durable_offset(&self) -> Option<u64>;
     /// Whether this server is a member of a group whose list omits it.
     fn is_unlisted_member(&self) -> bool;
-    /// Whether this node of a site passes its stream on to a replica that cannot read splices.
-    fn has_old_replica(&self) -> bool;
     /// What this server acknowledges of the stream up to `offset` under `durability replicated`, if anything. Called after
     /// [`Store::flush`] or [`Local::rest`].
     fn roster_ack(&self, offset: u64) -> Option<roster::Ack>;

@@ -27,9 +27,8 @@ section! {
     backlog_size: u64 = 256 << 20 => "site-backlog-size", memory(1024, i64::MAX as u64), [shared];
     /// Whether a site that has started serves clients before it has caught up with its peers.
     serve_stale_data: bool = false => "site-serve-stale-data", YES_NO, [shared];
-    /// Whether an edited JSON document is stored once. `no` converts documents to the form of release 0.6.0, which takes at
-    /// least twice the memory, and journals counters whole, as 0.8.0 does. Set it only before a downgrade.
-    json_folding: bool = true => "site-json-folding", YES_NO;
+    /// Whether an edited JSON document is stored once.
+    json_folding: bool = true => "site-json-folding", YES_NO, accepted "Edited documents are always stored once.";
 }
 
 impl Config {

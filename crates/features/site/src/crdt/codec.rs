@@ -159,7 +159,7 @@ impl<T: Codec> Codec for Option<T> {
     }
 }
 
-/// The end of a message, which an earlier release neither sends nor accepts.
+/// An optional end of a message. It takes no bytes when it is absent.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Tail<T>(pub Option<T>);
 

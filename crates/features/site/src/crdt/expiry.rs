@@ -209,7 +209,7 @@ impl Cell {
         }
     }
 
-    /// Cancels the expired entries for good. Protocol 2 cannot carry them.
+    /// Cancels the expired entries for good.
     pub fn finalize(&mut self) {
         self.mark = None;
         self.writes.finalize();

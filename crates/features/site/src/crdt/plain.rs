@@ -1,7 +1,7 @@
 //! The states that most commands leave: one live write under a head that has one write, and such a key after a delete.
 //! They are read and written without building a [`Root`] or a [`Cell`].
 //!
-//! In protocol 3, a message about such a state has this after its header. No root begins with 0.
+//! A message about such a state has this after its header. No root begins with 0.
 //!
 //! ```text
 //!   0  flags  head  [created]  [deadline]               value…     a string

@@ -8,8 +8,8 @@
 //!
 //! Invariants
 //! 1. The document shows each folded write, and each member that is removed from one has its rank.
-//! 2. While the base is not folded, no cell is. Without [`Editor::folds`], no cell has a rank or is in a
-//!    page either, which is the form of release 0.6.0.
+//! 2. While the base is not folded, no cell is. Until it is [converted](convert), a document that was stored without
+//!    folding has no ranks or pages either.
 
 use json::write::Node;
 use keyspace::Space;
@@ -32,7 +32,7 @@ pub(super) fn is_long(name: &[u8], cell: &Cell) -> bool {
 /// Folds the write that a cell shows, and all that the document shows below it.
 pub(super) fn fold(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8]) {
     let (key, limits) = (&{ editor.key }, editor.limits);
-    let may_fold = editor.folds(space) && (name == BASE || shadow::has_folded_base(space, key));
+    let may_fold = editor.site.folds() && (name == BASE || shadow::has_folded_base(space, key));
     if !may_fold || contents::shown(space, key, name, limits).is_none() {
         return;
     }
@@ -112,7 +112,7 @@ pub(crate) fn settle(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8]
         return;
     }
     let old = shadow::read::<Cell>(space, key, name);
-    if old.listed < settled && editor.folds(space) && shadow::has_folded_base(space, key) {
+    if old.listed < settled && editor.site.folds() && shadow::has_folded_base(space, key) {
         let beaten = crdt::beaten(name, &old.state);
         if !beaten.is_empty() {
             let mut new = old.clone();
@@ -137,14 +137,10 @@ fn pack(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8], mut cell: S
     }
 }
 
-/// Brings a document to the form that the site uses now. It may come from a file, or from a former primary.
+/// Folds a document that was stored without folding. It may come from a file, or from a former primary.
 pub(crate) fn convert(editor: &mut Editor<'_>, space: &mut Space<'_>) {
     let key = &{ editor.key };
-    if !editor.folds(space) {
-        if editor.was_folded(space) {
-            unfold(editor, space, BASE);
-        }
-    } else if shadow::has_folded_base(space, key) {
+    if shadow::has_folded_base(space, key) {
         for name in shadow::unpaged_edits(space, key).map(<[u8]>::to_vec).collect::<Vec<_>>() {
             pack(editor, space, &name, shadow::read(space, key, &name));
         }

@@ -71,7 +71,7 @@ impl<'d> Merge<'d> {
             let base = shadow::preview(ctx.space, &key, BASE);
             orphans::drop_below(editor, ctx.space, BASE, &base);
         }
-        if !editor.folds(ctx.space) && self.0.iter().any(|it| it.new.state.is_live()) {
+        if !editor.site.folds() && self.0.iter().any(|it| it.new.state.is_live()) {
             folding::unfold(editor, ctx.space, BASE);
             is_unfolded = true;
         }
@@ -208,7 +208,7 @@ impl Merged<'_> {
     fn apply_base(mut self, editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>) {
         let (key, dots) = (editor.key, [&self.old, &self.new.state].map(|base| shown_base(base).map(|(dot, _)| dot)));
         let has_rival = self.new.state.values().count() > 1;
-        let is_needed = self.hides(dots) || has_rival && !editor.folds(ctx.space);
+        let is_needed = self.hides(dots) || has_rival && !editor.site.folds();
         if is_needed && is_folded(BASE, &self.old) {
             folding::unfold(editor, ctx.space, BASE);
             self.reread(editor, ctx.space);

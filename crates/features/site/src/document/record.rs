@@ -17,14 +17,13 @@ use crate::shadow;
 pub(crate) fn record(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, Changes { before, list, .. }: Changes) {
     let replaces_all = |change: &Change| change.path.is_empty() && matches!(change.action, Action::Set(_));
     let base = parent_name(ctx.space, &editor.key, BASE);
-    let is_whole = editor.site.has_old_peer() || list.iter().any(replaces_all);
-    let Some((before, base)) = before.zip(base).filter(|_| !is_whole) else {
+    let Some((before, base)) = before.zip(base).filter(|_| !list.iter().any(replaces_all)) else {
         editor.write_element(ctx.space, BASE);
         let base = shadow::preview(ctx.space, &editor.key, BASE);
         orphans::drop_below(editor, ctx.space, BASE, &base);
         return ctx.space.remove_index(&editor.key);
     };
-    if !editor.folds(ctx.space) && !list.is_empty() {
+    if !editor.site.folds() && !list.is_empty() {
         folding::unfold_from(editor, ctx.space, BASE, before);
     }
     let (folds, mut rounded) = (shadow::has_folded_base(ctx.space, &editor.key), Vec::new());

@@ -24,7 +24,6 @@ use super::{cells, orphans};
 use crate::crdt::json::{BASE, render_base, shown_base};
 use crate::crdt::{Delta, DeltaWriter, Dot, Stamp};
 use crate::editor::{Editor, Notes};
-use crate::settings::Folding;
 use crate::{BySlot, Layout, MERGE, Site, shadow, upkeep, whole};
 
 const KEY: &[u8] = b"k";
@@ -36,6 +35,16 @@ static REGISTRY: LazyLock<Registry> = LazyLock::new(|| {
     command::family::install(ALL);
     Registry::new(Mode::Server)
 });
+
+/// How a site stores documents.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Folding {
+    All,
+    /// It folds, but has not yet converted the document that it has loaded.
+    Pending,
+    /// As in the files of release 0.6.0.
+    None,
+}
 
 /// In milliseconds.
 struct Time(AtomicI64);
@@ -204,15 +213,23 @@ impl Sites {
     fn convert(&mut self, at: usize, folding: Folding) {
         println!("{at}: folds {folding:?}");
         let (now, member) = (self.tick(), &mut self.all[at]);
-        member.site.folding.store(folding as u8, Ordering::Relaxed);
-        if member.data.root().is_some() {
-            member.in_background(now, super::convert);
+        member.site.folds.store(folding != Folding::None, Ordering::Relaxed);
+        match folding {
+            _ if member.data.root().is_none() => {}
+            Folding::All => member.in_background(now, super::convert),
+            Folding::Pending => {}
+            Folding::None => member.in_background(now, |editor, space| {
+                if crate::shadow::needs_format_7(space, &editor.key) {
+                    super::folding::unfold(editor, space, crate::crdt::json::BASE);
+                }
+                space.remove_index(&editor.key);
+            }),
         }
     }
 
     fn convert_at_random(&mut self) {
         let (at, choice) = (self.below(self.all.len()), self.below(10));
-        if let Some(folding) = [Folding::All, Folding::All, Folding::All, Folding::Folded, Folding::None].get(choice) {
+        if let Some(folding) = [Folding::All, Folding::All, Folding::All, Folding::Pending, Folding::None].get(choice) {
             self.convert(at, *folding);
         }
     }

@@ -1,7 +1,6 @@
 //! Keeps an active-active [`Site`] in step with the control value.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use crate::{Address, BySlot, Layout, Role, Settings, Site};
 use cluster::View;
@@ -14,8 +13,6 @@ pub(crate) fn follow(site: &Site, before: Option<&Control>, control: &Control) {
     if before.is_none_or(|before| !Arc::ptr_eq(&before.config, &control.config)) {
         site.configure(settings(&control.config));
     }
-    let is_migrating = control.cluster.as_deref().is_some_and(|view| !view.jobs().is_empty());
-    site.readers.is_suspended.store(is_migrating || !control.config.site.json_folding, Ordering::Relaxed);
     let leads = |control: &Control| !control.is_replica() && !control.loading;
     let state = |control: &Control| (leads(control), control.cluster.as_ref().map(Arc::as_ptr));
     if before.map(state) != Some(state(control)) {
@@ -47,7 +44,6 @@ fn settings(config: &Config) -> Settings {
         may_evict: limit > 0 && memory.maxmemory_policy != MaxmemoryPolicy::Noeviction,
         evicts_by_reads: memory.maxmemory_policy.is_lru() || memory.maxmemory_policy.is_lfu(),
         serves_stale_data: site.serve_stale_data,
-        unfolds_json: !site.json_folding,
     }
 }
 

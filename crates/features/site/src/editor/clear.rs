@@ -131,10 +131,8 @@ impl Editor<'_> {
 
     /// Whether these writes may be put into the key tombstone.
     fn may_clear(&self, mut dots: impl Iterator<Item = Dot>) -> bool {
-        !self.site.has_old_peer() && {
-            let ledger = self.site.ledger.lock();
-            dots.all(|dot| ledger.has_all_up_to(self.key.bytes, dot))
-        }
+        let ledger = self.site.ledger.lock();
+        dots.all(|dot| ledger.has_all_up_to(self.key.bytes, dot))
     }
 
     /// `None` if a cell has other entries than writes, or if most cells are tombstones, which must not be scanned.
@@ -166,7 +164,7 @@ impl Editor<'_> {
             self.unlist(space, shadow::cells(space, &self.key).map(|(name, cell)| (name, cell.listed)));
         }
         space.apply_note(&Note::Remove(self.key.bytes), self.limits);
-        (self.note, self.must_log_removal) = (None, self.is_logged);
+        self.note = self.is_logged.then(|| shadow::removal(self.key.bytes));
         self.store_root();
     }
 

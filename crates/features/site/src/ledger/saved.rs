@@ -1,11 +1,7 @@
 //! The part of the ledger that is journaled and stored in snapshots.
 //!
-//! Earlier releases accept no bytes after the state, but they ignore a peer that is not configured. The extension is therefore
-//! stored as the name of one: a space, and then in hexadecimal the checksum of the other state and the extension itself. When an
-//! earlier release saves that name again beside a changed state, the checksum voids it.
-//!
-//! The extension cannot grow either. Releases 0.4.0 and 0.5.0 list the peers of protocol 1 in it, and ignore other
-//! entries. That list now has a mark for each peer and each protocol from 3 on that it speaks, which the same checksum voids.
+//! The extension is stored as the name of a peer: a space, and then in hexadecimal the checksum of the other state and the
+//! extension itself. Release 0.3.0 saved that name again beside a changed state; the checksum voids such an extension.
 
 use crate::crdt::codec::Codec;
 use crate::crdt::{Dot, Stamp, codec};
@@ -13,7 +9,6 @@ use structures::crc64::crc64;
 
 use super::{Contact, Ledger, Own, Refill};
 use crate::BySlot;
-use crate::message::PROTOCOL;
 use crate::vector::VersionVector;
 
 #[derive(Default)]
@@ -31,7 +26,7 @@ codec!(Saved { site, clock, settled, peers, terms });
 #[derive(Default)]
 struct Extension {
     vector: VersionVector,
-    /// See [`current_mark`].
+    /// See [`marks`]. They are ignored when loaded.
     marks: Vec<String>,
     /// The slots that are being refilled.
     missing: BySlot<bool>,
@@ -61,12 +56,11 @@ impl Saved {
     }
 }
 
-/// Takes the place of a name in the mark about the nodes of this site.
-const OWN_SITE: &str = "";
-
-/// Says that a peer is not known to speak a protocol before this one. No name of a site has a space.
-fn mark(peer: &str, checksum: u64, protocol: u8) -> String {
-    if protocol == 3 { format!("{peer} {checksum:x}") } else { format!("{peer} {checksum:x} {protocol}") }
+/// Release 0.9.0 loads this state as a replica. Without a mark for each peer and one for its own site, which has no name
+/// here, it would fall back to an older protocol when it is promoted.
+fn marks(saved: &Saved) -> Vec<String> {
+    let (checksum, names) = (saved.checksum(), saved.peers.iter().map(|(name, _)| name.as_str()));
+    names.chain([""]).map(|name| format!("{name} {checksum:x} 4")).collect()
 }
 
 /// Whether the payload of a state record can be decoded.
@@ -79,18 +73,9 @@ impl Ledger {
         let peers = self.peers.iter().map(|(name, contacts)| (name.clone(), contacts.map(|it| (it.heard, it.pushed))));
         let (site, settled, terms) = (self.site.clone(), self.own.map(|own| own.settled), self.terms.clone());
         let mut saved = Saved { site, clock, settled, peers: peers.collect(), terms };
-        let checksum = saved.checksum();
-        let marks =
-            self.peers.keys().flat_map(|name| (3..=self.protocol_of(name)).map(move |it| mark(name, checksum, it)));
-        let is_upgraded = self
-            .configured
-            .iter()
-            .filter_map(|name| self.own_protocols.get(name))
-            .all(|protocol| *protocol == PROTOCOL);
-        let marks = marks.chain(is_upgraded.then(|| mark(OWN_SITE, checksum, PROTOCOL)));
         saved.extend(Extension {
             vector: self.vector.clone(),
-            marks: marks.collect(),
+            marks: marks(&saved),
             missing: self.refill.missing.clone(),
             is_untracked: self.is_untracked,
         });
@@ -100,14 +85,10 @@ impl Ledger {
     /// Takes over what [`Ledger::save`] has returned, and returns its clock. Without a readable state nothing is known.
     pub fn restore(&mut self, state: Option<&[u8]>) -> Stamp {
         let mut saved = state.and_then(|state| Saved::from_bytes(state).ok()).unwrap_or_default();
-        let (extension, checksum) = (saved.take_extension().unwrap_or_default(), saved.checksum());
+        let extension = saved.take_extension().unwrap_or_default();
         if !saved.site.is_empty() {
             self.site = saved.site;
         }
-        let marked = |name: &str| (3..=PROTOCOL).rfind(|it| extension.marks.contains(&mark(name, checksum, *it)));
-        self.protocols = saved.peers.iter().map(|(name, _)| (name.clone(), marked(name).unwrap_or(2))).collect();
-        let own = marked(OWN_SITE).unwrap_or(3);
-        self.own_protocols = self.protocols.keys().map(|name| (name.clone(), own)).collect();
         (self.vector, self.is_untracked) = (extension.vector, extension.is_untracked);
         self.refill = Refill::of(extension.missing);
         self.own = self.own.zip(&saved.settled, |own, settled| Own { settled, ..own });
@@ -135,35 +116,11 @@ mod tests {
     }
 
     #[test]
-    fn the_upgrade_of_a_peer_says_nothing_about_our_replicas() {
+    fn the_state_has_the_marks_that_release_0_9_looks_for() {
         let mut ledger = Ledger::default();
         ledger.configure(vec!["us".into()]);
-        for (answers, least) in [(&[4][..], 4), (&[3, 4], 3)] {
-            answers.iter().for_each(|protocol| ledger.set_protocol("us", *protocol));
-            ledger.restore(Some(&ledger.save(Stamp(1))));
-            assert_eq!(ledger.least_protocol(), least);
-        }
-    }
-
-    #[test]
-    fn the_peers_in_a_ledger_of_an_earlier_release_are_old() {
-        let mut ledger = Ledger::default();
-        ledger.configure(vec!["asia".into(), "us".into()]);
-        ledger.set_protocol("us", 3);
-        let state = ledger.save(Stamp(1));
-        ledger.configure(vec!["asia".into(), "us".into(), "new".into()]);
-        let mut old_after = |state: &[u8]| {
-            ledger.restore(Some(state));
-            ["asia", "us", "new"].map(|name| ledger.protocol_of(name))
-        };
-        assert_eq!(old_after(&state), [4, 3, 4]);
-
-        // Release 0.3.0 saves no extension, and 0.5.0 saves the marks that it has loaded.
-        let mut saved = Saved::from_bytes(&state).unwrap();
-        let extension = saved.take_extension().unwrap();
-        assert_eq!(old_after(&saved.to_bytes()), [2, 2, 4]);
-        saved.clock = Stamp(2);
-        saved.extend(extension);
-        assert_eq!(old_after(&saved.to_bytes()), [2, 2, 4]);
+        let mut saved = Saved::from_bytes(&ledger.save(Stamp(1))).unwrap();
+        let (marks, checksum) = (saved.take_extension().unwrap().marks, saved.checksum());
+        assert_eq!(marks, [format!("us {checksum:x} 4"), format!(" {checksum:x} 4")]);
     }
 }

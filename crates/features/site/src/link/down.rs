@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use discovery::release;
+
 /// The longest text of a peer or of the system that is shown.
 const MAX_TEXT: usize = 160;
 
@@ -17,10 +19,8 @@ pub(crate) enum Down {
     NoPrimary,
     /// With the peer's error reply.
     Refused(String),
-    /// The peer speaks protocol 2, which cannot carry a key of this node.
-    NeedsUpgrade,
-    /// The peer speaks protocol 1.
-    TooOld,
+    /// The peer runs an unsupported release, which speaks this protocol.
+    TooOld(u8),
     NotASite,
     Protocol,
     WrongName,
@@ -50,12 +50,8 @@ impl fmt::Display for Down {
             Down::Timeout => f.write_str("the peer does not answer"),
             Down::NoPrimary => f.write_str("a primary of the peer is unreachable"),
             Down::Refused(error) => write!(f, "the peer replied {error}"),
-            Down::NeedsUpgrade => f.write_str(
-                "the peer runs 0.5.0 or earlier and cannot merge some keys; upgrade it and the link resumes",
-            ),
-            Down::TooOld => {
-                f.write_str("the peer runs release 0.3.0; upgrade it to 0.5.0 or later and the link resumes")
-            }
+            // A comma would end the field in `INFO`.
+            Down::TooOld(_) => write!(f, "the release of the peer is too old. {}", release::advice().replace(',', "")),
             Down::NotASite => f.write_str("the peer is not an active-active site"),
             Down::Protocol => f.write_str("the peer sent a malformed reply"),
             Down::WrongName => f.write_str("the peer has an unexpected site name"),

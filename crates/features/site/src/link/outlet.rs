@@ -8,7 +8,7 @@ use value::Limits;
 use super::flow::{Flow, Phase};
 use crate::abridged::Ended;
 use crate::dictionary::Similar;
-use crate::export::{Exporter, NeedsUpgrade};
+use crate::export::Exporter;
 use crate::patches::{LONG, Patcher, is_hyperloglog};
 use crate::round::Item;
 use crate::{BySlot, Site, inherit, shadow};
@@ -32,8 +32,6 @@ pub(super) struct Body {
     pub bytes: Vec<u8>,
     /// Its bytes, plus an allowance for each cell.
     pub weight: usize,
-    /// It lacks a key that the receiver cannot merge, so it ends the session instead of being sent.
-    pub needs_upgrade: bool,
     /// Its messages about HyperLogLogs.
     pub similar: Vec<Similar>,
 }
@@ -54,11 +52,6 @@ impl Body {
             self.similar.push((key.hash ^ u64::from(space.db.0), start..self.bytes.len()));
         }
     }
-
-    /// The weight makes the round full, so that its reader passes it to the pipeline at once.
-    pub fn abort(&mut self) {
-        (self.needs_upgrade, self.weight) = (true, self.weight.max(1 << 30));
-    }
 }
 
 /// Where the cells of a message come from.
@@ -78,12 +71,11 @@ pub(super) struct Outlet<'o> {
     pub flows: &'o BySlot<Flow>,
     pub sender: Writer,
     pub receiver: Writer,
-    pub protocol: u8,
     /// Whether the receiver has a use for [`Header::direct`].
     pub marks_direct: bool,
     /// Set if patches may be sent.
     pub patcher: Option<Patcher<'o>>,
-    /// Set if the receiver reads abridged counters.
+    /// Set if counters may be abridged.
     pub ended: Option<&'o Ended>,
     pub limits: Limits,
     pub buffer: Vec<u8>,
@@ -136,33 +128,24 @@ impl Outlet<'_> {
             header: Header { sender: self.sender, horizon: flow.horizon, direct, ..Header::default() },
             patcher: self.patcher.filter(|_| source == Source::Own && flow.phase == Phase::Current),
             ended: self.ended.filter(|_| flow.phase == Phase::Current && self.patcher.is_some_and(|it| it.allows(key))),
-            protocol: self.protocol,
             acknowledged: flow.base,
             max_bytes: MESSAGE_BYTES,
             limits: &self.limits,
         };
         space.select(db);
         let (hashed, out) = (space.key(key), &mut self.buffer);
-        // A redirection can take the message to another node of the peer.
-        let is_upgraded = self.protocol >= 3 && !site.has_old_peer();
         let encoded = match names {
-            [name] if is_upgraded && exporter.encode_plain(space, &hashed, name.as_ref(), out) => Ok(Some(1)),
+            [name] if exporter.encode_plain(space, &hashed, name.as_ref(), out) => Some(1),
             _ => exporter.encode(space, &hashed, names, out),
         };
-        match encoded {
-            Ok(Some(cells)) => {
-                let start = body.bytes.len();
-                let has_root = names.first().is_some_and(|name| name.as_ref() == ROOT);
-                body.add(&Item::Merge { db, key, delta: &self.buffer }, cells - usize::from(has_root));
-                if self.buffer.len() >= LONG && flow.phase == Phase::Current {
-                    body.note_similar(start, space, &space.key(key));
-                }
-                return cells;
-            }
-            Ok(None) => {}
-            Err(NeedsUpgrade) => body.abort(),
+        let Some(cells) = encoded else { return names.len() };
+        let start = body.bytes.len();
+        let has_root = names.first().is_some_and(|name| name.as_ref() == ROOT);
+        body.add(&Item::Merge { db, key, delta: &self.buffer }, cells - usize::from(has_root));
+        if self.buffer.len() >= LONG && flow.phase == Phase::Current {
+            body.note_similar(start, space, &space.key(key));
         }
-        names.len()
+        cells
     }
 }
 

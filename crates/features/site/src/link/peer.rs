@@ -10,7 +10,6 @@ use newtypes::Slot;
 use super::flow::Phase;
 use super::session::{Bookmark, Redirection, Session};
 use super::{Action, Down, LinkId, Turn};
-use crate::message::PROTOCOL;
 use crate::outbox::Message;
 use crate::report::LinkState;
 use crate::upkeep::Progress;
@@ -34,16 +33,14 @@ pub(super) struct Peer {
     learned: BTreeSet<Address>,
     /// The addresses that were tried, each with the reason why its last session ended.
     tried: BTreeMap<Address, Down>,
-    /// The addresses whose nodes spoke an earlier protocol when they last answered.
-    old_nodes: BTreeMap<Address, u8>,
     pub state: LinkState,
 }
 
 impl Peer {
     pub fn new(name: &str, configured: &[Address], now_ms: u64) -> Self {
-        let (sessions, bookmarks, learned, tried, old_nodes, state) = Default::default();
+        let (sessions, bookmarks, learned, tried, state) = Default::default();
         let (name, configured) = (name.to_owned(), configured.to_vec());
-        Peer { name, configured, sessions, bookmarks, heard: (None, now_ms), learned, tried, old_nodes, state }
+        Peer { name, configured, sessions, bookmarks, heard: (None, now_ms), learned, tried, state }
     }
 
     /// Whether each address has failed, or has sent a status since this time.
@@ -95,28 +92,8 @@ impl Peer {
             }
         }
         self.publish(turn);
-        self.publish_protocol(turn);
         self.end_check(turn);
         progress
-    }
-
-    /// Replicas are upgraded first, so the peer stays old until its primaries have answered too.
-    fn publish_protocol(&mut self, turn: &Turn<'_>) {
-        for session in self.sessions.iter().filter(|session| session.is_up()) {
-            if session.pipeline.protocol == PROTOCOL {
-                self.old_nodes.remove(&session.address);
-            } else if self.old_nodes.get(&session.address) != Some(&session.pipeline.protocol) {
-                self.old_nodes.insert(session.address.clone(), session.pipeline.protocol);
-            }
-        }
-        let least = self.old_nodes.values().copied().min().unwrap_or(PROTOCOL);
-        let is_complete = self.state.down.is_none() && self.was_asked(0);
-        if least < PROTOCOL || is_complete {
-            let mut ledger = turn.site.ledger.lock();
-            let least = if is_complete { least } else { least.min(ledger.protocol_of(&self.name)) };
-            ledger.set_protocol(&self.name, least);
-            turn.site.publish_state(&mut ledger);
-        }
     }
 
     /// Ends this peer's part in a `SITE CHECK` when no session can add to it.
@@ -161,7 +138,6 @@ impl Peer {
         self.bookmarks.extend(bookmark.map(|bookmark| (address.clone(), bookmark)));
         turn.site.note_dropped(outbox.take().len());
         turn.actions.push(Action::Close(link));
-        self.old_nodes.extend((why == Down::TooOld).then(|| (address.clone(), 1)));
         self.tried.insert(address, why);
         for slot in forwarded.iter().map(|(slot, _)| *slot).collect::<BTreeSet<_>>() {
             self.sessions.iter_mut().for_each(|session| session.stop_slots(&BySlot::only(slot)));
@@ -172,15 +148,7 @@ impl Peer {
     fn dial(&mut self, configured: &[Address], turn: &mut Turn<'_>) {
         let named = || self.sessions.iter().flat_map(|session| &session.primaries);
         if named().next().is_some() && (turn.is_tick || self.learned.is_empty()) {
-            // A former primary that is not upgraded yet still holds back what it could not read as a replica.
-            let old = self.sessions.iter().filter(|it| it.is_up() && it.pipeline.protocol < PROTOCOL);
-            self.learned = named()
-                .chain(old.map(|it| &it.address))
-                .collect::<BTreeSet<_>>()
-                .into_iter()
-                .take(MAX_LEARNED)
-                .cloned()
-                .collect();
+            self.learned = named().collect::<BTreeSet<_>>().into_iter().take(MAX_LEARNED).cloned().collect();
         }
         let is_wanted =
             |learned: &BTreeSet<Address>, address: &Address| configured.contains(address) || learned.contains(address);
@@ -188,7 +156,6 @@ impl Peer {
             self.close(at, Down::Connecting, turn);
         }
         self.tried.retain(|address, _| is_wanted(&self.learned, address));
-        self.old_nodes.retain(|address, _| is_wanted(&self.learned, address));
         self.bookmarks.retain(|address, _| is_wanted(&self.learned, address));
         for address in configured.iter().chain(&self.learned) {
             let is_due = turn.is_tick || !self.tried.contains_key(address);
@@ -208,8 +175,7 @@ impl Peer {
         let unserved =
             |unserved: BySlot<bool>, it: &Session| unserved.zip(&it.flows, |is, flow| is && flow.phase == Phase::Off);
         // A node that refuses merges still answers `SITE HELLO`.
-        let was_refused =
-            |it: &Session| matches!(self.tried.get(&it.address), Some(Down::Refused(_) | Down::NeedsUpgrade));
+        let was_refused = |it: &Session| matches!(self.tried.get(&it.address), Some(Down::Refused(_)));
         let up = || self.sessions.iter().filter(|it| it.is_up() && (it.has_heartbeat || !was_refused(it)));
         let is_any_up = up().next().is_some();
         if is_any_up && !up().fold(held, unserved).any(|is_unserved| is_unserved) {

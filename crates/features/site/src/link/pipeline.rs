@@ -13,7 +13,7 @@ use super::Down;
 use super::exchange::Exchange;
 use super::outlet::Body;
 use crate::dictionary::Packer;
-use crate::message::{Beat, PROTOCOL};
+use crate::message::Beat;
 use crate::outbox::Message;
 use crate::round::{self, Item, PART_BYTES};
 use crate::vector::VersionVector;
@@ -100,13 +100,11 @@ pub(super) enum Pending {
     Reached(Stamp),
     /// A marker: a walk has come this far.
     Walked(Box<Exchange>),
-    /// A marker: the next round could not be encoded for the receiver, so no later marker counts.
-    NeedsUpgrade,
 }
 
 impl Pending {
     fn is_marker(&self) -> bool {
-        matches!(self, Pending::Fence(_) | Pending::Reached(_) | Pending::Walked(_) | Pending::NeedsUpgrade)
+        matches!(self, Pending::Fence(_) | Pending::Reached(_) | Pending::Walked(_))
     }
 }
 
@@ -131,8 +129,6 @@ pub(super) struct Pipeline {
     /// The longest wait for a reply since the last heartbeat.
     longest_ms: u64,
     packer: Packer,
-    /// The latest version that both sides speak.
-    pub protocol: u8,
     /// Whether merges may be redirected.
     pub keeps_requests: bool,
 }
@@ -155,13 +151,8 @@ impl Pipeline {
             timeout_ms: TIMEOUT_MS,
             longest_ms: 0,
             packer: Packer::default(),
-            protocol: PROTOCOL,
             keeps_requests: false,
         }
-    }
-
-    pub fn has_dictionary(&self) -> bool {
-        self.protocol >= 3
     }
 
     /// A heartbeat was answered, so a timeout that was doubled may be longer than the receiver needs.
@@ -227,12 +218,7 @@ impl Pipeline {
 
     /// Sends a round, in which these messages are.
     pub fn round(&mut self, body: Body, messages: Vec<Arc<Message>>) {
-        if body.needs_upgrade {
-            // It fills the window, so no round follows.
-            return self.expect(Pending::NeedsUpgrade, WINDOW);
-        }
-        let is_packed = self.has_dictionary() && !body.similar.is_empty();
-        let packed = is_packed.then(|| self.packer.pack(&body.bytes, &body.similar));
+        let packed = (!body.similar.is_empty()).then(|| self.packer.pack(&body.bytes, &body.similar));
         let bytes = packed.as_ref().unwrap_or(&body.bytes);
         let Some(last) = bytes.len().div_ceil(PART_BYTES).checked_sub(1) else { return };
         for (piece, remaining) in bytes.chunks(PART_BYTES).zip((0..=last as u64).rev()) {
@@ -260,7 +246,7 @@ impl Pipeline {
             if matches!(pending, Pending::Round(_) | Pending::Preamble) {
                 *pending = Pending::Void;
             }
-            !pending.is_marker() || matches!(pending, Pending::NeedsUpgrade)
+            !pending.is_marker()
         });
         messages
     }
@@ -290,7 +276,6 @@ impl Pipeline {
                 return Ok(None);
             }
             None => return Err(Down::Protocol),
-            Some((Pending::NeedsUpgrade, _)) => return Err(Down::NeedsUpgrade),
             Some((pending, _)) if pending.is_marker() => Value::Null,
             Some(_) if !self.is_within_reply && input.starts_with(OK) => {
                 self.used += OK.len();
@@ -353,21 +338,5 @@ mod tests {
             last.shorten_timeout();
             assert_eq!(last.timeout_ms, timeout_ms);
         }
-    }
-
-    #[test]
-    fn nothing_counts_as_delivered_after_a_round_that_the_receiver_cannot_merge() {
-        let (mut pipeline, mut aborted) = (Pipeline::new(0), body());
-        pipeline.round(body(), Vec::new());
-        pipeline.mark(Pending::Reached(Stamp(1)));
-        pipeline.take_output();
-        aborted.abort();
-        pipeline.round(aborted, Vec::new());
-        pipeline.mark(Pending::Reached(Stamp(2)));
-        assert!(pipeline.take_output().is_empty() && !pipeline.has_room());
-        pipeline.received(OK);
-        assert!(matches!(pipeline.next(0), Ok(Some((Pending::Round(_), _)))));
-        assert!(matches!(pipeline.next(0), Ok(Some((Pending::Reached(Stamp(1)), _)))));
-        assert!(matches!(pipeline.next(0), Err(Down::NeedsUpgrade)));
     }
 }

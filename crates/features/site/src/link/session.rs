@@ -28,8 +28,9 @@ use super::pipeline::{Fence, Pending, Pipeline, Request, Sent};
 use super::{Down, LinkId, Turn};
 use crate::abridged::Ended;
 use crate::clock::MAX_SKEW_MS;
+use crate::error::slot_of_missed_patch;
 use crate::ledger::Ledger;
-use crate::message::{ABRIDGED_PROTOCOL, OLDEST_PROTOCOL, PROTOCOL, Standing, Status};
+use crate::message::{PROTOCOL, Standing, Status};
 use crate::outbox::Outbox;
 use crate::patches::{Delivered, Misses};
 use crate::round::{self, Redirected};
@@ -94,8 +95,8 @@ pub(super) struct Session {
     reading: Option<send::Reading>,
     sent: Delivered,
     misses: Misses,
-    /// As of the last status, if the node reads abridged counters.
-    ended: Option<Ended>,
+    /// As of the last status.
+    ended: Ended,
     /// What the node has accepted of our vector since its last reset. Heartbeats do not repeat it.
     reported: VersionVector,
     /// Since when the open round waits for a long script.
@@ -149,7 +150,7 @@ impl Session {
             reading: None,
             sent: Delivered::default(),
             misses: Misses::default(),
-            ended: None,
+            ended: Ended::default(),
             reported: VersionVector::default(),
             blocked_since_ms: None,
             exchange: None,
@@ -229,7 +230,7 @@ impl Session {
             match (pending, reply) {
                 (Pending::Hello, Value::Bulk(status)) => self.begin(peer, check(&status, peer, turn)?, reached, turn),
                 (Pending::Hello, Value::Error(text)) if text == error::common::wrong_arity("site|hello").text() => {
-                    return Err(Down::TooOld);
+                    return Err(Down::TooOld(1));
                 }
                 (Pending::Beat { beat, is_complete }, Value::Bulk(status)) => {
                     self.end_beat(peer, &beat, is_complete, check(&status, peer, turn)?, turn)?;
@@ -247,8 +248,8 @@ impl Session {
                     self.misses.note_accepted();
                     self.redirect_items(&sent, &reply, redirections)?;
                 }
-                (Pending::Round(sent), Value::Error(text)) if text.starts_with(error::site::PATCH_MISSED.text()) => {
-                    self.misses.note_refused(crate::error::slot_of_missed_patch(&text), turn.now_ms);
+                (Pending::Round(sent), Value::Error(text)) if let Some(slot) = slot_of_missed_patch(&text) => {
+                    self.misses.note_refused(slot, turn.now_ms);
                     self.repeat(sent, turn)
                 }
                 (Pending::Forwarded(slot), reply) => {
@@ -347,7 +348,6 @@ impl Session {
         }
         self.feed.seek(self.oldest_base());
         self.sent = Delivered::before(self.oldest_base());
-        self.pipeline.protocol = status.protocol.clamp(OLDEST_PROTOCOL, PROTOCOL);
         self.note_status(peer, &status, &both, &mut ledger, turn);
         self.is_first_meeting = !both.any(|(mine, theirs)| mine.settled.max(theirs.settled) != Stamp::NEVER);
         (self.receiver, self.my_basis, self.their_basis) = (status.writer, ledger.generation, status.generation);
@@ -367,7 +367,7 @@ impl Session {
         turn: &Turn<'_>,
     ) {
         (self.owned, self.status_ms) = (status.slots.map(|it| it.role.owns()), Some(turn.now_ms));
-        self.ended = (status.protocol >= ABRIDGED_PROTOCOL).then(|| Ended::of(ledger));
+        self.ended = Ended::of(ledger);
         if status.writer != Writer::NONE && ledger.writer == turn.writer {
             ledger.compare(peer, both, (turn.keyspace.keys(), status.keys), turn.now_ms);
         }
@@ -392,6 +392,8 @@ fn check(status: &[u8], peer: &str, turn: &Turn<'_>) -> Result<Status, Down> {
         Err(Down::Unmergeable(Down::printable(&error.text()[error.code().len() + 1..])))
     } else if status.name != peer {
         Err(Down::WrongName)
+    } else if status.protocol < PROTOCOL {
+        Err(Down::TooOld(status.protocol))
     } else if status.databases < site.databases {
         Err(Down::Databases { ours: site.databases, theirs: status.databases })
     } else if status.unix_ms.abs_diff(site.clock.unix_millis()) > MAX_SKEW_MS.unsigned_abs() {

@@ -35,7 +35,7 @@ pub(super) fn merge(
     if base.dot.is_some_and(|dot| cleared.covers(dot)) {
         editor.drop_base();
     }
-    let may_inherit = editor.base().dot.is_none() && inherit::is_kind(kind) && !editor.site.has_old_peer();
+    let may_inherit = editor.base().dot.is_none() && inherit::is_kind(kind);
     let new_base = delta.header.base.filter(|_| may_inherit);
     let (mut difference, mut document) = (Difference::default(), document::Merge::default());
     for (name, theirs) in elements {

@@ -110,16 +110,6 @@ impl Edit<'_> {
         }
     }
 
-    /// Whether it may be recorded as the removal of all elements, some of which may inherit.
-    pub fn may_drop_elements(&self, before: Before) -> bool {
-        before.len > 0
-            && match self {
-                Edit::Nothing | Edit::Delete | Edit::Replace | Edit::SetDeadline => true,
-                Edit::WriteFields { fields, .. } | Edit::SetFieldDeadlines(fields) => fields.len() >= before.len,
-                _ => false,
-            }
-    }
-
     /// Records the edit on the [short path](crate::plain), if it is an ordinary write.
     #[inline]
     pub fn record_plain(

@@ -1,14 +1,12 @@
-//! Bases and key tombstones when a peer is absent, a peer or replica is old, or a change is left to a third site.
+//! Bases and key tombstones on a replica, when a peer is absent, and when a change is left to a third site.
 
 use std::sync::Arc;
 
-use keyspace::shadow::{Note, ROOT};
+use keyspace::shadow::Note;
 use resp::value::Value;
 use value::Limits;
 
 use super::node::{KEY, Node};
-use crate::crdt::Root;
-use crate::shadow;
 
 fn send_all(from: &mut Node, to: &mut Node) {
     from.everything(usize::MAX).iter().for_each(|(_, message)| to.merge(message));
@@ -47,46 +45,29 @@ fn a_spared_key_tombstone_is_not_collected_with_a_cell() {
 }
 
 #[test]
-fn an_emptied_key_has_no_base_to_become_a_tombstone_that_an_old_peer_cannot_merge() {
-    let time = Arc::default();
-    let [mut a, mut b] = [1, 2].map(|seed| Node::new(&time, seed));
-    a.say("SADD k x y");
-    let mut ledger = a.site.ledger.lock();
-    ledger.configure(vec!["b".into()]);
-    ledger.set_protocol("b", 2);
-    a.site.publish_state(&mut ledger);
-    drop(ledger);
-    // B empties the key when it has only the first member, and so cancels the head.
-    b.merge(&a.everything(0)[0].1);
-    b.say("SREM k x");
-    send_all(&mut b, &mut a);
-    assert_eq!(a.say("SREM k y"), Value::Integer(1));
-    a.say("SET k v");
-    let space = a.space();
-    assert!(shadow::read::<Root>(&space, &space.key(KEY), ROOT).state.cleared.is_empty());
-}
-
-#[test]
-fn a_key_tombstone_removes_the_cells_on_an_old_replica_and_is_no_migration_on_a_new_one() {
+fn a_key_tombstone_removes_the_cells_on_a_replica_and_is_no_migration() {
     let (time, limits) = (Arc::default(), Limits::default());
-    let [mut primary, mut old, mut new] = [1, 2, 3].map(|seed| Node::new(&time, seed));
+    let [mut primary, mut replica] = [1, 2].map(|seed| Node::new(&time, seed));
     for line in ["SADD k x y", "SADD k w", "SREM k x", "DEL k", "SADD k x z"] {
         primary.say(line);
     }
     let site = Node::new(&time, 4).site;
     site.set_layout(None);
     let generation = site.ledger.lock().generation;
-    for note in &primary.notes {
-        let note = Note::parse(note).unwrap();
-        // Release 0.5.0 sets and removes just the fields that an update names.
-        old.space().apply_note(&note, &limits);
-        site.apply_note(&mut new.space(), &note, &limits);
-    }
-    assert_eq!([primary.cells(), old.cells(), new.cells()], [Some(0); 3]);
-    assert_eq!(site.ledger.lock().generation, generation);
+    let mut apply = |note: &[u8]| {
+        site.apply_note(&mut replica.space(), &Note::parse(note).unwrap(), &limits);
+        (replica.cells(), site.ledger.lock().generation - generation)
+    };
+    let applied: Vec<_> = primary.notes.iter().map(|note| apply(note)).collect();
+    assert_eq!(applied.last(), Some(&(Some(0), 0)));
+    assert_eq!(primary.cells(), Some(0));
 
-    site.apply_note(&mut new.space(), &Note::Remove(KEY), &limits);
-    assert_eq!((new.cells(), site.ledger.lock().generation), (None, generation + 1));
+    // The journals of releases up to 0.9.0 have this pair.
+    let pair = crate::shadow::removal(KEY).finish().chain([Note::removal(KEY)]);
+    pair.for_each(|note| assert_eq!(apply(&note), (None, 0)));
+
+    apply(&primary.notes[0]);
+    assert_eq!(apply(&Note::removal(KEY)), (None, 1));
 }
 
 #[test]

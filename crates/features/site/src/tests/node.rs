@@ -160,14 +160,13 @@ impl Node {
     fn messages(&mut self, mut names: &[Box<[u8]>], max_bytes: usize) -> Vec<Named> {
         let (direct, is_short) = (self.marks_direct.then(|| self.site.clock.latest()), self.site.has_short_path());
         let (header, limits) = (Header { sender: self.site.writer(), direct, ..Header::default() }, &Limits::default());
-        let exporter =
-            Exporter { header, protocol: 3, acknowledged: Stamp::END, patcher: None, ended: None, max_bytes, limits };
+        let exporter = Exporter { header, acknowledged: Stamp::END, patcher: None, ended: None, max_bytes, limits };
         let (mut space, mut messages) = (self.space(), Vec::new());
         while !names.is_empty() {
             let (key, mut message) = (space.key(KEY), Vec::new());
             let sent = match names {
                 [name] if is_short && exporter.encode_plain(&space, &key, name, &mut message) => Some(1),
-                _ => exporter.encode(&mut space, &key, names, &mut message).unwrap(),
+                _ => exporter.encode(&mut space, &key, names, &mut message),
             };
             let Some(sent) = sent else { break };
             messages.push((names[..sent].to_vec(), message));

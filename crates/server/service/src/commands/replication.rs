@@ -149,9 +149,6 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 let position = |word: &[u8]| (i + 2..args.len()).find(|at| args.at(*at).eq_ignore_ascii_case(word));
                 let has_flag = |flag: &[u8]| position(flag).is_some();
                 let declines = has_flag(b"stopping");
-                if let Some(site) = site::driver::site(&server.features) {
-                    site.note_relay(call.client.info.clone(), has_flag(b"old-replica"));
-                }
                 let control = call.executor.present();
                 let sender = server.replication.with(|state| {
                     state.set_declines_promotion(client, declines);
@@ -269,13 +266,21 @@ fn sync(call: &mut Call<'_, '_>) -> Done {
 }
 
 fn psync(call: &mut Call<'_, '_>) -> Done {
-    let Some(number) = number::parse_i64(call.args.at(2)) else {
-        let server = call.executor.server;
-        let port = server.replication.with(|state| state.announced(call.client.id()).port);
+    let server = call.executor.server;
+    let announced = server.replication.with(|state| state.announced(call.client.id()));
+    let name = || {
         let ip = call.client.info.addr.map_or_else(String::new, |addr| addr.ip().to_canonical().to_string());
-        server.host.log(LogLevel::Notice, &log_text::primary::wrong_offset(&format!("{ip}:{port}")));
+        format!("{ip}:{}", announced.port)
+    };
+    let Some(number) = number::parse_i64(call.args.at(2)) else {
+        server.host.log(LogLevel::Notice, &log_text::primary::wrong_offset(&name()));
         return Err(error::common::NOT_INTEGER);
     };
+    // This precedes a takeover, because a primary whose `PSYNC FAILOVER` fails remains a primary.
+    if let Err(error) = announced.check_release() {
+        server.complain(&server.complaints.old_replica, &format!("Refusing to sync replica {}: {error}", name()));
+        return Err(error);
+    }
     if call.client.info.is(Flag::Replica) {
         return Ok(());
     }
@@ -410,9 +415,6 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
         state.announce(client.id()).assume_modules(&config);
         wish.filter(|(_, from)| !state.would_be_withheld(client.id(), history, *from))
     });
-    let site = site::driver::site(&server.features).filter(|_| announced.verifies_primary && !announced.reads_splices);
-    let least = site.map_or(0, |site| site.attach_old_replica(client.info.clone(), server.journal.end().0));
-    let wish = wish.filter(|(_, from)| from.0 >= least);
     let wish = wish.filter(|wish| !catch_up::prefers_full_sync(server, client.id(), *wish));
     let resync = wish.and_then(|wish| Resync::find(&server.journal, &server.persistence.aof, &config, wish));
     let (resumes_at, mailbox) =
@@ -648,6 +650,46 @@ mod tests {
             let rest = answer.strip_prefix(&format!("+HISTORY {id}\r\n")).expect("the history comes first");
             assert_eq!(rest == format!("+CONTINUE {id}\r\n"), continues, "{answer}");
         }
+    }
+
+    /// What release 0.8.0 declares. 0.9.0 adds `site-splices`.
+    const CAPABILITIES: &str = "capa eof capa psync2 capa vector-sets capa arrays capa json capa suggestions capa sketches \
+        capa timeseries capa indexes capa indexes-2 capa verifies-primary";
+
+    #[test]
+    fn only_a_replica_of_an_unsupported_release_is_refused() {
+        let mut node = awake();
+        let psync = format!("PSYNC {} {}", String::from_utf8_lossy(ID), node.server.journal.end().next_byte());
+        for (capabilities, is_refused) in [
+            (CAPABILITIES.to_owned(), true),
+            (format!("{CAPABILITIES} capa site-splices capa release=0.8.1"), true),
+            (format!("{CAPABILITIES} capa site-splices"), false),
+            (format!("{CAPABILITIES} capa site-splices capa release=0.10.0"), false),
+            ("capa eof capa psync2".to_owned(), false),
+        ] {
+            let replica = node.connect();
+            assert_eq!(node.say(replica, &format!("REPLCONF listening-port 7777 {capabilities}")), "+OK\r\n");
+            let answer = node.say(replica, &psync);
+            let expected = if is_refused { "-ERR The release of the replica is too old" } else { "+CONTINUE" };
+            assert!(answer.starts_with(expected), "{capabilities}: {answer}");
+        }
+        assert_eq!(node.server.replication.replicas().len(), 3);
+        let log = node.notes.log.lock();
+        let refusals: Vec<_> = log.iter().filter(|line| line.contains("too old")).collect();
+        let advice = "Upgrade to 0.9.0 first, or stop all nodes and start them with the new release";
+        assert!(matches!(refusals[..], [line] if line.contains(":7777") && line.ends_with(advice)), "{refusals:?}");
+    }
+
+    #[test]
+    fn a_primary_of_an_unsupported_release_cannot_hand_over() {
+        let mut node = awake();
+        let (admin, primary) = (node.connect(), node.connect());
+        node.say(admin, "REPLICAOF h 7");
+        node.server.replication.with(|state| state.link_reached(replication::LinkStage::Connected));
+        node.say(primary, &format!("REPLCONF {CAPABILITIES}"));
+        let (id, next) = (node.server.journal.history().id, node.server.journal.end().next_byte());
+        assert!(node.say(primary, &format!("PSYNC {id} {next} FAILOVER")).contains("too old"));
+        assert!(node.server.control.load().is_replica());
     }
 
     #[test]

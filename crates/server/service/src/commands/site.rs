@@ -61,13 +61,6 @@ fn inbound<'c>(call: &'c mut Call<'_, '_>) -> Result<&'c mut Inbound, Error> {
 }
 
 fn round(call: &mut Call<'_, '_>) -> Done {
-    apply_round(call).map_err(|error| match inbound(call) {
-        Ok(inbound) => inbound.refusal(error),
-        Err(_) => error,
-    })
-}
-
-fn apply_round(call: &mut Call<'_, '_>) -> Done {
     let (site, args, mut reply) = (primary(call)?, call.args, None);
     if let Some(round) = inbound(call)?.receive(site, &args)? {
         let Some(failures) = call.run_batch(round.commands(), Round::check)? else {

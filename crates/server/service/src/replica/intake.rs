@@ -181,10 +181,6 @@ impl Store for Intake<'_> {
         server.life.shutdown.is_under_way() || is_excluded || has_stalled_disk || server.persistence.aof.is_failing()
     }
 
-    fn has_old_replica(&self) -> bool {
-        site::driver::site(&self.server.features).is_some_and(|site| site.has_old_replica())
-    }
-
     fn is_unlisted_member(&self) -> bool {
         let config = &self.server.control.load().config;
         config.member_address().zip(config.group.list.as_ref()).is_some_and(|(own, list)| !list.has(own))

@@ -227,7 +227,7 @@ mod tests {
     fn a_replica_that_syncs_before_it_has_joined_keeps_its_id() {
         let mut node = primary("cluster-enabled yes");
         let replica = node.connect();
-        assert_eq!(node.say(replica, "REPLCONF capa verifies-primary"), "+OK\r\n");
+        assert_eq!(node.say(replica, "REPLCONF capa verifies-primary capa site-splices"), "+OK\r\n");
         assert!(node.say(replica, &format!("REPLCONF set-cluster-node-id {ID}")).contains("Unknown node"));
         node.say(replica, &format!("PSYNC {ID} {}", node.server.journal.end().next_byte()));
         assert!(node.server.replication.replicas()[0].announced().node_id.is_some());

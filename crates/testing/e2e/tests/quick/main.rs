@@ -45,6 +45,7 @@ mod memory;
 mod memory_owners;
 mod migrate;
 mod module_settings;
+mod old_files;
 mod ownership;
 mod package;
 mod page;

@@ -67,7 +67,7 @@ fn a_link_to_the_wrong_server_stays_down_with_its_reason() {
 #[test]
 fn a_link_to_a_site_with_a_wrong_clock_stays_down() {
     let Some(sites) = Sites::start(2, &[]) else { return };
-    let mut status = sites.servers[1].run("SITE HELLO s0 s1 3").bytes().unwrap().to_vec();
+    let mut status = sites.servers[1].run("SITE HELLO s0 s1 5").bytes().unwrap().to_vec();
     // The name takes three bytes, and the time follows with seven bits in each. This bit is worth two days.
     status[7] ^= 1;
     let reply = [format!("${}\r\n", status.len()).as_bytes(), &status, b"\r\n"].concat();

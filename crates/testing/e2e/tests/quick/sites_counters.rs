@@ -1,11 +1,8 @@
 //! Counters that many writers have incremented.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
-
 use e2e::{Server, dataset, wait};
 
-use crate::support::sites::{INCREMENTS, Sites, increment, words};
+use crate::support::sites::{INCREMENTS, Sites, increment, splices, words};
 
 const ARGUMENTS: [&str; 6] = ["--appendonly", "yes", "--site-settle-time", "0", "--repl-diskless-sync-delay", "0"];
 
@@ -80,66 +77,17 @@ fn a_delete_cancels_the_runs_that_a_concurrent_increment_leaves_out() {
     assert_eq!(found, ["1", "0.5", "2"]);
 }
 
-fn splices(server: &Server) -> usize {
-    let files = std::fs::read_dir(server.file("appendonlydir")).unwrap();
-    let bytes = Vec::from_iter(files.flat_map(|file| std::fs::read(file.unwrap().path()).unwrap()));
-    bytes.windows(11).filter(|bytes| bytes == b"site-splice").count()
-}
-
-fn is_splicing(server: &Server) -> bool {
-    let before = splices(server);
-    increment(server);
-    splices(server) == before + INCREMENTS.len()
-}
-
-/// Sends the handshake of release 0.8.0.
-fn attach_old_replica(server: &Server, position: &str) -> TcpStream {
-    let mut old = TcpStream::connect(server.address()).unwrap();
-    old.write_all(b"REPLCONF capa psync2 capa verifies-primary\r\n").unwrap();
-    old.read_exact(&mut [0; 5]).unwrap();
-    write!(old, "PSYNC {position}\r\n").unwrap();
-    old
-}
-
 #[test]
-fn a_replica_of_an_earlier_release_gets_no_splice() {
+fn splices_begin_at_once_after_a_promotion() {
     let Some(sites) = Sites::start(2, &ARGUMENTS) else { return };
     age(&sites, 12);
     let server = &sites.servers[0];
-    wait::until("splices", || is_splicing(server));
-    let (id, offset) = (server.info("master_replid"), server.info("master_repl_offset"));
-    assert!(is_splicing(server));
-    let old = attach_old_replica(server, &format!("{id} {}", offset.parse::<u64>().unwrap() + 1));
-    server.wait_for_info("sync_full", "1");
-    let before = splices(server);
-    increment(server);
-    sites.settle();
-    increment(server);
-    assert_eq!(splices(server), before);
-    drop(old);
-    wait::until("splices again", || is_splicing(server));
-    server.connect().expect("CONFIG SET site-json-folding no", "OK");
-    assert!(!is_splicing(server));
-}
-
-#[test]
-fn splices_end_for_a_chained_replica_that_has_stopped_at_one() {
-    let Some(sites) = Sites::start(2, &ARGUMENTS) else { return };
-    age(&sites, 12);
-    let server = &sites.servers[0];
-    let relay = Server::start(&["--site-name", "s0", "--replicaof", "127.0.0.1", &server.port().to_string()]);
-    relay.wait_for_sync();
-    wait::until("splices", || is_splicing(server));
-    let old = attach_old_replica(&relay, "? -1");
-    relay.wait_for_info("connected_slaves", "1");
-    drop(old);
-    relay.wait_for_info("connected_slaves", "0");
-    // The primary hears twice from the relay, and reconsiders in between.
-    for _ in 0..2 {
-        let client = &mut server.connect();
-        client.expect("SET marker v", "OK");
-        client.expect("WAIT 1 0", "(integer) 1");
-        sites.settle();
+    for line in
+        ["CONFIG SET site-settle-time 3600", &format!("REPLICAOF 127.0.0.1 {}", server.port()), "REPLICAOF NO ONE"]
+    {
+        server.connect().expect(line, "OK");
     }
-    assert!(!is_splicing(server));
+    let before = splices(server);
+    increment(server);
+    assert_eq!(splices(server), before + INCREMENTS.len());
 }

@@ -108,6 +108,4 @@ fn an_edited_document_is_stored_once_and_its_usage_counts_the_metadata() {
     let [unedited, _] = usage();
     run(eu, "d", &format!("NUMINCRBY $.n 1; SET $.b ['{long}']"));
     assert!(usage().iter().all(|bytes| (unedited + 1..unedited + 1000).contains(bytes)), "{unedited} {:?}", usage());
-    eu.connect().expect("CONFIG SET site-json-folding no", "OK");
-    assert!(usage()[0] > unedited + 10_000);
 }

@@ -31,14 +31,3 @@ fn the_journal_drops_the_cells_of_a_deleted_key() {
         assert_eq!(words(server, "SORT_RO s ALPHA"), "b c d");
     }
 }
-
-#[test]
-fn a_key_that_was_created_before_an_old_peer_joined_is_deleted_element_by_element() {
-    let Some(sites) = Sites::start(2, &[]) else { return };
-    let eu = &sites.servers[0];
-    sites.cut();
-    run(eu, "HSET new a 1 b 2 c 3; HSET old a 1 b 2 c 3; DEL new");
-    assert_eq!(eu.info("site_tombstones"), "1");
-    run(eu, "SITE HELLO s1 s0 2; DEL old");
-    assert_eq!(eu.info("site_tombstones"), "5");
-}

@@ -80,13 +80,13 @@ fn a_server_with_data_becomes_a_site_and_its_link_follows_a_promotion() {
     assert_eq!(["GET n", "LRANGE l 0 -1"].map(|line| words(&eu, line)), ["8", "a b"]);
 }
 
-/// Rejects the protocol in `SITE HELLO`, as release 0.3.0 does.
-fn as_release_0_3() -> u16 {
+/// Listens like a peer that answers each greeting with `reply`.
+fn answering(reply: Vec<u8>) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
-    let answer = |mut link: TcpStream| {
+    let answer = move |mut link: TcpStream| {
         link.read_exact(&mut [0])?;
-        link.write_all(b"-ERR wrong number of arguments for 'site|hello' command\r\n")?;
+        link.write_all(&reply)?;
         link.read_to_end(&mut Vec::new())
     };
     std::thread::spawn(move || listener.incoming().map_while(Result::ok).for_each(|link| drop(answer(link))));
@@ -94,31 +94,30 @@ fn as_release_0_3() -> u16 {
 }
 
 #[test]
-fn a_peer_of_protocol_1_is_refused_with_the_upgrade_path() {
-    const PATH: &str = "to 0.5.0 or later and the link resumes";
+fn a_peer_of_an_unsupported_release_is_refused_and_catches_up_after_its_upgrade() {
+    const ADVICE: &str = "Upgrade to 0.9.0 first or stop all nodes and start them with the new release";
+    // The replies of releases 0.3.0 and 0.8.0.
+    let no_protocol = b"-ERR wrong number of arguments for 'site|hello' command\r\n".to_vec();
+    let start = b"$83\r\n\x02s1\x06\xf0\xc0t\xf7E\x03\x10\x83\xa9{\x05\x00\x01\x80\x80\x01\x03";
+    let status = [&start[..], &[0; 47], b"\x01", &[0; 7], b"\x83\xa9{\x05\x04\0\0\r\n"].concat();
     let Some(sites) = Sites::start(2, &[]) else { return };
     let [eu, us] = &sites.servers[..] else { unreachable!() };
-    set_peers(eu, "s1", &[as_release_0_3()]);
-    wait_for_reason(eu, "s1", &format!("protocol=1,reason=the peer runs release 0.3.0; upgrade it {PATH}"));
-    eu.wait_for_log(PATH);
-    assert!(eu.run("SITE HELLO s1 s0").to_string().ends_with(PATH));
+    for (protocol, reply) in [(1, no_protocol), (4, status)] {
+        set_peers(eu, "s1", &[answering(reply)]);
+        wait_for_reason(eu, "s1", &format!("protocol={protocol},reason=the release of the peer is too old. {ADVICE}"));
+    }
+    eu.wait_for_log(ADVICE);
     assert!(!eu.run("XADD s * f v").is_error());
     sites.heal();
     assert_eq!(words(us, "XLEN s"), "1");
     wait::until("a current peer", || !eu.info("site_peer_s1").contains("protocol"));
-}
 
-#[test]
-fn a_peer_of_protocol_2_counts_as_old_until_it_answers_with_a_later_one() {
-    let Some(mut sites) = Sites::start(2, &[]) else { return };
-    sites.cut();
-    sites.servers[0].run("SITE HELLO s1 s0 2");
-    sites.servers[0].shut_down("SAVE");
-    sites.servers[0].add_arguments(&["--site-peers", &format!("s1=127.0.0.1:{}", ports::claim())]);
-    sites.servers[0].boot();
-    wait_for_reason(&sites.servers[0], "s1", "protocol=2");
-    sites.heal();
-    wait::until("a current peer", || !sites.servers[0].info("site_peer_s1").contains("protocol"));
+    // The greetings of 0.3.0, 0.5.0, 0.6.0 and 0.9.0.
+    for (protocol, is_refused) in [("", true), (" 2", true), (" 3", true), (" 4", false)] {
+        let reply = eu.run(&format!("SITE HELLO s1 s0{protocol}"));
+        assert_eq!(reply.is_error(), is_refused, "{protocol}");
+        assert_eq!(reply.to_string().replace(',', "").ends_with(ADVICE), is_refused, "{reply}");
+    }
 }
 
 #[test]

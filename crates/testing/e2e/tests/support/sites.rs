@@ -13,6 +13,14 @@ pub struct Sites {
 impl Sites {
     /// Sites named `s0`, `s1` and so on, with their links up. `None` if the server under test is not Rubellite.
     pub fn start(count: usize, arguments: &[&str]) -> Option<Sites> {
+        let mut sites = Sites::prepare(count, arguments)?;
+        sites.servers.iter_mut().for_each(Server::boot);
+        sites.sync();
+        Some(sites)
+    }
+
+    /// The same without the processes.
+    pub fn prepare(count: usize, arguments: &[&str]) -> Option<Sites> {
         e2e::rubellite_only!("active-active replication");
         let servers = (0..count).map(|_| Server::prepare(&Program::ours(), arguments)).collect();
         let mut sites = Sites { servers, nowhere: TcpListener::bind("127.0.0.1:0").unwrap() };
@@ -20,8 +28,6 @@ impl Sites {
             let peers = sites.peers(at, |_| false);
             sites.servers[at].add_arguments(&["--site-name", &format!("s{at}"), "--site-peers", &peers]);
         }
-        sites.servers.iter_mut().for_each(Server::boot);
-        sites.sync();
         Some(sites)
     }
 
@@ -98,4 +104,11 @@ pub fn pass_deadlines(server: &Server, set_ttls: impl FnOnce()) {
     let end = now_ms();
     let passed = end + if end - start < 50 { 50 } else { 1000 };
     wait::until("the deadlines", || now_ms() > passed);
+}
+
+/// The number of splices in a server's AOF.
+pub fn splices(server: &Server) -> usize {
+    let files = std::fs::read_dir(server.file("appendonlydir")).unwrap();
+    let bytes = Vec::from_iter(files.flat_map(|file| std::fs::read(file.unwrap().path()).unwrap_or_default()));
+    memchr::memmem::find_iter(&bytes, b"site-splice").count()
 }

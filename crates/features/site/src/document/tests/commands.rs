@@ -5,8 +5,7 @@ use proptest::prelude::*;
 
 use super::{Data, KEY, Sites};
 use crate::crdt::json::{BASE, Form, Step};
-use crate::crdt::{Cell, Delta, DeltaWriter, Dot, Header, position};
-use crate::export::Exporter;
+use crate::crdt::{Cell, Delta, DeltaWriter, Dot, position};
 use crate::shadow;
 
 pub(super) const DOCUMENT: &str =
@@ -232,23 +231,6 @@ fn an_edit_of_a_large_document_journals_what_it_changes() {
             assert!(size(journal) < 2000, "{edit}");
         }
     }
-}
-
-#[test]
-fn protocol_2_gets_a_document_only_without_edits() {
-    let sites = &mut Sites::new(1, 1);
-    let mut cells_after = |line: &str| {
-        sites.run(0, line);
-        let (space, limits, mut message) = (&mut sites.all[0].data.space(0), &Default::default(), Vec::new());
-        let (header, acknowledged) = (Header::default(), Default::default());
-        let exporter =
-            Exporter { header, acknowledged, protocol: 2, patcher: None, ended: None, max_bytes: 1000, limits };
-        let key = space.key(KEY);
-        let sent = exporter.encode(space, &key, &shadow::names(space, &key), &mut message);
-        sent.ok().map(|_| Delta::parse(&message).unwrap().elements.len())
-    };
-    let lines = ["JSON.SET k $ []", "JSON.ARRAPPEND k $ 1", "JSON.ARRPOP k", "JSON.ARRAPPEND k $ 1", "JSON.SET k $ 1"];
-    assert_eq!(lines.map(&mut cells_after), [Some(1), None, Some(1), None, Some(1)]);
 }
 
 #[test]

@@ -45,15 +45,7 @@ impl Twins {
         self.0.each_mut().map(|sites| {
             let (member, limits, mut message) = (&mut sites.all[from], &Default::default(), Vec::new());
             let (header, acknowledged) = (Header { sender: member.site.writer(), ..Header::default() }, Stamp::NEVER);
-            let exporter = Exporter {
-                header,
-                acknowledged,
-                protocol: 4,
-                patcher: None,
-                ended: None,
-                max_bytes: usize::MAX,
-                limits,
-            };
+            let exporter = Exporter { header, acknowledged, patcher: None, ended: None, max_bytes: usize::MAX, limits };
             let space = &mut member.data.space(0);
             let (key, mut names) = (space.key(KEY), shadow::names(space, &space.key(KEY)));
             if let Some(nth) = only {
@@ -65,7 +57,7 @@ impl Twins {
                 };
                 names.retain(|other| other.starts_with(scope));
             }
-            exporter.encode(space, &key, &names, &mut message).unwrap();
+            exporter.encode(space, &key, &names, &mut message);
             message
         })
     }
@@ -119,7 +111,7 @@ proptest! {
             let [site, choice, any] = [3, 40, 1000].map(|limit| twins.0[0].below(limit));
             match choice {
                 0 => twins.go_back(site, [3, 20, 1000][any % 3]),
-                1 => twins.convert(site, [Folding::None, Folding::Folded][any % 2]),
+                1 => twins.convert(site, [Folding::None, Folding::Pending][any % 2]),
                 2..10 => twins.convert(site, Folding::All),
                 10..24 if !messages.is_empty() => {
                     twins.deliver(site, &messages[messages.len() - 1 - any % messages.len().min(12)]);
@@ -232,12 +224,11 @@ fn a_stale_edit_of_an_old_cell_brings_back_no_removed_value() {
     }
     let header = Header { sender: sites.all[0].site.writer(), horizon, ..Header::default() };
     let (acknowledged, limits, mut sent) = (Stamp::NEVER, &Default::default(), 0);
-    let exporter =
-        Exporter { header, acknowledged, protocol: 4, patcher: None, ended: None, max_bytes: usize::MAX, limits };
+    let exporter = Exporter { header, acknowledged, patcher: None, ended: None, max_bytes: usize::MAX, limits };
     while sent < stale_names.len() {
         let (mut space, mut message) = (sites.all[0].data.space(0), Vec::new());
         let key = space.key(KEY);
-        sent += exporter.encode(&mut space, &key, &stale_names[sent..], &mut message).unwrap().unwrap();
+        sent += exporter.encode(&mut space, &key, &stale_names[sent..], &mut message).unwrap();
         drop(space);
         sites.deliver(1, &[message]);
     }

@@ -30,10 +30,8 @@ impl Session {
         let (born, moment) = claimed.map_or((stamp, None), |fence| (fence.stamp, fence.moment));
         let claims = self.flows.zip(&mine, |flow, mine| flow.claim(mine).filter(|_| moment.is_some()));
         let is_complete = is_complete && moment.is_some();
-        let takes_reads = self.pipeline.protocol >= 3 && self.is_sending();
+        let takes_reads = self.is_sending();
         let reads = turn.site.reads.next_batch(&mut self.reads_sent, &self.owned.map(|it| it && takes_reads));
-        let has_old_node = (self.pipeline.protocol >= 3 && ledger.protocol_of(peer) < crate::message::PROTOCOL)
-            .then(|| ledger.protocol_of(peer) < 3);
         let (unix_ms, claimed) = (moment.as_ref().map_or(0, |it| it.unix_ms), claims.map(|claim| claim.is_some()));
         let vector = moment.filter(|it| it.generation == ledger.generation).map(|it| it.vector).unwrap_or_default();
         let beat = Box::new(Beat {
@@ -48,8 +46,8 @@ impl Session {
             generation: ledger.generation,
             receipts: receipts(peer, turn),
             check: turn.site.checks.lock().request(peer).filter(|(id, _)| self.is_sending() && *id != self.checked),
-            reads: Tail(reads.or_else(|| has_old_node.map(|_| Default::default()))),
-            has_old_node: Tail(has_old_node),
+            reads: Tail(reads),
+            has_old_node: Tail(None),
         });
         let message = beat.to_bytes();
         self.pipeline

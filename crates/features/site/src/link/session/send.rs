@@ -37,7 +37,7 @@ impl<'r> Reader<'r> {
         Reader { site: turn.site, writer: turn.writer, now_ms: turn.now_ms, limits, has_third_site }
     }
 
-    fn outlet<'o>(self, flows: &'o BySlot<Flow>, receiver: Writer, protocol: u8) -> Outlet<'o>
+    fn outlet<'o>(self, flows: &'o BySlot<Flow>, receiver: Writer) -> Outlet<'o>
     where
         'r: 'o,
     {
@@ -47,7 +47,6 @@ impl<'r> Reader<'r> {
             flows,
             sender,
             receiver,
-            protocol,
             marks_direct: false,
             patcher: None,
             ended: None,
@@ -126,14 +125,13 @@ impl Session {
             receiver: self.receiver,
             misses: &self.misses,
             now_ms: reader.now_ms,
-            has_dictionary: self.pipeline.has_dictionary(),
             sent: self.sent,
         });
         let mut outlet = Outlet {
             marks_direct: reader.has_third_site,
             patcher,
-            ended: self.ended.as_ref(),
-            ..reader.outlet(&self.flows, self.receiver, self.pipeline.protocol)
+            ended: Some(&self.ended),
+            ..reader.outlet(&self.flows, self.receiver)
         };
         let stop = self.feed.read(fence.stamp, &mut outlet, access);
         self.reading = Some(Reading { stop, fence });
@@ -196,8 +194,7 @@ impl Session {
         let Some(exchange) = self.exchange.as_mut().filter(|exchange| !exchange.is_done()) else {
             return Progress::Done;
         };
-        let (mut body, mut outlet) =
-            (Body::default(), Reader::of(turn).outlet(&self.flows, self.receiver, self.pipeline.protocol));
+        let (mut body, mut outlet) = (Body::default(), Reader::of(turn).outlet(&self.flows, self.receiver));
         let progress = exchange.read(&mut body, &mut outlet, turn.keyspace);
         if body.weight > 0 || exchange.is_done() {
             self.pipeline.round(body, Vec::new());

@@ -1,10 +1,12 @@
 //! An active-active site that is a cluster of two nodes, beside a site that is one server.
 
+use std::collections::BTreeSet;
+
 use e2e::cluster::slot;
-use e2e::{Program, Server, wait};
+use e2e::{Program, Server, dataset, wait};
 
 use crate::support::archive::{Archive, flush, start_restored};
-use crate::support::sites::words;
+use crate::support::sites::{splices, words};
 use crate::support::slot_migration::{begin, id, join, migrate, node, outcome};
 
 #[rustfmt::skip]
@@ -112,6 +114,67 @@ fn migrateslots_moves_metadata_and_tombstones() {
         begin(source, target);
         assert_eq!([outcome(source), outcome(target)], [Ok(()), Ok(())]);
     });
+}
+
+/// The records of a snapshot that hold the metadata of keys.
+fn metadata(server: &Server) -> BTreeSet<Vec<u8>> {
+    const FIELD: &[u8] = b"\xfa\x04site";
+    run(server, "CONFIG SET rdbcompression no; SAVE");
+    let file = std::fs::read(server.file("dump.rdb")).unwrap();
+    let values = memchr::memmem::find_iter(&file, FIELD).map(|at| match &file[at + FIELD.len()..] {
+        [high @ 0x40..0x80, low, rest @ ..] => &rest[..usize::from(u16::from_be_bytes([high - 0x40, *low]))],
+        [len @ ..0x40, rest @ ..] => &rest[..usize::from(*len)],
+        _ => panic!("a long record"),
+    });
+    values.filter(|value| value.starts_with(b"site u")).map(<[u8]>::to_vec).collect()
+}
+
+#[test]
+fn counters_of_many_writers_migrate_as_splices() {
+    const INCREMENTS: &str = "INCR {k}n; HINCRBY {k}h f 1; ZINCRBY {k}z 1 m";
+    let Some(sites) = Deployment::start(["eu"; 2], &["--appendonly", "yes"]) else { return };
+    let ([source, target], us) = (&sites.eu, &sites.us);
+    join(source, target);
+    let peers = format!("us=127.0.0.1:{}", us.port());
+    let replica = node(&Program::ours(), &[&["--site-name", "eu", "--site-peers", &peers], SITE].concat());
+    run(&replica, &format!("CLUSTER MEET 127.0.0.1 {}", target.port()));
+    wait::until("a known primary", || !replica.run(&format!("CLUSTER REPLICATE {}", id(target))).is_error());
+    replica.wait_for_sync();
+    // Each promotion is a new writer.
+    let mut count = 6;
+    for _ in 0..count {
+        run(us, &format!("REPLICAOF 127.0.0.1 {}; REPLICAOF NO ONE", us.port()));
+        us.wait_for_info("site_state", "serving");
+        run(us, INCREMENTS);
+    }
+    sites.sync();
+
+    run(source, "DEBUG SLOTMIGRATION PREVENT-PAUSE 1");
+    begin(source, target);
+    wait::until("splices at the target", || {
+        [source, us].into_iter().for_each(|server| run(server, INCREMENTS));
+        count += 2;
+        splices(target) >= 30
+    });
+    run(source, "DEBUG SLOTMIGRATION PREVENT-PAUSE 0");
+    wait::until("the handover", || {
+        run(us, INCREMENTS);
+        count += 1;
+        !target.run("GET {k}n").is_error()
+    });
+    assert_eq!([outcome(source), outcome(target)], [Ok(()), Ok(())]);
+    run(target, INCREMENTS);
+    sites.sync();
+    for line in ["GET {k}n", "HGET {k}h f", "ZSCORE {k}z m"] {
+        assert_eq!([target, us].map(|server| words(server, line)), [(); 2].map(|()| (count + 1).to_string()));
+    }
+    [target, us].into_iter().for_each(|server| server.wait_for_info("site_unsettled", "0"));
+    let expected = metadata(target);
+    assert_eq!(expected.len(), 3);
+    wait::until("equal metadata on the replica", || metadata(&replica) == expected);
+    sites.set_cut(true);
+    dataset::reload(&mut target.connect(), "LOADAOF");
+    assert_eq!(metadata(target), expected);
 }
 
 #[test]

@@ -112,7 +112,7 @@ fn wait_for_count(what: &str, count: &AtomicUsize, limit: usize) {
     }
 }
 
-fn upgrade(sites: &[Site; 2], has_protocol_2: bool) {
+fn upgrade(sites: &[Site; 2]) {
     let write_on = |when: &str| {
         let before = sites.each_ref().map(|it| (it.steps.load(SeqCst), it.deleted.load(SeqCst)));
         for (site, (steps, deleted)) in sites.iter().zip(before) {
@@ -134,9 +134,10 @@ fn upgrade(sites: &[Site; 2], has_protocol_2: bool) {
         assert_ne!(server.info("rubellite_source_id"), old_source);
         drop(server);
         write_on("after a restart");
-        let is_as_expected =
-            |link: String| link.starts_with("link=up") && link.contains("protocol=2") == (has_protocol_2 && at == 0);
-        wait::until(|| sites[0].link(1), || is_as_expected(sites[0].link(1)));
+        for (site, peer) in sites.iter().zip([1, 0]) {
+            let is_current = |link: String| link.starts_with("link=up") && !link.contains("protocol=");
+            wait::until(|| site.link(peer), || is_current(site.link(peer)));
+        }
     }
 }
 
@@ -151,16 +152,7 @@ impl Drop for Stop<'_> {
 
 #[test]
 fn two_sites_that_write_all_types_lose_nothing() {
-    upgrade_under_writes(&Program::released(), false);
-}
-
-#[test]
-fn two_sites_that_also_change_their_protocol_lose_nothing() {
-    upgrade_under_writes(&Program::rubellite_0_5(), true);
-}
-
-fn upgrade_under_writes(old: &Program, has_protocol_2: bool) {
-    let (sites, is_over) = (start(old), AtomicBool::new(false));
+    let (sites, is_over) = (start(&Program::released()), AtomicBool::new(false));
     std::thread::scope(|scope| {
         let stop = Stop(&is_over);
         for (at, site) in sites.iter().enumerate() {
@@ -172,7 +164,7 @@ fn upgrade_under_writes(old: &Program, has_protocol_2: bool) {
                 }
             });
         }
-        upgrade(&sites, has_protocol_2);
+        upgrade(&sites);
     });
     let counts = sites.each_ref().map(|it| (it.steps.load(SeqCst), it.deleted.load(SeqCst)));
     let servers = sites.map(|site| site.server.into_inner().unwrap());
@@ -181,26 +173,20 @@ fn upgrade_under_writes(old: &Program, has_protocol_2: bool) {
     let check = || servers[0].run("SITE CHECK us").items()[0].items()[3].text();
     assert_eq!(wait::until_some("a finished check", || Some(check()).filter(|it| it != "changing")), "equal");
     servers.iter().for_each(|server| verify(server, counts));
-    // Protocol 2 replaces the whole document.
-    for line in ["JSON.GET doc .n", "JSON.ARRLEN doc .items"].iter().filter(|_| !has_protocol_2) {
+    for line in ["JSON.GET doc .n", "JSON.ARRLEN doc .items"] {
         assert_eq!(words(&servers[0], line), (counts[0].0 + counts[1].0).to_string(), "{line}");
     }
 }
 
 /// Each site is restarted while the other edits the same document.
 #[test]
-fn documents_are_folded_after_an_upgrade_and_unfolded_for_a_downgrade() {
-    let (old, new) = (Program::rubellite_0_6(), Program::ours());
+fn edited_documents_survive_an_upgrade_and_a_rollback() {
+    let (old, new) = (Program::released(), Program::ours());
     let mut servers = start(&old).map(|site| site.server.into_inner().unwrap());
     let edit = |server: &Server| {
         for line in ["NUMINCRBY d .n 1", "ARRINSERT d .l 1 []", r#"STRAPPEND d .s '"x"'"#] {
             run(&mut server.connect(), &format!("JSON.{line}"));
         }
-    };
-    let has_secret = |server: &Server| {
-        server.connect().expect("CONFIG SET rdbcompression no", "OK");
-        server.connect().expect("SAVE", "OK");
-        std::fs::read(server.folder().join("dump.rdb")).unwrap().windows(8).any(|bytes| bytes == b"passport")
     };
     run(&mut servers[0].connect(), r#"JSON.SET d $ '{"n":0,"id":"passport","l":[1,2],"s":""}'"#);
     run(&mut servers[0].connect(), "JSON.DEL d .id");
@@ -218,34 +204,12 @@ fn documents_are_folded_after_an_upgrade_and_unfolded_for_a_downgrade() {
         let expected = format!(r#"{{"n":{edits},"l":[1,{}2],"s":"{}"}}"#, "[],".repeat(edits), "x".repeat(edits));
         servers.iter().for_each(|server| assert_eq!(server.run("JSON.GET d").text(), expected));
     };
-    // While the peer is not upgraded, going back needs no preparation.
-    [&old, &new, &old, &new].into_iter().for_each(|program| restart(&mut servers, 0, program));
-    assert!(servers.iter().all(has_secret) && servers[0].info("site_peer_us").contains("protocol=3"));
-    restart(&mut servers, 1, &new);
-    wait::until("snapshots without the deleted value", || !servers.iter().any(has_secret));
-
-    // Without preparation, the earlier release refuses the AOF and the snapshot.
-    assert!(servers[0].shut_down("SAVE").success());
-    // The AOF may have a `site-splice` record before the first folded document.
-    for (has_aof, cause) in [("yes", "rubellite:required:"), ("no", "rubellite:required:folded-json")] {
-        let folder = servers[0].folder().to_str().unwrap();
-        let mut server = Server::prepare(&old, &["--site-name", "eu", "--appendonly", has_aof, "--dir", folder]);
-        server.spawn();
-        assert!(!server.wait_for_end().success());
-        server.wait_for_log(cause);
-    }
-    servers[0].boot();
-    restart(&mut servers, 0, &new);
-    for at in 0..2 {
-        for line in ["CONFIG SET site-json-folding no", "SITE WAIT 0", "BGREWRITEAOF"] {
-            run(&mut servers[at].connect(), line);
-        }
-        ["aof_rewrite_scheduled", "aof_rewrite_in_progress"].iter().for_each(|it| servers[at].wait_for_info(it, "0"));
-        restart(&mut servers, at, &old);
+    for (at, program) in [(0, &new), (0, &old), (0, &new), (1, &new), (1, &old), (0, &old)] {
+        restart(&mut servers, at, program);
     }
 }
 
-/// Each restart adds a run. The first site is upgraded while its replica and its peer are not, and then goes back.
+/// Each restart adds a run. The first site is upgraded while its replica and its peer are not. The second goes back.
 #[test]
 fn counters_of_many_writers_stay_in_step_with_the_last_release() {
     let (old, new) = (Program::released(), Program::ours());
@@ -274,21 +238,6 @@ fn counters_of_many_writers_stay_in_step_with_the_last_release() {
         dataset::wait_until_equal(&servers[0], &replica);
     }
     assert!(!replica.log().contains("journal record"), "{}", replica.log());
-
-    // The same behind an upgraded replica.
-    let primary = servers[1].port().to_string();
-    let relay = Server::start(&["--site-name", "us", "--replicaof", "127.0.0.1", &primary]);
-    relay.wait_for_sync();
-    let last =
-        Server::start_program(&old, &["--site-name", "us", "--replicaof", "127.0.0.1", &relay.port().to_string()]);
-    last.wait_for_sync();
-    let client = &mut servers[1].connect();
-    ["SET marker v", "WAIT 1 0", "ZINCRBY ranks 1 a"].iter().for_each(|line| _ = run(client, line));
-    dataset::wait_until_equal(&servers[1], &last);
-    assert!(!last.log().contains("journal record"), "{}", last.log());
-
-    ["CONFIG SET site-json-folding no", "BGREWRITEAOF"].iter().for_each(|it| _ = run(&mut servers[1].connect(), it));
-    ["aof_rewrite_scheduled", "aof_rewrite_in_progress"].iter().for_each(|it| servers[1].wait_for_info(it, "0"));
     restart(&mut servers, 1, &old, true);
 }
 
@@ -323,27 +272,15 @@ fn verify(server: &Server, counts: [(usize, usize); 2]) {
 /// In a rolling upgrade, the former primary follows the upgraded one until it is restarted.
 #[test]
 fn a_replica_that_is_not_upgraded_yet_can_still_be_promoted() {
-    promote_old_replica(Program::rubellite_0_5(), "protocol=2");
-}
-
-#[test]
-fn a_promoted_replica_without_folding_keeps_concurrent_edits() {
-    let us = promote_old_replica(Program::rubellite_0_6(), "protocol=3");
-    assert_eq!(words(&us, "JSON.GET shared .late"), "1");
-}
-
-/// Returns the other site.
-fn promote_old_replica(release: Program, protocol: &str) -> Server {
     let site = |program: Program, name| Server::prepare(&program, &["--site-name", name]);
     let [mut eu, mut us] = NAMES.map(|name| site(Program::ours(), name));
-    let mut old = site(release, "eu");
+    let mut old = site(Program::released(), "eu");
     let peers = format!("us=127.0.0.1:{}", us.port());
     us.add_arguments(&["--site-peers", &format!("eu=127.0.0.1:{},127.0.0.1:{}", eu.port(), old.port())]);
     eu.add_arguments(&["--site-peers", &peers]);
     old.add_arguments(&["--site-peers", &peers, "--replicaof", "127.0.0.1", &eu.port().to_string()]);
     [&mut eu, &mut us, &mut old].into_iter().for_each(Server::boot);
     old.wait_for_info("master_link_status", "up");
-    wait::until("the peer to meet the replica", || us.info("site_peer_eu").contains(protocol));
     assert_eq!(words(&us, "SITE WAIT 0"), "1");
 
     let client = &mut eu.connect();
@@ -354,12 +291,15 @@ fn promote_old_replica(release: Program, protocol: &str) -> Server {
         run(client, line);
     }
     client.expect("WAIT 1 0", "(integer) 1");
+    // The replica has only the ledger of its primary to learn the peer's protocol from.
+    assert!(!old.info("site_peer_us").contains("protocol="));
     drop(eu);
     run(&mut us.connect(), "JSON.SET shared $.late 1");
     old.connect().expect("REPLICAOF NO ONE", "OK");
     run(&mut old.connect(), "SREM set x");
     [&old, &us].iter().for_each(|server| assert_eq!(words(server, "SITE WAIT 0"), "1"));
     assert_eq!((words(&us, "JSON.GET doc .n"), words(&us, "SMEMBERS set")), ("2".to_owned(), "y".to_owned()));
+    assert_eq!(words(&old, "JSON.GET shared .late"), "1");
+    assert!(!old.info("site_peer_us").contains("protocol="));
     dataset::assert_equal(&old, &us);
-    us
 }

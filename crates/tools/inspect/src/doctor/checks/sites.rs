@@ -1,6 +1,6 @@
 //! Whether an active-active site exchanges its changes with all of its peers.
 
-use super::Gravity::{Advice, Danger, Warning};
+use super::Gravity::{Danger, Warning};
 use super::{Case, Check, Look};
 use crate::picture::{Picture, Server};
 use crate::sites::Link;
@@ -43,12 +43,12 @@ pub const CHECKS: &[Check] = &[
     },
     Check {
         name: "site-peer-outdated",
-        gravity: Advice,
-        title: "A peer runs an earlier release",
-        why: "Until it is upgraded, this site keeps the earlier merge rules and their costs.",
+        gravity: Warning,
+        title: "A peer runs an unsupported release",
+        why: "An upgraded site sends it no changes.",
         look: Look::Data(|server| {
             let (peer, _) = server.info.family("site_peer_").find(|(_, link)| link.get("protocol").is_some())?;
-            Some(Case::new(shown(peer)).say("Upgrade that site."))
+            Some(Case::new(shown(peer)).say(format!("{}.", discovery::release::advice())))
         }),
     },
     Check {
@@ -85,7 +85,11 @@ fn one_sided(server: &Server) -> Option<Case> {
 
 fn absent(server: &Server) -> Option<Case> {
     let remedy = "Restore the peer or the network to it. If it is gone for good, remove it from site-peers.";
-    Some(peers(server, |reason| !is_one_sided(reason))?.say(remedy).tell(server, "INFO sites"))
+    Some(
+        peers(server, |reason| !is_one_sided(reason) && !reason.contains("too old"))?
+            .say(remedy)
+            .tell(server, "INFO sites"),
+    )
 }
 
 fn late(server: &Server) -> Option<Case> {
@@ -121,7 +125,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("site-peer-absent", "site_peer_us:link=down,lag_ms=0,pending=0,reason=connecting"),
     ("site-peer-late", "site_peer_us:link=up,lag_ms=60000,pending=7"),
     ("site-not-ready", "site_state:refilling"),
-    ("site-peer-outdated", "site_peer_us:link=up,lag_ms=0,pending=0,protocol=1"),
+    ("site-peer-outdated", "site_peer_us:link=down,lag_ms=0,pending=0,protocol=4,reason=too old"),
     ("site-without-peers", "site_name:eu"),
     ("site-nodes-differ", "site_name:eu; site_peer_us:link=up; another; site_name:eu"),
     ("site-nodes-differ", "site_name:eu; another; role:slave"),
