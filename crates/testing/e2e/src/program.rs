@@ -102,16 +102,6 @@ impl Program {
         Program::named_by(&released().join("target/debug/rubellite"))
     }
 
-    /// Rubellite 0.6.0, the last release that ignores edits of shared items in files, and never folds a site's JSON documents.
-    pub fn rubellite_0_6() -> Program {
-        Program::named_by(&build_commit("3d68b4cd", "-p rubellite").join("target/debug/rubellite"))
-    }
-
-    /// Rubellite 0.5.0, the last release with protocol 2 between sites and without shared configuration.
-    pub fn rubellite_0_5() -> Program {
-        Program::named_by(&build_commit("4f008190", "-p rubellite").join("target/debug/rubellite"))
-    }
-
     /// For tools that can work without Valkey. Tests use [`Program::valkey`].
     pub fn find_valkey() -> Option<Program> {
         Program::find("Valkey", "valkey")
@@ -208,18 +198,19 @@ macro_rules! rubellite_only {
 pub fn released() -> &'static Path {
     static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
     DIRECTORY.get_or_init(|| {
-        let build = || build_commit("8512cd42", "-p rubellite -p operator");
+        let build = || build_commit("8512cd42");
         std::env::var_os("RUBELLITE_RELEASED").map_or_else(build, PathBuf::from)
     })
 }
 
 /// Builds a commit unless that has been done, and returns the directory of its source.
-fn build_commit(commit: &str, packages: &str) -> PathBuf {
+fn build_commit(commit: &str) -> PathBuf {
     const BUILD: &str = r#"[ -e "$1/built" ] || { git archive "$0" | tar -x -C "$1" && cd "$1" &&
-        cargo build --locked --target-dir target --config profile.dev.opt-level=0 --config profile.dev.debug=false $2 && touch built; }"#;
+        cargo build --locked --target-dir target --config profile.dev.opt-level=0 --config profile.dev.debug=false \
+        -p rubellite -p operator && touch built; }"#;
     let (directory, mut build) = (profile().with_file_name(commit), Command::new("flock"));
     std::fs::create_dir_all(&directory).expect("a directory in target");
-    build.arg(&directory).args(["sh", "-c", BUILD, commit]).arg(&directory).arg(packages);
+    build.arg(&directory).args(["sh", "-c", BUILD, commit]).arg(&directory);
     build.env_remove("RUSTC_WORKSPACE_WRAPPER").current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.."));
     assert!(build.status().is_ok_and(|status| status.success()), "cannot build {commit} from git history");
     directory
