@@ -170,14 +170,14 @@ fn marks_follow_the_proof() {
 }
 
 #[test]
-fn a_member_that_shuts_down_in_sync_leaves_a_file_without_its_history() {
+fn a_member_whose_file_has_no_history_gets_that_of_its_roster_and_keeps_it() {
     let (found, at) = (Found { boot: "now", aof: true, end: 9, ..Found::default() }, Moment { now: 0, end: 9 });
     let mut member = Member::new(Some(stored(Proof::Synced)), &found, Settings::default(), false, 1, 0);
     let file = String::from_utf8(member.stored().to_file()).unwrap();
     assert!(file.contains("/on synced reign 000000000000000a/1/7/000000000000000b 9 replid "), "{file}");
     assert_eq!(Stored::from_file(file.as_bytes()).as_ref(), Ok(member.stored()));
     member.shut_down(at, Some(Proof::Synced));
-    assert_eq!(member.unsaved(), Some(&stored(Proof::Synced)));
+    assert_eq!(member.stored().to_file(), file.as_bytes());
 }
 
 #[test]

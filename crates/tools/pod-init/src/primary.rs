@@ -118,6 +118,7 @@ mod tests {
             sentinels: sentinels.into(),
             shards: vec![servers.into()],
             has_volumes_in_use,
+            had_data: has_volumes_in_use,
             ..Settings::default()
         }
     }

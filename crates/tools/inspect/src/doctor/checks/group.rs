@@ -229,6 +229,9 @@ fn waiting(picture: &Picture) -> Vec<Case> {
             (_, Some(_)) => fact += &format!(" ({})", names(group::awaited(info))),
             _ => {}
         }
+        if reason == "old-release" {
+            return Some(at(server, fact).say(discovery::release::advice() + "."));
+        }
         if reason != "no-primary" {
             return Some(at(server, fact).say(remedy));
         }
@@ -274,7 +277,6 @@ fn remedy(reason: &str) -> &'static str {
             "Its directory is a copy of another member's. Stop it, and empty the directory or run rubellite \
              reset-identity on it."
         }
-        "old-release" => "The finding old-release has the remedy.",
         "impaired" => "The finding server-impaired has the cause and the remedy.",
         "no-group-port" => "Open the group port of every member to the other members.",
         "no-sentinel" => {

@@ -80,6 +80,7 @@ pub fn examples() -> Vec<(Picture, &'static str, &'static str)> {
         (all(&format!("{WAITS} group_reason:several-with-data group_waiting_for:a:1,b:1")), "group-down", "(a:1, b:1)"),
         (differing, "group-down", "it lists a:1 c:1 d:1"),
         (picture([member("a", DROPPED), member("b", ""), stranger]), "group-member-waits", "other-data (a:1)"),
+        (all("group_reason:old-release group_waiting_for:c:1"), "group-member-waits", "stop all nodes"),
         (replaced, "group-member-removed", "Stop it."),
         (firewalled, "group-port-fails", "b:10001: timed out"),
         (misled, "group-port-fails", "does not lead to a:1"),
