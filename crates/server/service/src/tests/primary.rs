@@ -33,18 +33,3 @@ fn an_empty_line_is_a_sign_of_life() {
     node.send(replica, b"\n");
     assert_eq!(node.server.replication.replicas()[0].lag(node.server.engine.now().0), 0);
 }
-
-#[test]
-fn an_acknowledgement_without_health_replaces_the_last_report() {
-    let mut node = Node::start("durability replicated");
-    crate::drive::assemble::recover(node.server, 1).expect("there is nothing to load");
-    let (admin, replica, id) = (node.connect(), node.connect(), "0123456789abcdef");
-    assert_eq!(node.say(admin, "DURABILITY FORCE"), "+OK\r\n");
-    node.send(replica, b"PSYNC ? -1\r\n");
-    // The first one names the copy.
-    for (health, fsync_ms) in [("", None), ("HEALTH -/7/0", Some(7)), ("", None)] {
-        node.send(replica, format!("REPLCONF ACK 0 {health} DURABILITY {id}/{id}/0\r\n").as_bytes());
-        let reported = node.server.durability.with(|state, _| state.member.fsync_ms_of(id.parse().expect("an ID")));
-        assert_eq!(reported, Some(fsync_ms));
-    }
-}

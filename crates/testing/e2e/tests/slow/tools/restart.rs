@@ -216,11 +216,12 @@ fn a_server_that_refuses_its_restart_stops_the_roll() {
 fn servers_without_config_and_separate_sentinels_need_a_hook() {
     let programs = Programs::find().unwrap();
     let older = Program::named_by(&programs.older);
-    let members = Builder::of(&older).config_file().config("rename-command CONFIG hidden").members(3);
+    let renamed = || Builder::of(&older).config_file().config("appendonly yes; rename-command CONFIG hidden");
+    let (members, single) = (renamed().members(3), renamed().server());
     let watched = Builder::ours().config_file().sentinel_programs(&[older]).group(1, 1);
     for (task, server, option, text) in [
         ("restart", &members.servers[0], "--service", "lacks CONFIG CHECK"),
-        ("upgrade", &members.servers[0], "--restart", "lacks CONFIG CHECK"),
+        ("upgrade", &single, "--restart", "lacks CONFIG CHECK"),
         ("upgrade", &watched.sentinels[0], "--restart", "is a Sentinel"),
     ] {
         let run = |flags: &[&str]| {
@@ -233,7 +234,7 @@ fn servers_without_config_and_separate_sentinels_need_a_hook() {
         assert_eq!(refusal.status.code(), Some(1), "{refusal:?}");
         assert!([plan, refusal.stderr].iter().all(|it| it.contains(option) && it.contains(text)));
     }
-    let mut all = members.servers.iter().chain(&watched.sentinels);
+    let mut all = members.servers.iter().chain([&single]).chain(&watched.sentinels);
     assert!(all.all(|server| !server.log().contains(REQUESTED)));
     assert!(watched.sentinels[0].run("SHUTDOWN RESTART").to_string().contains("cannot restart itself"));
 }
