@@ -5,7 +5,7 @@ use config::Config;
 use discovery::release;
 use journal::{History, Relation, ReplId, ReplOffset};
 use keyspace::RdbFeatures;
-use resp::error::Error;
+use resp::error::{self, Error};
 
 /// The `REPLCONF capa` with which a replica tells a restarted primary that it has newer data.
 pub const NEWER_DATA: &[u8] = b"newer-data";
@@ -149,11 +149,8 @@ impl Announced {
     pub fn check_release(&self) -> Result<(), Error> {
         // Only Rubellite verifies its primary. Without a version, its capabilities show the latest release that it can be.
         let latest = if self.reads_splices { "0.9.0" } else { "0.8.0" };
-        if self.has_old_release.unwrap_or_else(|| self.verifies_primary && release::is_too_old(latest)) {
-            let refusal = b"ERR The release of the replica is too old for its primary. ";
-            return Err(Error::composed(&[refusal, release::advice().as_bytes()]));
-        }
-        Ok(())
+        let is_too_old = self.has_old_release.unwrap_or_else(|| self.verifies_primary && release::is_too_old(latest));
+        (!is_too_old).ok_or_else(|| error::replication::old_replica(&release::advice()))
     }
 
     /// The position of its `PSYNC`, under the ID of a log that continues it. That log may never have had the replica's

@@ -31,6 +31,10 @@ pub fn version_format(version: &[u8]) -> Error {
     naming("ERR Unrecognized version format: ", version, "")
 }
 
+pub fn old_replica(advice: &str) -> Error {
+    Error::composed(&[b"ERR The release of the replica is too old for its primary. ", advice.as_bytes()])
+}
+
 pub fn unknown_replconf(option: &[u8]) -> Error {
     naming("ERR Unrecognized REPLCONF option: ", option, "")
 }

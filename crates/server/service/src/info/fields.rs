@@ -396,7 +396,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("site_backlog_bytes", "Primary: estimated bytes of unsettled changes and their tombstones."),
         ("site_backlog_limit", "The lesser of `site-backlog-size` and a tenth of `maxmemory`."),
         ("site_sent_bytes", "Bytes sent to other sites, after compression."),
-        ("site_dropped_messages", "Pub/Sub messages that were not sent to a peer, because its link was down, too slow or of an earlier release."),
+        ("site_dropped_messages", "Pub/Sub messages that were not sent to a peer, because its link was down or too slow."),
         ("site_peer_<name>", "`link` is `up` or `down`. `pending` changes are not acknowledged, and the oldest is `lag_ms` old. `state` is `catching-up` or `full-exchange` while transactions may arrive in parts. `protocol` marks a peer that is refused for its [old release](active-active.md#earlier-releases). A link that is down has a `reason`. Only primaries have links."),
     ]),
     ("search", &[

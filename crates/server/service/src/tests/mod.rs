@@ -30,6 +30,7 @@ mod loading;
 mod locks;
 mod migrate;
 mod nodes_file;
+mod old_replicas;
 mod owed;
 mod parallel_scripts;
 mod parking;
