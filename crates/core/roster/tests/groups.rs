@@ -1,7 +1,7 @@
 //! The rules that apply only in a group, where each member's directory holds a copy and a witness (rules 22 to 25).
 
 use roster::weaken::{self, Rule};
-use roster::{Found, Member, Moment, Reason, Record, Refusal, Request, Settings, Standing, Upstream, Witnesses};
+use roster::{Found, Member, Moment, Reason, Refusal, Request, Settings, Standing, Upstream, Witnesses};
 
 use crate::model::{Image, Model, TIMEOUT, Verdict};
 use crate::safety::number;
@@ -399,9 +399,8 @@ fn a_witness_that_has_forgotten_one_promise_takes_a_new_id() {
         let record = answer(witness, &format!("- stamp {stamps}"));
         assert_eq!((witness.take_rollback(), !record.starts_with(id)), (is_restored, is_restored));
     }
-    // Other Sentinels keep the format of 0.5.0, and so does what a server of that release is shown.
+    // Other Sentinels keep no stamps.
     assert_eq!(answer(&mut Witnesses::new(1), "- stamp ").split(' ').count(), 5);
-    assert_eq!(shown.parse::<Record>().unwrap().plain().to_string(), format!("{id} - 1.1 - -"));
 }
 
 #[test]

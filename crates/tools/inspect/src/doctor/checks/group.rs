@@ -229,6 +229,9 @@ fn waiting(picture: &Picture) -> Vec<Case> {
             (_, Some(_)) => fact += &format!(" ({})", names(group::awaited(info))),
             _ => {}
         }
+        if reason == "old-release" {
+            return Some(at(server, fact).say(discovery::release::advice() + "."));
+        }
         if reason != "no-primary" {
             return Some(at(server, fact).say(remedy));
         }
