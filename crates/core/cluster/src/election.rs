@@ -446,7 +446,12 @@ impl Cluster {
             return;
         }
         self.election.obstacle = Some((obstacle, t.now));
-        t.log(LogLevel::Notice, || text::cannot_failover(text::CANT_FAILOVER[obstacle as usize]));
+        let own = self.durability.own;
+        let why = match obstacle {
+            Obstacle::OldData if own.is_active && !own.is_member => "This replica is not an in-sync copy of its shard.",
+            _ => text::CANT_FAILOVER[obstacle as usize],
+        };
+        t.log(LogLevel::Notice, || text::cannot_failover(why));
         if matches!(obstacle, Obstacle::Votes | Obstacle::Expired) {
             let (needed, votes) = (self.quorum(), self.votes(self.election.epoch).count());
             t.notice(|| text::votes(needed, votes));

@@ -95,6 +95,8 @@ pub struct Health {
     pub fsync_ms: Option<u32>,
     /// It is writing a snapshot or rewriting its AOF.
     pub is_saving: bool,
+    /// A majority of the witnesses answers it, so it could take over.
+    pub has_witnesses: bool,
 }
 
 #[derive(Default, Debug)]
@@ -184,6 +186,10 @@ impl HealthTable {
         all.into_iter().flatten().max()
     }
 
+    pub fn has_witnesses(&self, copy: CopyId) -> bool {
+        self.0.get(&copy).is_some_and(|it| it.health.has_witnesses)
+    }
+
     pub fn has(&self, copy: CopyId) -> bool {
         self.0.contains_key(&copy)
     }
@@ -198,10 +204,11 @@ impl fmt::Display for Health {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{}/{}/{}",
+            "{}/{}/{}/{}",
             self.fault.map_or("-", Impairment::name),
             Optional(self.fsync_ms.as_ref()),
-            u8::from(self.is_saving)
+            u8::from(self.is_saving),
+            u8::from(self.has_witnesses)
         )
     }
 }
@@ -214,6 +221,7 @@ impl FromStr for Health {
         let mut fields = Fields::of(text, '/');
         let name = fields.word()?;
         let fault = Impairment::ALL.into_iter().find(|it| it.name() == name);
-        Ok(Health { fault, fsync_ms: fields.optional()?, is_saving: fields.word()? == "1" })
+        let (fsync_ms, is_saving) = (fields.optional()?, fields.word()? == "1");
+        Ok(Health { fault, fsync_ms, is_saving, has_witnesses: fields.word().is_ok_and(|word| word == "1") })
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use roster::weaken::{self, Rule};
-use roster::{Found, Member, Moment, Place, Reason, Settings, Standing, Witnesses};
+use roster::{Found, Health, Member, Moment, Place, Reason, Settings, Standing, Witnesses};
 
 use crate::model::{Model, TIMEOUT, Verdict};
 use crate::scenes::{commits, copies, settled};
@@ -114,6 +114,30 @@ fn the_members_replace_witnesses_that_are_all_lost() -> Verdict {
         model.run(6 * TIMEOUT)?;
         assert_eq!(copies(&model, 0), 3);
         model.follow(2, 1)?;
+        assert!(fails_over(&mut model)?);
+    }
+    Ok(())
+}
+
+/// Lets time pass while server 1 reports its health to the leader. Returns whether it has kept its copy ID.
+fn keeps_its_id(model: &mut Model, ms: u64) -> Result<bool, String> {
+    let before = model.servers[1].member.stored().copy;
+    for _ in 0..ms / 100 {
+        let member = &model.servers[1].member;
+        let (copy, health) = (member.stored().copy, member.health(model.now, Health::default()).to_string());
+        model.call(0, |member, at| member.health_reported(at.now, copy, health.parse().unwrap()))?;
+        model.run(100)?;
+    }
+    Ok(model.servers[1].member.stored().copy == before)
+}
+
+#[test]
+fn a_replica_resigns_only_if_it_has_lost_the_witnesses_too() -> Verdict {
+    for cut_off in [&[0][..], &[0, 1]] {
+        let mut model = settled(2, 11, 1)?;
+        model.cut_links = seats(&model).iter().flat_map(|seat| cut_off.iter().map(move |n| [*n, 2 + seat])).collect();
+        assert_eq!(keeps_its_id(&mut model, 10 * TIMEOUT)?, cut_off == [0]);
+        assert!(commits(&mut model, 0, 200)?);
         assert!(fails_over(&mut model)?);
     }
     Ok(())

@@ -90,6 +90,8 @@ pub struct Model {
     saving: BTreeMap<usize, (u64, Packet)>,
     /// Servers, then witnesses. Two can talk if they are on the same side.
     pub sides: Vec<u64>,
+    /// Pairs on the same side that cannot talk.
+    pub cut_links: Vec<[usize; 2]>,
     /// Writes whose reply has left, in the order of the stream.
     pub acknowledged: Vec<u64>,
     numbers: u64,
@@ -139,6 +141,7 @@ impl Model {
             save_ms: BTreeMap::new(),
             saving: BTreeMap::new(),
             sides: vec![0; servers + witnesses],
+            cut_links: Vec::new(),
             acknowledged: Vec::new(),
             numbers: 0,
             decided: BTreeMap::new(),
@@ -447,7 +450,8 @@ impl Model {
     fn reaches(&self, one: usize, other: usize) -> bool {
         let [one, other] = [one, other].map(|n| if self.is_group { n % self.servers.len() } else { n });
         let is_up = |n: usize| self.servers.get(n).is_none_or(|server| server.is_up);
-        is_up(one) && is_up(other) && self.sides[one] == self.sides[other]
+        let is_cut = self.cut_links.contains(&[one, other]) || self.cut_links.contains(&[other, one]);
+        is_up(one) && is_up(other) && self.sides[one] == self.sides[other] && !is_cut
     }
 
     /// Delivers any packet that is on its way. False if there is none.

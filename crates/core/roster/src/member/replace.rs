@@ -43,7 +43,11 @@ impl Member {
 
     /// What this server reports as a replica, given its measurements.
     pub fn health(&self, now: u64, measured: Health) -> Health {
-        Health { fault: measured.fault.max(self.suspicion(now)), ..measured }
+        Health {
+            fault: measured.fault.max(self.suspicion(now)),
+            has_witnesses: self.has_witness_majority(now),
+            ..measured
+        }
     }
 
     fn suspicion(&self, now: u64) -> Option<Impairment> {

@@ -9,6 +9,8 @@
 //! ```
 //!
 //! The former witnesses may only be cut off. But once no other member exists, they have no candidate to decide for.
+//!
+//! If the leader fails between the two steps, no member is left. So it asks only while no replica could take over anyway.
 
 use std::collections::BTreeSet;
 
@@ -36,6 +38,8 @@ impl Member {
         };
         // The minority side of a partition does not gather the seats.
         let witnesses = witnesses.filter(|_| leader.is_established() && self.peers.reaches_majority(at.now));
+        let could_take_over = |copy: &CopyId| leader.health.has_witnesses(*copy) && !leader.has_resigned(*copy);
+        let witnesses = witnesses.filter(|_| !terms.roster.members.iter().any(could_take_over));
         leader.asked_to_resign.clear();
         let Some(witnesses) = witnesses.filter(|witnesses| *witnesses != terms.roster.witnesses) else {
             leader.reseat_at = None;
@@ -65,6 +69,7 @@ impl Member {
         let (copy, reign) = (self.stored.copy, announcement.roster.reign);
         let is_current = self.roster() == Some(&announcement.roster) && matches!(self.state, State::Idle);
         if is_current && announcement.resign.contains(&copy) {
+            self.warn("this copy resigns, so that its primary can replace the lost witnesses");
             self.discard_copy(now);
             self.link.resigned = Some((reign, copy));
         }

@@ -20,6 +20,7 @@ pub fn sample(server: &Server, control: &Control) -> Health {
         fault: faults.into_iter().find_map(|(fault, applies)| applies.then_some(fault)),
         fsync_ms: awaits_fsyncs.then(|| aof.requests.last_fsync_ms()),
         is_saving: server.persistence.running().is_some(),
+        ..Health::default()
     }
 }
 
