@@ -12,7 +12,7 @@
 //!
 //! For the first two, a replica with `cluster-replica-no-failover` counts as nearest.
 //!
-//! Redis, Valkey and Rubellite 0.4 use only the last rule. If that chooses one of them, it moves, and the others stay.
+//! Redis and Valkey use only the last rule. If that chooses one of them, it moves, and the others stay.
 
 use std::cmp::Reverse;
 

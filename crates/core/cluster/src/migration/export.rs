@@ -27,7 +27,7 @@ use crate::turn::Turn;
 const CLAIM_MS: i64 = 2000;
 /// The argument of `CLUSTER SYNCSLOTS CAPA` that a Rubellite target answers and Valkey ignores.
 pub const CAPABILITY: &str = "rubellite";
-/// A further argument, which asks the target to append the capabilities of its data types to that answer. Earlier releases ignore it.
+/// A further argument, which asks the target to append the capabilities of its data types to that answer.
 pub const TYPES_CAPABILITY: &str = "data-types";
 
 const CONNECTION_LOST: &str =

@@ -166,7 +166,7 @@ impl Cluster {
         if self.slots.owner(slot) == Some(self.nodes.me) && !self.ownership.commands.disowned.contains(slot) {
             return Err(error::setslot_owner(slot.number()));
         }
-        // A source of an earlier release would redirect clients to this node, which would not admit them.
+        // A source of 0.9.0 would redirect clients to this node, which would not admit them.
         if let Some(old) = Some(self.other_primary(source)?).filter(|key| self.nodes[*key].lacks_entries()) {
             return Err(self.obstacle_error(old));
         }
