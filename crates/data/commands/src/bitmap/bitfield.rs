@@ -8,17 +8,13 @@
 //!
 //! OVERFLOW says what the SETs and INCRBYs behind it do with a result that does not fit: WRAP (the default) keeps its low
 //! bits, SAT takes the nearest limit, FAIL writes nothing and answers null. The string is first made long enough for all
-//! writes, so each of them is a change when it grew.
+//! writes, even if they all fail, so each of them is a change when it grew.
 //!
 //! A SET that saturates does so by the peers' arithmetic ([`Field::nearest_to_set`]), since it travels to replicas as it was
 //! typed, and those may be of another kind.
-//!
-//! Where we differ: when every write fails, a string that is absent or too short is left alone; Redis makes or pads it
-//! without telling its replicas.
 
 use command::context::{Context, Done};
 use command::effects::class;
-use keyspace::Expiry;
 use resp::args::Args;
 use resp::error::{self, Error};
 use resp::reply::Reply;
@@ -226,12 +222,11 @@ fn read(ctx: &mut Context<'_, '_>, operations: &Operations) -> Done {
 
 fn write(ctx: &mut Context<'_, '_>, operations: &Operations) -> Done {
     let key = ctx.key(1);
-    let present = ctx.space.string_to_write(&key)?;
-    let len = present.map_or(0, |value| value.len());
+    let len = ctx.space.string_to_write(&key)?.map_or(0, |value| value.len());
     let reach = operations.iter().filter(|operation| operation.writes()).map(Operation::reach).max().unwrap_or(0);
     let grows = reach > len;
     let reply = &mut *ctx.reply;
-    let mut run = |string: &mut RawString| {
+    let run = |string: &mut RawString| {
         if grows {
             string.resize(reach);
         }
@@ -239,20 +234,15 @@ fn write(ctx: &mut Context<'_, '_>, operations: &Operations) -> Done {
         let outcomes = operations.iter().map(|operation| operation.run(string.as_bytes_mut(), reply));
         outcomes.filter(|o| *o == Outcome::WroteOther || grows && *o == Outcome::WroteSame).count()
     };
-    let changes = if grows && operations.iter().any(|operation| operation.overflow == Overflow::Fail) {
-        // All may fail; so they are tried on a copy.
-        let mut copy = present.map_or(RawString::new(), |value| value.with_bytes(RawString::from_bytes));
-        let changes = run(&mut copy);
-        if changes > 0 {
-            ctx.space.set_raw(&key, copy, Expiry::Keep);
-        }
-        changes
-    } else {
-        let writing = operations.iter().filter(|operation| operation.writes());
-        ctx.space.edit_string(&key, writing.map(|operation| (operation.at / 8) as usize..operation.reach()), run)?
-    };
-    if changes > 0 {
-        ctx.changed(&key, class::STRING, "setbit", changes as u64);
+    let writing = operations.iter().filter(|operation| operation.writes());
+    let changes = ctx.space.edit_string(&key, writing.map(|it| (it.at / 8) as usize..it.reach()), run)?;
+    if changes > 0 || grows {
+        ctx.changed(&key, class::STRING, "setbit", changes.max(1) as u64);
+    }
+    if changes == 0 && grows {
+        // A replica of 0.9.0 would not pad its key for the original command.
+        let last_bit = number::unsigned(reach as u64 * 8 - 1);
+        ctx.effects.rewrite(ctx.space.db, &[b"BITFIELD", key.bytes, b"SET", b"u1", &last_bit, b"0"]);
     }
     Ok(())
 }
@@ -305,16 +295,16 @@ mod tests {
     }
 
     #[test]
-    fn failed_writes_leave_no_trace() {
+    fn failed_writes_create_or_pad_the_string() {
         let mut s = Keyspace::new();
         assert_eq!(s.run("BITFIELD k OVERFLOW FAIL SET u8 0 256"), "[nil]");
-        assert!(s.effects().is_empty());
-        assert_eq!(s.run("EXISTS k"), "0");
+        assert_eq!(s.effects(), ["BITFIELD k SET u1 7 0"]);
+        assert_eq!(s.run("STRLEN k"), "1");
         s.run("SET k a");
         assert_eq!(s.run("BITFIELD k OVERFLOW FAIL INCRBY u8 100 256 GET u8 0"), "[nil 97]");
-        assert_eq!(s.run("STRLEN k"), "1");
-        assert_eq!(s.run("BITFIELD k OVERFLOW FAIL INCRBY u8 100 256 INCRBY u8 100 5"), "[nil 5]");
         assert_eq!((s.dirty, s.effects().len(), s.run("STRLEN k").as_str()), (1, 1, "14"));
+        assert_eq!(s.run("BITFIELD k OVERFLOW FAIL INCRBY u8 100 256"), "[nil]");
+        assert_eq!((s.dirty, s.effects().len()), (0, 0));
     }
 
     proptest! {
