@@ -13,9 +13,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use smallvec::SmallVec;
 
-use structures::footprint::arc_size;
-use structures::hash::Map;
-use structures::trim::Trim;
+use structures::entry::{Entry, Payload, PayloadMut};
+use structures::footprint::Footprint;
+use structures::hash::hash;
+use structures::packed::size_class;
+use structures::random::Random;
+use structures::table::{Probe, Table};
 
 use crate::{Account, Ledger};
 
@@ -44,38 +47,31 @@ impl TrackedTotals {
     }
 }
 
-/// A name that is tracked.
-struct Entry {
-    /// Its place in [`Table::order`].
-    at: usize,
-    readers: Readers,
+/// The readers of a key that has had several. A single reader is the integer payload of the key's entry.
+struct Several(Vec<u64>);
+
+impl Footprint for Several {
+    fn footprint(&self) -> usize {
+        size_class(self.0.capacity() * size_of::<u64>())
+    }
 }
 
-#[derive(Default)]
-struct Table {
-    keys: Map<Arc<[u8]>, Entry>,
-    /// The same names in no order, so that one of them can be drawn.
-    order: Vec<Arc<[u8]>>,
+type Keys = Table<Entry<Several>>;
+
+fn readers_of(entry: &Entry<Several>) -> Readers {
+    match entry.payload() {
+        Payload::Int(reader) => SmallVec::inline([reader.cast_unsigned()]),
+        Payload::Value(Several(readers)) => readers[..].into(),
+        Payload::Bytes { .. } => Readers::new(),
+    }
 }
 
 /// The tracked keys of one shard. Without any it is a null pointer.
 #[derive(Default)]
 pub struct Tracked {
-    table: Option<Box<Table>>,
+    table: Option<Box<Keys>>,
     totals: Arc<TrackedTotals>,
     pub(crate) ledger: Option<Arc<Ledger>>,
-}
-
-/// The memory of a tracked key, with its places in a map and a list that are two thirds full.
-fn memory_of(name: &[u8], readers: &Readers) -> usize {
-    let places = (2 * size_of::<Arc<[u8]>>() + size_of::<Entry>()) * 3 / 2;
-    places + arc_size(name.len()) + if readers.spilled() { readers.capacity() * size_of::<u64>() } else { 0 }
-}
-
-fn declare(ledger: Option<&Ledger>, before: usize, after: usize) {
-    if let Some(ledger) = ledger {
-        ledger.resize(Account::Keyspace, before, after);
-    }
 }
 
 impl Tracked {
@@ -99,66 +95,79 @@ impl Tracked {
     /// A client has read a key. A client that reads it twice is told once. Before a long list of readers grows, those are
     /// dropped for which `is_tracking` is false, so the list stays proportional to the connected clients. Amortised O(log n).
     pub fn add(&mut self, name: &[u8], reader: u64, is_tracking: impl Fn(u64) -> bool) {
-        let Table { keys, order } = &mut **self.table.get_or_insert_default();
-        if let Some(Entry { readers, .. }) = keys.get_mut(name) {
-            if readers.binary_search(&reader).is_ok() {
-                return;
+        let (before, hash) = (self.memory(), hash(name));
+        let mut dropped = 0;
+        match self.table.get_or_insert_default().probe(hash, name, &mut ()) {
+            Probe::Vacant(place) => {
+                place.insert(Entry::new_int(name, reader.cast_signed(), None), &mut ());
+                self.totals.keys.fetch_add(1, Ordering::Relaxed);
             }
-            let (before, bytes) = (readers.len(), memory_of(name, readers));
-            if before >= FEW_READERS && before == readers.capacity() {
-                readers.retain(|id| is_tracking(*id));
-                readers.grow(FEW_READERS.max(2 * readers.len()));
-                self.totals.readers.fetch_sub(before - readers.len(), Ordering::Relaxed);
+            Probe::Found(mut found) if let Payload::Int(other) = found.get().payload() => {
+                let other = other.cast_unsigned();
+                if other == reader {
+                    return;
+                }
+                found.get_mut().set_value(Several(vec![other.min(reader), other.max(reader)]));
             }
-            readers.insert(readers.partition_point(|id| *id < reader), reader);
-            declare(self.ledger.as_deref(), bytes, memory_of(name, readers));
-        } else {
-            let name: Arc<[u8]> = name.into();
-            keys.insert(name.clone(), Entry { at: order.len(), readers: SmallVec::inline([reader]) });
-            declare(self.ledger.as_deref(), 0, memory_of(&name, &Readers::new()));
-            order.push(name);
-            self.totals.keys.fetch_add(1, Ordering::Relaxed);
+            Probe::Found(found) => {
+                let PayloadMut::Value(Several(readers)) = found.into_payload_mut() else { return };
+                if readers.binary_search(&reader).is_ok() {
+                    return;
+                }
+                let count = readers.len();
+                if count >= FEW_READERS && count == readers.capacity() {
+                    readers.retain(|id| is_tracking(*id));
+                    let capacity = FEW_READERS.max(2 * readers.len());
+                    readers.shrink_to(capacity);
+                    readers.reserve_exact(capacity - readers.len());
+                    dropped = count - readers.len();
+                }
+                readers.insert(readers.partition_point(|id| *id < reader), reader);
+            }
         }
-        self.totals.readers.fetch_add(1, Ordering::Relaxed);
+        self.totals.readers.fetch_add(1usize.wrapping_sub(dropped), Ordering::Relaxed);
+        self.declare(before);
     }
 
     /// Who has read a key. It is not tracked any more.
     pub fn take(&mut self, name: &[u8]) -> Readers {
-        let Some(table) = &mut self.table else { return Readers::new() };
-        let Some(entry) = table.keys.remove(name) else { return Readers::new() };
-        declare(self.ledger.as_deref(), memory_of(name, &entry.readers), 0);
-        table.order.swap_remove(entry.at);
-        if let Some(moved) = table.order.get(entry.at)
-            && let Some(moved) = table.keys.get_mut(moved)
-        {
-            moved.at = entry.at;
-        }
-        table.keys.trim();
-        table.order.trim();
-        if table.keys.is_empty() {
-            self.table = None;
-        }
+        let before = self.memory();
+        let entry = self.table.as_mut().and_then(|table| table.remove(hash(name), name, &mut ()));
+        let Some(readers) = entry.as_ref().map(readers_of) else { return Readers::new() };
+        self.table.take_if(|table| table.is_empty());
+        self.declare(before);
         self.totals.keys.fetch_sub(1, Ordering::Relaxed);
-        self.totals.readers.fetch_sub(entry.readers.len(), Ordering::Relaxed);
-        entry.readers
+        self.totals.readers.fetch_sub(readers.len(), Ordering::Relaxed);
+        readers
     }
 
     /// Some key, chosen by `coin`: it gives its place to others. `None` without any.
     pub fn take_any(&mut self, coin: u64) -> Option<Changed> {
-        let order = &self.table.as_ref()?.order;
-        let name = order[((u128::from(coin) * order.len() as u128) >> 64) as usize].clone();
+        let mut random = Random::new(coin);
+        let name: Arc<[u8]> = self.table.as_ref()?.random(&mut || random.draw())?.key().into();
         let readers = self.take(&name);
         Some(Changed { name, readers, by_itself: true })
     }
 
     /// Every key at once: who has read any is to be told that all have changed.
     pub fn clear(&mut self) {
+        let before = self.memory();
         if let Some(table) = self.table.take() {
-            let bytes = table.keys.iter().map(|(name, entry)| memory_of(name, &entry.readers)).sum();
-            declare(self.ledger.as_deref(), bytes, 0);
-            let readers = table.keys.values().map(|entry| entry.readers.len()).sum();
-            self.totals.keys.fetch_sub(table.keys.len(), Ordering::Relaxed);
+            self.declare(before);
+            self.totals.keys.fetch_sub(table.len(), Ordering::Relaxed);
+            let readers = table.into_iter().map(|entry| readers_of(&entry).len()).sum();
             self.totals.readers.fetch_sub(readers, Ordering::Relaxed);
+        }
+    }
+
+    fn memory(&self) -> usize {
+        self.table.as_ref().map_or(0, |table| table.footprint())
+    }
+
+    /// Reports the change of its memory to the ledger.
+    fn declare(&self, before: usize) {
+        if let Some(ledger) = &self.ledger {
+            ledger.resize(Account::Keyspace, before, self.memory());
         }
     }
 }
@@ -207,6 +216,19 @@ mod tests {
         assert_eq!(tracked.take(b"b").to_vec(), [1]);
         assert!(tracked.is_empty());
         assert_eq!((tracked.total(), tracked.totals.readers()), (0, 0));
+    }
+
+    #[test]
+    fn a_key_with_one_reader_takes_under_60_bytes_and_gives_them_back() {
+        let ledger = Arc::<Ledger>::default();
+        let mut tracked = Tracked { ledger: Some(ledger.clone()), ..Tracked::default() };
+        let names: Vec<_> = (0..1000).map(|n| format!("cache:product:{n:08}").into_bytes()).collect();
+        names.iter().for_each(|name| tracked.add(name, 7, |_| true));
+        assert!((40_000..60_000).contains(&ledger.bytes(Account::Keyspace)));
+        (0..40).for_each(|reader| names[..9].iter().for_each(|name| tracked.add(name, reader, |id| id % 2 == 0)));
+        names[5..].iter().for_each(|name| drop(tracked.take(name)));
+        tracked.clear();
+        assert_eq!((ledger.bytes(Account::Keyspace), tracked.totals.readers()), (0, 0));
     }
 
     #[test]
