@@ -250,7 +250,7 @@ impl Chain {
             Some((*next - block.len(), block))
         });
         full.take_while(move |(at, _)| *at < end)
-            .filter_map(move |(at, block)| Some(block.read(part(at, block.len())?)))
+            .flat_map(move |(at, block)| block.pieces(part(at, block.len()).unwrap_or_default(), MOST_UNPACKED))
             .chain(part(self.before, self.open.len()).map(|part| Cow::Borrowed(&self.open[part])))
     }
 
@@ -412,8 +412,8 @@ mod tests {
             2
         }
 
-        fn unpack(&self, out: &mut Vec<u8>) {
-            out.resize(out.len() + self.1, self.0);
+        fn unpack(&self, range: Range<usize>, out: &mut Vec<u8>) {
+            out.resize(out.len() + range.len(), self.0);
         }
     }
 
@@ -505,6 +505,9 @@ mod tests {
         let mut chain = Chain::default();
         (0..40).for_each(|_| chain.link_packed(Arc::new(Run(7, 60_000))));
         assert_eq!(chain.offer(chain.len(), &mut |slices| slices.len()), (3 * 60_010, 3));
+        chain.clear();
+        chain.link_packed(Arc::new(Run(7, 1 << 29)));
+        assert_eq!(chain.offer(chain.len(), &mut |slices| slices.len()), (MOST_UNPACKED, 1));
     }
 
     #[test]

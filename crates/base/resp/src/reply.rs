@@ -221,7 +221,7 @@ impl Reply {
         self.bytes.put(b"\r\n");
     }
 
-    /// A bulk that refers to a compressed string, and decompresses it when it is sent.
+    /// A bulk that refers to a compressed or sparse string, and unpacks it when it is sent.
     pub fn bulk_packed(&mut self, string: Arc<dyn Packed>) {
         if self.is_strict && self.len() + string.unpacked_len() > self.limit {
             self.is_cut = true;

@@ -30,7 +30,8 @@ const RUN_BITS: u32 = 64 - INDEX_BITS;
 const HEADER: usize = 16;
 const DENSE_LEN: usize = HEADER + REGISTERS * 6 / 8;
 
-const MAGIC: &[u8; 4] = b"HYLL";
+/// The first bytes of every HyperLogLog.
+pub const MAGIC: &[u8; 4] = b"HYLL";
 const DENSE: u8 = 0;
 const SPARSE: u8 = 1;
 const COUNT_AT: usize = 8;

@@ -28,6 +28,9 @@ const MAX_MATCH: usize = 264;
 /// Three compressed bytes yield at most this many.
 const MAX_YIELD_OF_THREE: usize = MAX_MATCH;
 
+/// The output is at most this many times as long as the input.
+pub const MAX_RATIO: usize = MAX_YIELD_OF_THREE / 3;
+
 /// Slots of the table: as many as there are places in the window. 32 KiB for each thread that compresses.
 const SLOT_BITS: u32 = 13;
 
@@ -179,16 +182,46 @@ pub fn decompress_into(out: &mut Vec<u8>, input: &[u8], len: usize) -> Result<()
     }
     let start = out.len();
     out.resize(start + len, 0);
-    let result = decompress_to(&mut out[start..], input);
+    let result = decompress_to(&mut out[start..], 0, input);
     if result.is_err() {
         out.truncate(start);
     }
     result
 }
 
-fn decompress_to(out: &mut [u8], input: &[u8]) -> Result<(), Corrupt> {
+/// As [`decompress`], but passes the output to `take` in parts of about `part_len` bytes, and holds only one of them.
+pub fn decompress_parts(
+    mut input: &[u8],
+    mut len: usize,
+    part_len: usize,
+    mut take: impl FnMut(&[u8]),
+) -> Result<(), Corrupt> {
+    let mut window = Vec::new();
+    while !input.is_empty() {
+        let (mut used, mut yielded) = (0, 0);
+        while yielded < part_len
+            && let Some(code) = input.get(used).map(|code| usize::from(*code))
+        {
+            let (size, count) = match code >> 5 {
+                0 => (code + 2, code + 1),
+                7 => (3, 9 + usize::from(*input.get(used + 1).ok_or(Corrupt)?)),
+                count => (2, count + 2),
+            };
+            (used, yielded) = (used + size, yielded + count);
+        }
+        len = len.checked_sub(yielded).ok_or(Corrupt)?;
+        window.drain(..window.len().saturating_sub(MAX_OFFSET));
+        let start = window.len();
+        window.resize(start + yielded, 0);
+        decompress_to(&mut window, start, input.split_off(..used).ok_or(Corrupt)?)?;
+        take(&window[start..]);
+    }
+    if len == 0 { Ok(()) } else { Err(Corrupt) }
+}
+
+/// Fills `out` from `at` on. The bytes before that are earlier output.
+fn decompress_to(out: &mut [u8], mut at: usize, input: &[u8]) -> Result<(), Corrupt> {
     let mut rest = input;
-    let mut at = 0;
     while let Some((&code, tail)) = rest.split_first() {
         let code = usize::from(code);
         if code < MAX_LITERALS {
@@ -250,6 +283,25 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    #[cfg_attr(miri, ignore = "slow")]
+    fn parts_are_the_same_as_the_whole_also_for_damaged_input() {
+        let mut random = crate::random::Random::new(1);
+        let input: Vec<u8> = (0..40_000).map(|at| if at % 5000 < 900 { random.below(4) as u8 } else { 0 }).collect();
+        for round in 0..40 {
+            let mut packed = compress(&input, input.len()).unwrap();
+            let at = random.below(packed.len());
+            match round % 3 {
+                0 => {}
+                1 => packed[at] = random.draw() as u8,
+                _ => packed.truncate(at),
+            }
+            let mut joined = Vec::new();
+            let result = decompress_parts(&packed, input.len(), 1 + at, |part| joined.extend_from_slice(part));
+            assert!(result.map(|()| joined) == decompress(&packed, input.len()), "round {round}");
+        }
+    }
 
     #[test]
     fn repetition_is_folded() {

@@ -211,6 +211,37 @@ mod tests {
     }
 
     #[test]
+    fn a_sparse_string_is_written_as_its_bytes_and_loaded_sparse() {
+        for (len, compress) in [(5000, true), (5000, false), (600_000, true), (3 << 20, true), (3 << 20, false)] {
+            let mut bytes = vec![0; len];
+            (bytes[7], bytes[len / 2]) = (1, 0x81);
+            let sparse = RawString::sparse_from(&bytes).unwrap();
+            let form = Form { compress, ..Form::COMMON };
+            let [ours, plain] = [sparse.clone(), RawString::from_bytes(&bytes)].map(|string| {
+                Records::Rdb(form).in_steps(b"k", Meta::default(), string.into()).unwrap().collect::<Vec<_>>()
+            });
+            assert!(ours == plain, "{len} bytes");
+            let mut header = Vec::new();
+            form.header(&mut header);
+            let mut decoder = rdb::Decoder::new(rdb::decode::Options::default());
+            let mut loaded = None;
+            for piece in [header].iter().chain(&ours) {
+                decoder.feed(piece);
+                while let Some(event) = decoder.next().unwrap() {
+                    let rdb::Event::Key(record) = event else { continue };
+                    assert_eq!(record.key, b"k");
+                    loaded = match record.content {
+                        rdb::Content::Bytes(bytes) if len < 1 << 20 => RawString::sparse_from(bytes),
+                        rdb::Content::Value(Value::Raw(string)) => Some(string),
+                        _ => None,
+                    };
+                }
+            }
+            assert!(loaded.is_some_and(|it| it == sparse && it.memory() == sparse.memory()), "{len} bytes");
+        }
+    }
+
+    #[test]
     fn a_large_value_comes_in_bounded_pieces() {
         // The first half can be compressed, the second cannot, and the last part is too short to try.
         let noise = (0..3u64 << 17).flat_map(|n| structures::crc64::crc64(1, &n.to_le_bytes()).to_le_bytes());

@@ -412,6 +412,7 @@ impl<'a> Context<'a, '_> {
             StringRef::Bytes(bytes) => self.reply.bulk(bytes),
             StringRef::Int(n) => self.reply.bulk_int(n),
             StringRef::Compressed(string) => answer_compressed(self.reply, string),
+            StringRef::Sparse(string) => answer_sparse(self.reply, string),
         }
         Ok(true)
     }
@@ -430,5 +431,11 @@ impl<'a> Context<'a, '_> {
 #[inline(never)]
 fn answer_compressed(reply: &mut Reply, string: &std::sync::Arc<value::compression::Compressed>) {
     string.note_read();
+    reply.bulk_packed(string.clone());
+}
+
+#[cold]
+#[inline(never)]
+fn answer_sparse(reply: &mut Reply, string: &std::sync::Arc<value::Sparse>) {
     reply.bulk_packed(string.clone());
 }

@@ -38,7 +38,10 @@ impl NewEntry {
         let mut entry = match value {
             NewValue::Int(n) => Entry::new_int(key.bytes, n, expire),
             NewValue::Bytes(bytes) if bytes.len() <= EMBED_MAX => Entry::new_bytes(key.bytes, bytes, false, expire),
-            NewValue::Bytes(bytes) => Entry::new_value(key.bytes, Value::Raw(RawString::from_bytes(bytes)), expire),
+            NewValue::Bytes(bytes) => {
+                let string = RawString::sparse_from(bytes).unwrap_or_else(|| RawString::from_bytes(bytes));
+                Entry::new_value(key.bytes, Value::Raw(string), expire)
+            }
             NewValue::Value(value) => Entry::new_value(key.bytes, value, expire),
         };
         entry.set_mark((access >> 16) as u8);

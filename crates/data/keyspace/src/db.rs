@@ -83,7 +83,11 @@ impl Db {
         let position = if at == from { position } else { 0 };
         let mut names: Vec<(u64, Box<[u8]>)> = Vec::new();
         let next = table.walk(id.0, position, budget, |entry, access| match entry.payload() {
-            Payload::Value(value) if value.memory() > LARGE => names.push((entry.hash(), entry.key().into())),
+            Payload::Value(value)
+                if value.memory() > LARGE || matches!(value, Value::Raw(raw) if raw.len() > LARGE) =>
+            {
+                names.push((entry.hash(), entry.key().into()))
+            }
             _ => f(entry, word(entry, access)),
         });
         large.extend(names.into_iter().filter_map(|(hash, key)| {

@@ -148,12 +148,30 @@ impl Space<'_> {
 
     #[inline(never)]
     fn set_long(&mut self, key: &Key<'_>, bytes: &[u8], expiry: Expiry) {
-        self.replace(key, New::Value(Value::Raw(RawString::from_bytes(bytes))), expiry);
+        let string = self.replicated_sparse(bytes).unwrap_or_else(|| RawString::from_bytes(bytes));
+        self.replace(key, New::Value(Value::Raw(string)), expiry);
+    }
+
+    /// Like [`Space::set_string`] for a string from a file or a payload, which is stored sparse if that is smaller.
+    pub fn load_string(&mut self, key: &Key<'_>, bytes: &[u8], expiry: Expiry) {
+        match RawString::sparse_from(bytes) {
+            Some(string) => self.set_raw(key, string, expiry),
+            None => self.set_string(key, bytes, expiry),
+        }
+    }
+
+    /// The sparse form of a string from a primary, another site or the AOF, where it may have been sparse. A client's string stays
+    /// as it came, and so do shadows, whose bytes are borrowed.
+    fn replicated_sparse(&self, bytes: &[u8]) -> Option<RawString> {
+        let is_replicated = self.on_expired == OnExpired::Obey;
+        let applies = is_replicated && shadow::Layer::of(self.db, self.databases()) == shadow::Layer::Keys;
+        applies.then(|| RawString::sparse_from(bytes))?
     }
 
     /// Stores a long string without copying it. Other references to `bytes` stay valid and unchanged.
     pub fn set_shared(&mut self, key: &Key<'_>, bytes: Bytes, expiry: Expiry) {
-        self.replace(key, New::Value(Value::Raw(RawString::from_shared(bytes))), expiry);
+        let string = self.replicated_sparse(&bytes).unwrap_or_else(|| RawString::from_shared(bytes));
+        self.replace(key, New::Value(Value::Raw(string)), expiry);
     }
 
     /// Stores a modified string, whose encoding is reported as `raw` (`APPEND`, `SETRANGE`, `SETBIT`).

@@ -12,6 +12,7 @@
 //! ```
 
 use structures::{lzf, number};
+use value::RawString;
 
 use crate::Damage;
 
@@ -39,6 +40,11 @@ pub(crate) enum Length {
     Special(u8),
 }
 
+/// A compressed string is decompressed in parts of `PART` bytes if it is longer than `LONG_LZF` and has shrunk by `MIN_RATIO`.
+const LONG_LZF: usize = 1 << 20;
+const MIN_RATIO: usize = 4;
+const PART: usize = 64 << 10;
+
 /// A string where it is, before it is decompressed or written out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Text<'a> {
@@ -59,6 +65,20 @@ impl<'a> Text<'a> {
         scratch.clear();
         self.append_to(scratch)?;
         Ok(scratch)
+    }
+
+    /// The string, if it is long and so well compressed that it may be sparse. Such a string is never expanded as a whole.
+    #[inline]
+    pub(crate) fn long_string(self) -> Result<Option<RawString>, Damage> {
+        match self {
+            Self::Lzf { data, len } if len > LONG_LZF && len / MIN_RATIO > data.len() => {
+                let mut string = RawString::with_capacity(len.min(data.len().saturating_mul(lzf::MAX_RATIO)));
+                lzf::decompress_parts(data, len, PART, |part| string.add_part(part)).map_err(|_| Damage::Lzf)?;
+                string.finish();
+                Ok(Some(string))
+            }
+            _ => Ok(None),
+        }
     }
 
     /// Appends the bytes to `out`.

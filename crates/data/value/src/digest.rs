@@ -27,6 +27,7 @@
 use sha1::{Digest as _, Sha1};
 use structures::number;
 
+use crate::sparse::CHUNK;
 use crate::{Item, Value};
 
 /// A digest in the making; its text is 40 hexadecimal digits.
@@ -90,6 +91,10 @@ impl Digest {
     /// Mixes any value in. Fields whose time came before `now` are left out.
     pub fn value(&mut self, value: &Value, now: i64) {
         match value {
+            Value::Raw(raw) if let Some(string) = raw.sparse() => {
+                self.type_code(STRING);
+                self.mix_produced(&mut string.parts(CHUNK));
+            }
             Value::Raw(raw) => self.string(Item::Bytes(&raw.bytes())),
             Value::List(list) => {
                 self.type_code(LIST);

@@ -15,9 +15,11 @@
 //! of the journal record `compare`.
 
 use structures::hyperloglog;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
 use crate::digest::Digest;
+use crate::extension::Parts;
+use crate::sparse::CHUNK;
 use crate::{Array, Element, Item, Stream, StreamId, Value};
 
 /// The hash of a sequence of strings and numbers.
@@ -55,6 +57,7 @@ impl Fingerprint {
     pub fn of(value: &Value) -> Self {
         let (mut ordered, mut sum) = (Self::of_type(value.type_name()), ElementSum::of(value));
         match value {
+            Value::Raw(raw) if let Some(string) = raw.sparse() => return ordered.parts(string.parts(CHUNK)),
             Value::Raw(raw) => return Self::of_string(Item::Bytes(&raw.bytes())),
             Value::Stream(stream) => return ordered.stream(stream),
             Value::List(list) => {
@@ -83,6 +86,15 @@ impl Fingerprint {
 
     fn of_type(name: &str) -> Self {
         Self::default().bytes(name.as_bytes())
+    }
+
+    /// [`Fingerprint::bytes`] of a string that comes in parts.
+    fn parts(self, mut parts: impl Parts) -> Self {
+        let mut hasher = Xxh3::with_seed(self.0);
+        while let Some(part) = parts.next_part() {
+            hasher.update(part);
+        }
+        Self(hasher.digest())
     }
 
     fn item(self, item: Item<'_>) -> Self {

@@ -33,6 +33,7 @@
 
 pub mod array;
 mod big;
+mod bitmap;
 mod bounds;
 mod changes;
 pub mod compression;
@@ -46,6 +47,7 @@ mod random;
 mod raw;
 pub mod set;
 mod snapshot;
+mod sparse;
 pub mod stream;
 mod string;
 mod typed;
@@ -58,6 +60,7 @@ use structures::listpack::{self, Listpack};
 use structures::number;
 
 pub use self::array::Array;
+pub use self::bitmap::Bitmap;
 pub use self::bounds::{LexBound, ScoreBound};
 pub use self::extension::{DataType, Extension, ValueType};
 pub use self::hash::{Alive, FieldView, Hash, Met};
@@ -66,6 +69,7 @@ pub use self::list::{End, List};
 pub use self::raw::{RawString, SHARED_MIN};
 pub use self::set::Set;
 pub use self::snapshot::Element;
+pub use self::sparse::Sparse;
 pub use self::stream::{Stream, StreamId};
 pub use self::string::StringRef;
 pub use self::typed::Typed;
@@ -245,6 +249,7 @@ impl Value {
     /// What writing it whole takes, in allocations or elements that are looked at.
     pub fn write_effort(&self) -> usize {
         match self {
+            Self::Raw(raw) => raw.write_effort(),
             Self::Stream(stream) => stream.write_effort(),
             Self::Extension(value) => value.write_effort(),
             _ => self.free_effort(),
@@ -254,7 +259,7 @@ impl Value {
     /// The allocations to free, roughly: values above a few dozen are freed on a background thread.
     pub fn free_effort(&self) -> usize {
         match self {
-            Self::Raw(_) => 1,
+            Self::Raw(raw) => raw.free_effort(),
             Self::List(list) => list.free_effort(),
             Self::Set(set) => set.free_effort(),
             Self::Hash(hash) => hash.free_effort(),

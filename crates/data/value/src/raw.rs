@@ -11,6 +11,10 @@
 //!
 //! A string may also be [compressed](crate::compression). [`RawString::string`] hides that, and the first change decompresses it.
 //!
+//! A string that is mostly zeros may be [`Sparse`]. It becomes so if it is loaded and that is smaller, or if
+//! [padding](RawString::pad) takes it past a power of two and that halves it. It becomes plain when a write makes that smaller.
+//! So it changes its form at most twice while its length doubles.
+//!
 //! While a string [records](Record), [`RawString::save`] copies the pages that a change is about to overwrite, each one once.
 
 use std::borrow::Cow;
@@ -25,8 +29,8 @@ use structures::packed::size_class;
 use structures::sealed;
 use structures::undo::{Meter, Record};
 
-use crate::StringRef;
 use crate::compression::Compressed;
+use crate::{Sparse, StringRef};
 
 /// A string from this length on is shared when it is made.
 pub const SHARED_MIN: usize = 16 * 1024;
@@ -39,6 +43,9 @@ const REST_OF_REQUEST: usize = 320;
 
 /// The undo log saves bytes in pages of this size.
 const PAGE: usize = 256;
+
+/// Expanding and encoding this many bytes of a sparse string takes about as long as one element of a collection.
+const BYTES_PER_EFFORT: usize = 512;
 
 /// See the head of this file.
 #[derive(Debug)]
@@ -53,6 +60,8 @@ enum Storage {
     Recording(Box<Recording>),
     /// Replies refer to it until they are sent.
     Compressed(Arc<Compressed>),
+    /// Replies, snapshots and copies may refer to it. A change copies it only while one does.
+    Sparse(Arc<Sparse>),
 }
 
 #[derive(Clone, Debug)]
@@ -68,6 +77,7 @@ struct Recording {
     string: RawString,
     /// The length when the log started.
     len: usize,
+    was_sparse: bool,
     /// The former bytes, by the number of their page.
     pages: Map<usize, Box<[u8]>>,
     meter: Meter,
@@ -89,6 +99,7 @@ impl Clone for RawString {
             Storage::Shared(bytes) => Self(Storage::Shared(bytes.clone())),
             Storage::Recording(log) => log.string.clone(),
             Storage::Compressed(string) => Self::from(string.duplicate()),
+            Storage::Sparse(string) => Self(Storage::Sparse(string.clone())),
         }
     }
 }
@@ -96,9 +107,9 @@ impl Clone for RawString {
 impl Record for RawString {
     fn record(&mut self, meter: &Meter) {
         if !self.is_recording() {
-            let (len, string) = (self.len(), std::mem::take(self));
-            self.0 =
-                Storage::Recording(Box::new(Recording { string, len, pages: Map::default(), meter: meter.clone() }));
+            let (len, was_sparse, string) = (self.len(), self.sparse().is_some(), std::mem::take(self));
+            let log = Recording { string, len, was_sparse, pages: Map::default(), meter: meter.clone() };
+            self.0 = Storage::Recording(Box::new(log));
         }
     }
 
@@ -108,15 +119,18 @@ impl Record for RawString {
 
     fn rollback(&mut self) {
         if let Storage::Recording(log) = &mut self.0 {
-            let Recording { string, len, pages, .. } = &mut **log;
+            let Recording { string, len, was_sparse, pages, .. } = &mut **log;
             if string.len() != *len {
                 let has_doubled = string.len() / 2 > *len;
                 string.resize(*len);
-                if has_doubled {
+                if has_doubled && string.sparse().is_none() {
                     string.own().shrink_to_fit();
                 }
             }
             pages.iter().for_each(|(page, bytes)| string.write_at(page * PAGE, bytes));
+            if *was_sparse {
+                string.make_sparse(*len, *len);
+            }
         }
         self.commit();
     }
@@ -157,6 +171,11 @@ impl RawString {
         }
     }
 
+    /// A sparse copy of `bytes`, if that is smaller. A load tries this, because files do not say which strings were sparse.
+    pub fn sparse_from(bytes: &[u8]) -> Option<Self> {
+        Sparse::of(bytes, bytes.len(), bytes.len()).map(|string| Self(Storage::Sparse(Arc::new(string))))
+    }
+
     /// A string that stays in the buffer of its request.
     pub fn from_shared(bytes: Bytes) -> Self {
         Self::shared_with(bytes, REST_OF_REQUEST)
@@ -170,7 +189,7 @@ impl RawString {
     #[inline]
     pub fn shared(&self) -> Option<&Bytes> {
         match &self.0 {
-            Storage::Own(_) | Storage::Lent(_) | Storage::Compressed(_) => None,
+            Storage::Own(_) | Storage::Lent(_) | Storage::Compressed(_) | Storage::Sparse(_) => None,
             Storage::Shared(shared) => Some(&shared.bytes),
             Storage::Recording(log) => log.string.shared(),
         }
@@ -180,19 +199,31 @@ impl RawString {
     #[inline]
     pub fn save(&mut self, parts: impl IntoIterator<Item = Range<usize>>) {
         let Storage::Recording(log) = &mut self.0 else { return };
-        let Recording { string, len, pages, meter } = &mut **log;
+        let Recording { string, len, pages, meter, .. } = &mut **log;
         for part in parts.into_iter().filter(|part| part.start < part.end.min(*len)) {
             for page in part.start / PAGE..part.end.min(*len).div_ceil(PAGE) {
                 pages.entry(page).or_insert_with(|| {
                     meter.add(PAGE + size_of::<(usize, Box<[u8]>)>());
-                    string.own().as_bytes()[page * PAGE..(page * PAGE + PAGE).min(*len)].into()
+                    let range = page * PAGE..(page * PAGE + PAGE).min(*len);
+                    match string.sparse() {
+                        Some(sparse) => sparse.part(range).into(),
+                        None => string.own().as_bytes()[range].into(),
+                    }
                 });
             }
         }
     }
 
-    /// The string is complete: if it is long, it can be shared from now on.
+    /// Appends a part of a string that is being loaded or computed. A string that is mostly zeros becomes sparse on the way.
+    pub fn add_part(&mut self, part: &[u8]) {
+        let former_len = self.len();
+        self.extend(part);
+        self.reconsider(former_len, self.len());
+    }
+
+    /// The last part has been added. The string takes its smallest form, and a long one can be shared from now on.
     pub fn finish(&mut self) {
+        self.make_sparse(self.len(), self.len());
         if let Storage::Own(buffer) = &mut self.0
             && buffer.len() >= SHARED_MIN
         {
@@ -207,27 +238,81 @@ impl RawString {
         match &mut self.0 {
             Storage::Own(buffer) => self.0 = Storage::Lent(Arc::new(std::mem::take(buffer))),
             Storage::Recording(log) => log.string.lend(),
-            Storage::Lent(_) | Storage::Shared(_) | Storage::Compressed(_) => {}
+            Storage::Lent(_) | Storage::Shared(_) | Storage::Compressed(_) | Storage::Sparse(_) => {}
         }
     }
 
     /// The bytes, which nobody else refers to.
     fn own(&mut self) -> &mut Buffer {
-        if let Storage::Shared(_) | Storage::Compressed(_) = &self.0 {
+        if let Storage::Shared(_) | Storage::Compressed(_) | Storage::Sparse(_) = &self.0 {
             self.copy_bytes();
         }
         match &mut self.0 {
             Storage::Own(buffer) => buffer,
             Storage::Lent(buffer) => Arc::make_mut(buffer),
-            Storage::Shared(_) | Storage::Compressed(_) => unreachable!("it has just been copied"),
+            Storage::Shared(_) | Storage::Compressed(_) | Storage::Sparse(_) => unreachable!("it has just been copied"),
             Storage::Recording(log) => log.string.own(),
         }
     }
 
     #[cold]
     fn copy_bytes(&mut self) {
-        let buffer = Buffer::from_bytes(&self.bytes());
+        let buffer = match self.sparse() {
+            Some(sparse) => {
+                let mut buffer = Buffer::new();
+                buffer.resize(sparse.len());
+                sparse.read(0, buffer.as_bytes_mut());
+                buffer
+            }
+            None => Buffer::from_bytes(&self.bytes()),
+        };
         self.0 = Storage::Own(buffer);
+    }
+
+    /// The string without its undo log.
+    #[inline]
+    fn inner(&mut self) -> &mut Self {
+        match self {
+            Self(Storage::Recording(log)) => &mut log.string,
+            _ => self,
+        }
+    }
+
+    /// Its chunks, if it is sparse.
+    #[inline]
+    pub fn sparse(&self) -> Option<&Sparse> {
+        let storage = if let Storage::Recording(log) = &self.0 { &log.string.0 } else { &self.0 };
+        if let Storage::Sparse(string) = storage { Some(string) } else { None }
+    }
+
+    /// Makes it a sparse string of `len` bytes, if that takes at most `max_memory`.
+    #[inline(never)]
+    fn make_sparse(&mut self, len: usize, max_memory: usize) {
+        if self.sparse().is_none()
+            && let Some(string) = Sparse::of(&self.bytes(), len, max_memory)
+        {
+            self.inner().0 = Storage::Sparse(Arc::new(string));
+        }
+    }
+
+    /// Tries the sparse form when the length passes a power of two, which costs O(1) for each byte of growth.
+    #[inline]
+    fn reconsider(&mut self, former_len: usize, len: usize) {
+        if former_len.next_power_of_two() < len {
+            self.make_sparse(len, len / 2);
+        }
+    }
+
+    /// Changes a sparse string, and makes it plain if that is better afterwards.
+    #[inline(never)]
+    fn change_sparse(&mut self, change: impl FnOnce(&mut Sparse)) {
+        let inner = self.inner();
+        if let Storage::Sparse(string) = &mut inner.0 {
+            change(Arc::make_mut(string));
+            if !string.is_worthwhile() {
+                inner.copy_bytes();
+            }
+        }
     }
 
     /// Whether it is compressed.
@@ -262,7 +347,18 @@ impl RawString {
             Storage::Shared(shared) => HANDLE + shared.allocated,
             Storage::Recording(log) => log.string.memory(),
             Storage::Compressed(string) => string.memory(),
+            Storage::Sparse(string) => string.memory(),
         }
+    }
+
+    /// See [`Value::free_effort`](crate::Value::free_effort).
+    pub(crate) fn free_effort(&self) -> usize {
+        1 + self.sparse().map_or(0, Sparse::chunk_count)
+    }
+
+    /// See [`Value::write_effort`](crate::Value::write_effort). The memory of a sparse string says nothing about it.
+    pub(crate) fn write_effort(&self) -> usize {
+        self.sparse().map_or(1, |string| string.len() / BYTES_PER_EFFORT)
     }
 
     /// The string, for reading.
@@ -274,6 +370,7 @@ impl RawString {
             Storage::Shared(shared) => StringRef::Bytes(&shared.bytes),
             Storage::Recording(log) => log.string(),
             Storage::Compressed(string) => StringRef::Compressed(string),
+            Storage::Sparse(string) => StringRef::Sparse(string),
         }
     }
 
@@ -285,27 +382,60 @@ impl RawString {
 
     /// Makes room for `more` bytes, and for some of those to come.
     pub fn reserve(&mut self, more: usize) {
-        self.own().reserve(more);
+        if self.sparse().is_none() {
+            self.own().reserve(more);
+        }
     }
 
-    /// The bytes, to be changed.
+    /// The bytes, to be changed. This expands a sparse string.
     pub fn as_bytes_mut(&mut self) -> &mut [u8] {
         self.own().as_bytes_mut()
     }
 
+    /// Lets `f` change at most 16 existing bytes.
+    #[inline]
+    pub fn edit<R>(&mut self, range: Range<usize>, f: impl FnOnce(&mut [u8]) -> R) -> R {
+        let Some(sparse) = self.sparse() else { return f(&mut self.as_bytes_mut()[range]) };
+        let mut old = [0; 16];
+        sparse.read(range.start, &mut old[..range.len()]);
+        let mut new = old;
+        let result = f(&mut new[..range.len()]);
+        if new != old {
+            self.write_at(range.start, &new[..range.len()]);
+        }
+        result
+    }
+
     /// Appends `bytes`. O(bytes) amortised.
     pub fn extend(&mut self, bytes: &[u8]) {
-        self.own().extend(bytes);
+        match self.sparse() {
+            Some(_) => self.change_sparse(|string| string.write(string.len(), bytes)),
+            None => self.own().extend(bytes),
+        }
     }
 
     /// Gives the string another length: new bytes are zero.
     pub fn resize(&mut self, len: usize) {
-        self.own().resize(len);
+        match self.sparse() {
+            Some(_) => self.change_sparse(|string| string.resize(len)),
+            None => self.own().resize(len),
+        }
+    }
+
+    /// Pads a bitmap with zeros, if it is shorter than `len`. It may become sparse.
+    pub fn pad(&mut self, len: usize) {
+        if self.len() < len {
+            self.reconsider(self.len(), len);
+            self.resize(len);
+        }
     }
 
     /// Writes `bytes` at `at`, the string grown with zeros if it is too short.
     pub fn write_at(&mut self, at: usize, bytes: &[u8]) {
-        self.own().write_at(at, bytes);
+        match self.sparse() {
+            Some(_) => self.change_sparse(|string| string.write(at, bytes)),
+            None => self.own().write_at(at, bytes),
+        }
     }
 }
 
@@ -341,10 +471,18 @@ impl RawString {
                     string.defrag(defrag);
                 }
             }
+            Storage::Sparse(string) => {
+                if let Some(string) = defrag.arc(string) {
+                    string.defrag(defrag);
+                }
+            }
             Storage::Lent(_) | Storage::Recording(_) => {}
         }
     }
 }
+
+#[cfg(test)]
+mod sparse_tests;
 
 #[cfg(test)]
 mod tests {

@@ -3,10 +3,10 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use crate::Item;
 use crate::compression::Compressed;
+use crate::{Bitmap, Item, Sparse};
 
-/// A borrowed string. Only the methods that return or compare its bytes decompress it.
+/// A borrowed string. Only the methods that return or compare its bytes decompress or expand it.
 #[derive(Clone, Copy, Debug)]
 pub enum StringRef<'a> {
     /// The canonical decimal form of this integer.
@@ -15,6 +15,8 @@ pub enum StringRef<'a> {
     Bytes(&'a [u8]),
     /// Never an integer or a HyperLogLog.
     Compressed(&'a Arc<Compressed>),
+    /// Likewise.
+    Sparse(&'a Arc<Sparse>),
 }
 
 impl<'a> StringRef<'a> {
@@ -25,6 +27,7 @@ impl<'a> StringRef<'a> {
             Self::Int(value) => Cow::Owned(Item::Int(value).to_vec()),
             Self::Bytes(bytes) => Cow::Borrowed(bytes),
             Self::Compressed(string) => Cow::Owned(string.to_vec()),
+            Self::Sparse(string) => Cow::Owned(string.part(0..string.len())),
         }
     }
 
@@ -35,8 +38,8 @@ impl<'a> StringRef<'a> {
         f(match *self {
             Self::Int(value) => Item::Int(value),
             Self::Bytes(bytes) => Item::Bytes(bytes),
-            Self::Compressed(string) => {
-                plain = string.to_vec();
+            Self::Compressed(_) | Self::Sparse(_) => {
+                plain = self.to_vec();
                 Item::Bytes(&plain)
             }
         })
@@ -48,13 +51,15 @@ impl<'a> StringRef<'a> {
         self.with_item(|item| item.with_bytes(f))
     }
 
-    /// The same for a client's read, which counts as a use of a compressed string.
+    /// The string for reads of its parts, which count as one use of a compressed string.
     #[inline]
-    pub fn with_part<R>(&self, f: impl FnOnce(&[u8]) -> R) -> R {
-        if let Self::Compressed(string) = self {
-            string.note_read();
+    pub fn bitmap(&self) -> Bitmap<'a> {
+        match *self {
+            Self::Sparse(string) => return Bitmap::Sparse(string),
+            Self::Compressed(string) => string.note_read(),
+            Self::Int(_) | Self::Bytes(_) => {}
         }
-        self.with_bytes(f)
+        Bitmap::Plain(self.bytes())
     }
 
     /// A copy of the bytes.
@@ -69,6 +74,7 @@ impl<'a> StringRef<'a> {
             Self::Int(value) => Item::Int(value).len(),
             Self::Bytes(bytes) => bytes.len(),
             Self::Compressed(string) => string.len(),
+            Self::Sparse(string) => string.len(),
         }
     }
 
@@ -79,7 +85,11 @@ impl<'a> StringRef<'a> {
 
     /// The integer of which it is the canonical form.
     pub fn int(&self) -> Option<i64> {
-        self.with_item(|item| item.int())
+        match *self {
+            Self::Int(value) => Some(value),
+            Self::Bytes(bytes) => Item::Bytes(bytes).int(),
+            Self::Compressed(_) | Self::Sparse(_) => None,
+        }
     }
 }
 

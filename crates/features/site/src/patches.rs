@@ -10,6 +10,7 @@ use crate::crdt::{Cancelled, Cell, Dot, Stamp, Writer};
 use keyspace::{Key, Space};
 use newtypes::Slot;
 use structures::hyperloglog;
+use value::{Bitmap, StringRef};
 
 use crate::Site;
 
@@ -106,7 +107,10 @@ impl Misses {
 }
 
 pub(crate) fn is_hyperloglog(space: &Space<'_>, key: &Key<'_>) -> bool {
-    space.stored(key).and_then(|view| view.string().ok()).is_some_and(|it| it.with_bytes(hyperloglog::is_one))
+    space
+        .stored(key)
+        .and_then(|view| view.string().ok())
+        .is_some_and(|it| matches!(it, StringRef::Bytes(bytes) if hyperloglog::is_one(bytes)))
 }
 
 /// The stamps before which a receiver has been sent the writes of this node, and probably has those of others.
@@ -181,11 +185,12 @@ impl Patcher<'_> {
             touches
         });
         let carried: usize = ranges.iter().map(|range| range.len()).sum();
-        let parts = |bytes: &[u8]| ranges.iter().map(|range| (range.start, bytes[range.clone()].to_vec())).collect();
+        let parts =
+            |string: Bitmap<'_>| ranges.iter().map(|it| (it.start, string.part(it.clone()).into_owned())).collect();
         (carried <= len / 2 && len <= base_len + carried + MAX_PADDING).then(|| Patch {
             base,
             len,
-            parts: string.with_bytes(parts),
+            parts: parts(string.bitmap()),
         })
     }
 }

@@ -223,11 +223,13 @@ impl Exporter<'_> {
                 Some(first) => *first == *kind as u8 && inherit::is_kind(*kind),
             })?;
             let Held { head, dot, .. } = Place { key: *key, kind, name, exists: true }.read(Some(shadow))?;
-            let (head, dot, value) = (head?, dot?, visible::borrow(&view, kind, element_of(name))?);
-            let patcher = self.patcher.as_ref().filter(|_| kind == Kind::String && value.len() >= LONG);
+            let (head, dot) = (head?, dot?);
+            let patcher = self.patcher.as_ref().filter(|_| view.string().is_ok_and(|string| string.len() >= LONG));
             let is_whole =
                 patcher.is_none_or(|patcher| patcher.patch(space, key, &Cell::of_write(dot, Vec::new())).is_none());
-            is_whole.then(|| put(Plain { head, name, dot, value: Some(&value) }))
+            let value = is_whole.then(|| visible::borrow(&view, kind, element_of(name)))??;
+            put(Plain { head, name, dot, value: Some(&value) });
+            Some(())
         };
         self.header.is_plain() && encode().is_some()
     }

@@ -1,4 +1,4 @@
-//! A closed block of a [`Chain`](super::Chain): bytes, or a bulk string that is still compressed.
+//! A closed block of a [`Chain`](super::Chain): bytes, or a bulk string that is still packed.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -16,8 +16,8 @@ pub trait Packed: Send + Sync + std::fmt::Debug {
     /// The memory that it takes.
     fn packed_len(&self) -> usize;
 
-    /// Appends the string. `out` has room for it.
-    fn unpack(&self, out: &mut Vec<u8>);
+    /// Appends a range of the string's bytes.
+    fn unpack(&self, range: Range<usize>, out: &mut Vec<u8>);
 }
 
 #[derive(Clone, Debug)]
@@ -54,15 +54,25 @@ impl Block {
         match self {
             Block::Plain(bytes) => Cow::Borrowed(&bytes[part]),
             Block::Bulk(string, range) => {
-                let mut bytes = Vec::with_capacity(string.unpacked_len() + 32);
-                encode::header(&mut bytes, b'$', string.unpacked_len());
-                string.unpack(&mut bytes);
-                bytes.extend_from_slice(b"\r\n");
-                bytes.truncate(range.start as usize + part.end);
-                bytes.drain(..range.start as usize + part.start);
+                let (from, to) = (range.start as usize + part.start, range.start as usize + part.end);
+                // The requested bytes of a section of the encoding.
+                let within = |at: usize, len: usize| from.saturating_sub(at).min(len)..to.saturating_sub(at).min(len);
+                let (mut bytes, len) = (Vec::with_capacity(part.len() + 32), string.unpacked_len());
+                encode::header(&mut bytes, b'$', len);
+                let header_len = bytes.len();
+                bytes.truncate(to);
+                bytes.drain(..from.min(header_len));
+                string.unpack(within(header_len, len), &mut bytes);
+                bytes.extend_from_slice(&b"\r\n"[within(header_len + len, 2)]);
                 Cow::Owned(bytes)
             }
         }
+    }
+
+    /// The same in pieces, of which none unpacks more than `most` bytes.
+    pub fn pieces(&self, part: Range<usize>, most: usize) -> impl Iterator<Item = Cow<'_, [u8]>> {
+        let step = if let Block::Bulk(..) = self { most } else { part.len().max(1) };
+        part.clone().step_by(step).map(move |start| self.read(start..part.end.min(start + step)))
     }
 
     /// Takes all of its bytes out, to change them.

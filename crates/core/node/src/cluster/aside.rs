@@ -304,7 +304,7 @@ impl Aside {
                             engine.compression.compress_loaded(&mut entry, &0.into());
                             space.insert_new(entry);
                         }
-                        Content::Bytes(bytes) => space.set_string(&key, bytes, expiry),
+                        Content::Bytes(bytes) => space.load_string(&key, bytes, expiry),
                         Content::Value(value) => space.insert_value(&key, value, expiry),
                         Content::Empty | Content::Skipped(_) => {}
                     }

@@ -13,6 +13,8 @@
 //! A SET that saturates does so by the peers' arithmetic ([`Field::nearest_to_set`]), since it travels to replicas as it was
 //! typed, and those may be of another kind.
 
+use std::ops::Range;
+
 use command::context::{Context, Done};
 use command::effects::class;
 use resp::args::Args;
@@ -20,7 +22,7 @@ use resp::error::{self, Error};
 use resp::reply::Reply;
 use smallvec::SmallVec;
 use structures::{bits, number};
-use value::{RawString, StringRef};
+use value::RawString;
 
 use super::offset;
 use crate::options::{integer, is};
@@ -117,18 +119,18 @@ struct Operation {
 }
 
 impl Operation {
-    /// The bytes that the string must have for it.
-    fn reach(&self) -> usize {
-        ((self.at + u64::from(self.field.width) - 1) / 8 + 1) as usize
+    /// The bytes that hold its field.
+    fn bytes(&self) -> Range<usize> {
+        (self.at / 8) as usize..(self.at + u64::from(self.field.width)).div_ceil(8) as usize
     }
 
     fn writes(&self) -> bool {
         self.action != Action::Get
     }
 
-    /// Does it and answers; true when it wrote another value than there was. Only a write looks beyond the end.
+    /// Runs it on those of its [bytes](Self::bytes) that the string has, and replies. For a write it has all of them.
     fn run(&self, bytes: &mut [u8], reply: &mut Reply) -> Outcome {
-        let before = self.field.read(bytes, self.at);
+        let before = self.field.read(bytes, self.at % 8);
         let (wide, answers_before) = match self.action {
             Action::Get => {
                 reply.integer(before);
@@ -145,7 +147,7 @@ impl Operation {
             reply.null();
             return Outcome::Failed;
         };
-        bits::write(bytes, self.at, self.field.width, after as u64);
+        bits::write(bytes, self.at % 8, self.field.width, after as u64);
         reply.integer(if answers_before { before } else { after });
         if before == after { Outcome::WroteSame } else { Outcome::WroteOther }
     }
@@ -210,32 +212,33 @@ pub(super) fn bitfield_ro(ctx: &mut Context<'_, '_>) -> Done {
 
 fn read(ctx: &mut Context<'_, '_>, operations: &Operations) -> Done {
     let key = ctx.key(1);
-    let value = ctx.space.read_string(&key)?.unwrap_or(StringRef::Bytes(b""));
-    value.with_part(|bytes| {
-        ctx.reply.array(operations.len());
-        for operation in operations {
-            ctx.reply.integer(operation.field.read(bytes, operation.at));
-        }
-    });
+    let bitmap = ctx.space.read_string(&key)?.map(|value| value.bitmap()).unwrap_or_default();
+    ctx.reply.array(operations.len());
+    for operation in operations {
+        ctx.reply.integer(operation.field.read(&bitmap.part(operation.bytes()), operation.at % 8));
+    }
     Ok(())
 }
 
 fn write(ctx: &mut Context<'_, '_>, operations: &Operations) -> Done {
     let key = ctx.key(1);
     let len = ctx.space.string_to_write(&key)?.map_or(0, |value| value.len());
-    let reach = operations.iter().filter(|operation| operation.writes()).map(Operation::reach).max().unwrap_or(0);
+    let reach = operations.iter().filter(|operation| operation.writes()).map(|it| it.bytes().end).max().unwrap_or(0);
     let grows = reach > len;
     let reply = &mut *ctx.reply;
     let run = |string: &mut RawString| {
         if grows {
-            string.resize(reach);
+            string.pad(reach);
         }
         reply.array(operations.len());
-        let outcomes = operations.iter().map(|operation| operation.run(string.as_bytes_mut(), reply));
+        let outcomes = operations.iter().map(|operation| {
+            let (Range { start, end }, len) = (operation.bytes(), len.max(reach));
+            string.edit(start.min(len)..end.min(len), |bytes| operation.run(bytes, reply))
+        });
         outcomes.filter(|o| *o == Outcome::WroteOther || grows && *o == Outcome::WroteSame).count()
     };
     let writing = operations.iter().filter(|operation| operation.writes());
-    let changes = ctx.space.edit_string(&key, writing.map(|it| (it.at / 8) as usize..it.reach()), run)?;
+    let changes = ctx.space.edit_string(&key, writing.map(Operation::bytes), run)?;
     if changes > 0 || grows {
         ctx.changed(&key, class::STRING, "setbit", changes.max(1) as u64);
     }

@@ -4,17 +4,15 @@
 //! when all are empty the destination is deleted. Absent keys are empty strings.
 //!
 //! DIFF, DIFF1, ANDOR and ONE are those of Redis 8.2, which Valkey does not know; so that every replica and every reader of
-//! the AOF understands what is journalled for them, it is the result (SET, DEL), not the command.
-
-use std::borrow::Cow;
+//! the AOF understands what is journalled for them, it is the result, not the command.
 
 use command::context::{Context, Done};
 use command::effects::class;
 use keyspace::Expiry;
 use resp::error::{self, Error};
 use smallvec::SmallVec;
-use structures::bits::{self, Op};
-use value::RawString;
+use structures::bits::Op;
+use value::Bitmap;
 
 use crate::options::is;
 
@@ -46,17 +44,10 @@ pub(super) fn bitop(ctx: &mut Context<'_, '_>) -> Done {
         ctx.space.read_string(&ctx.space.key(name))?;
     }
     let result = {
-        let texts: SmallVec<Cow<'_, [u8]>, 8> = ctx
-            .args
-            .from(3)
-            .iter()
-            .map(|name| match ctx.space.glance(&ctx.space.key(name)).and_then(|view| view.string().ok()) {
-                Some(value) => value.bytes(),
-                None => Cow::default(),
-            })
-            .collect();
-        let sources: SmallVec<&[u8], 8> = texts.iter().map(|text| &**text).collect();
-        bits::combine(op, &sources)
+        let source = |name| Some(ctx.space.glance(&ctx.space.key(name))?.string().ok()?.bitmap());
+        let sources: SmallVec<Bitmap<'_>, 8> =
+            ctx.args.from(3).iter().map(|name| source(name).unwrap_or_default()).collect();
+        Bitmap::combine(op, &sources)
     };
     let (db, key) = (ctx.space.db, ctx.key(2));
     let known_to_all = matches!(op, Op::And | Op::Or | Op::Xor | Op::Not);
@@ -66,11 +57,15 @@ pub(super) fn bitop(ctx: &mut Context<'_, '_>) -> Done {
             ctx.effects.rewrite(db, &[b"DEL", key.bytes]);
         }
     } else {
-        let result = RawString::from_vec(result);
         let logged = (!known_to_all).then(|| result.clone());
         ctx.overwrite(&key, |ctx| ctx.space.set_raw(&key, result, Expiry::None));
         ctx.changed(&key, class::STRING, "set", 1);
-        if let Some(result) = logged {
+        if let Some(string) = logged.as_ref().and_then(|result| result.sparse()) {
+            ctx.effects.rewrite(db, &[b"DEL", key.bytes]);
+            for words in string.commands(key.bytes) {
+                ctx.effects.rewrite(db, &words.iter().map(Vec::as_slice).collect::<Vec<_>>());
+            }
+        } else if let Some(result) = logged {
             ctx.effects.rewrite(db, &[b"SET", key.bytes, &result.bytes()]);
         }
     }

@@ -5,7 +5,6 @@
 
 use command::context::{Context, Done};
 use resp::error;
-use structures::bits;
 
 use super::range::Given;
 use crate::options::integer;
@@ -20,14 +19,9 @@ pub(super) fn bitpos(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(1);
     let position = match ctx.space.read_string(&key)? {
         None => (!on).then_some(0),
-        Some(value) => value.with_part(|text| {
-            let range = match given {
-                Some(given) => given.bits(text.len()),
-                None => (text.len() as u64 * 8).checked_sub(1).map(|last| (0, last)),
-            };
-            let (first, last) = range?;
-            let behind = (!on && !given.is_some_and(|given| given.has_end())).then_some(last + 1);
-            bits::position(text, on, first, last).or(behind)
+        Some(value) => given.bits(value.len()).and_then(|(first, last)| {
+            let behind = (!on && !given.has_end()).then_some(last + 1);
+            value.bitmap().position(on, first, last).or(behind)
         }),
     };
     ctx.reply.integer(position.map_or(-1, |bit| bit as i64));

@@ -6,7 +6,7 @@ use resp::error::{self, Error};
 use crate::options::{integer, is};
 
 /// A range as it was given.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct Given {
     start: i64,
     end: Option<i64>,
@@ -14,9 +14,9 @@ pub(super) struct Given {
 }
 
 impl Given {
-    /// Reads `[start [end [BYTE | BIT]]]` from the argument `at` on; `None` when there is none.
-    pub(super) fn parse(args: &Args<'_>, at: usize) -> Result<Option<Self>, Error> {
-        let Some(start) = args.get(at) else { return Ok(None) };
+    /// Reads `[start [end [BYTE | BIT]]]` from the argument `at` on; the whole string when there is none.
+    pub(super) fn parse(args: &Args<'_>, at: usize) -> Result<Self, Error> {
+        let Some(start) = args.get(at) else { return Ok(Self::default()) };
         if args.len() > at + 3 {
             return Err(error::common::SYNTAX);
         }
@@ -28,7 +28,7 @@ impl Given {
             Some(_) => return Err(error::common::SYNTAX),
         };
         let end = args.get(at + 1).map(integer).transpose()?;
-        Ok(Some(Given { start, end, in_bits }))
+        Ok(Given { start, end, in_bits })
     }
 
     /// Whether both ends count from the end of the string and are in the wrong order, so that it is empty whatever the

@@ -137,8 +137,8 @@ fn store(ctx: &mut Context<'_, '_>, key: &Key<'_>, content: Content<'_>, expire:
     let expiry = expire.map_or(Expiry::None, Expiry::At);
     match content {
         Content::Int(value) => ctx.space.set_int(key, value, expiry),
-        Content::Bytes(bytes) => ctx.space.set_string(key, bytes, expiry),
-        Content::Value(Value::Raw(raw)) => ctx.space.set_string(key, &raw.bytes(), expiry),
+        Content::Bytes(bytes) => ctx.space.load_string(key, bytes, expiry),
+        Content::Value(Value::Raw(raw)) if raw.sparse().is_none() => ctx.space.set_string(key, &raw.bytes(), expiry),
         Content::Value(value) => ctx.space.insert_value(key, value, expiry),
         Content::Empty | Content::Skipped(_) => {}
     }

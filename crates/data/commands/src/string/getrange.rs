@@ -3,6 +3,8 @@
 //! Negative indexes count from the end. A range that is partly outside is cut; one that is wholly outside, or whose
 //! ends are in the wrong order, is the empty string, not an error.
 
+use std::ops::Range;
+
 use command::context::{Context, Done};
 
 use crate::options::integer;
@@ -11,20 +13,20 @@ pub(super) fn getrange(ctx: &mut Context<'_, '_>) -> Done {
     let (start, end) = (integer(ctx.args.at(2))?, integer(ctx.args.at(3))?);
     let key = ctx.key(1);
     match ctx.space.read_string(&key)? {
-        Some(value) => value.with_part(|text| ctx.reply.bulk(slice(text, start, end))),
+        Some(value) => ctx.reply.bulk(&value.bitmap().part(range(value.len(), start, end))),
         None => ctx.reply.bulk(b""),
     }
     Ok(())
 }
 
-fn slice(text: &[u8], start: i64, end: i64) -> &[u8] {
+fn range(len: usize, start: i64, end: i64) -> Range<usize> {
     if start < 0 && end < 0 && start > end {
-        return b"";
+        return 0..0;
     }
-    let len = text.len() as i64;
+    let len = len as i64;
     let from_start = |index: i64| if index < 0 { index.saturating_add(len).max(0) } else { index };
     let (start, end) = (from_start(start), from_start(end).min(len - 1));
-    if start > end { b"" } else { &text[start as usize..=end as usize] }
+    if start > end { 0..0 } else { start as usize..end as usize + 1 }
 }
 
 #[cfg(test)]
@@ -47,9 +49,9 @@ mod tests {
             (i64::MAX, i64::MIN, b""),
         ];
         for (start, end, expected) in cases {
-            assert_eq!(slice(b"abcdef", start, end), expected, "{start}..{end}");
+            assert_eq!(&b"abcdef"[range(6, start, end)], expected, "{start}..{end}");
         }
-        assert_eq!(slice(b"", 0, -1), b"");
-        assert_eq!(slice(b"", 0, 0), b"");
+        assert!(range(0, 0, -1).is_empty());
+        assert!(range(0, 0, 0).is_empty());
     }
 }

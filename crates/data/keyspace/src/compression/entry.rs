@@ -38,10 +38,13 @@ pub(super) fn replaceable(entry: &Entry<Value>) -> Option<StringRef<'_>> {
     }
 }
 
-/// The entry's string, if it is plain and worth an attempt.
-pub(super) fn eligible(entry: &Entry<Value>) -> Option<&[u8]> {
-    let StringRef::Bytes(bytes) = replaceable(entry)? else { return None };
-    (bytes.len() >= MIN_LEN && !structures::hyperloglog::is_one(bytes)).then_some(bytes)
+/// The entry's string, if it is not compressed and worth an attempt.
+pub(super) fn eligible(entry: &Entry<Value>) -> Option<StringRef<'_>> {
+    replaceable(entry).filter(|string| match string {
+        StringRef::Bytes(bytes) => bytes.len() >= MIN_LEN && !structures::hyperloglog::is_one(bytes),
+        StringRef::Sparse(string) => string.memory() >= MIN_LEN,
+        StringRef::Int(_) | StringRef::Compressed(_) => false,
+    })
 }
 
 /// Stores the result of compressing the entry's string, and returns the bytes saved.
@@ -51,6 +54,9 @@ pub(super) fn store(entry: &mut Entry<Value>, outcome: Outcome) -> usize {
         (Outcome::Untrained, _) => {}
         (Outcome::Rejected, _) => entry.set_tags(TRIED),
         (Outcome::Compressed(new), Some(StringRef::Compressed(old))) if !new.improves_on(old) => entry.set_tags(TRIED),
+        (Outcome::Compressed(new), Some(StringRef::Sparse(old))) if new.memory() >= old.memory() => {
+            entry.set_tags(TRIED)
+        }
         (Outcome::Compressed(new), _) => drop(entry.set_value(Value::Raw(RawString::from(new)))),
     }
     before.saturating_sub(entry.footprint())

@@ -16,7 +16,7 @@ impl Compression {
             && room.try_update(Relaxed, Relaxed, |room| room.checked_sub(plain.len() as u64)).is_err()
         {
             self.train_now();
-            let outcome = self.compressor.compress(plain);
+            let outcome = self.compressor.compress(&plain.bytes());
             store(entry, outcome);
         }
     }

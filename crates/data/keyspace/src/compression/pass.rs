@@ -98,7 +98,9 @@ impl Shard {
         for (name, plain) in expanded {
             self.represent(db, &self.map.key(&name), |entry| match plain.len() {
                 ..=EMBED_MAX => entry.set_bytes(&plain, false),
-                _ => entry.set_value(Value::Raw(RawString::from_vec(plain))),
+                _ => entry.set_value(Value::Raw(
+                    RawString::sparse_from(&plain).unwrap_or_else(|| RawString::from_vec(plain)),
+                )),
             });
         }
         self.publish_counts();

@@ -104,8 +104,8 @@ impl Compression {
     /// Compresses the entry's string, and returns the bytes saved.
     pub(super) fn shrink(&self, entry: &mut Entry<Value>) -> usize {
         let outcome = match replaceable(entry) {
-            Some(StringRef::Bytes(plain)) => self.compressor.compress(plain),
-            Some(string) => self.compressor.compress_again(&string.bytes()),
+            Some(string @ StringRef::Compressed(_)) => self.compressor.compress_again(&string.bytes()),
+            Some(string) => self.compressor.compress(&string.bytes()),
             None => return 0,
         };
         if matches!(outcome, Outcome::Untrained) && !self.compressor.is_starting() {
@@ -177,6 +177,6 @@ fn approximate_size(entry: &Entry<Value>) -> usize {
 fn wanted_len(entry: &Entry<Value>) -> Option<usize> {
     match replaceable(entry).filter(|_| !was_tried(entry))? {
         StringRef::Compressed(string) => string.is_provisional().then(|| StringRef::Compressed(string).len()),
-        _ => eligible(entry).map(<[u8]>::len),
+        _ => eligible(entry).map(|string| string.len()),
     }
 }

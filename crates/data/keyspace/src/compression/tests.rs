@@ -123,6 +123,24 @@ fn an_incompressible_value_is_tried_once_until_it_is_overwritten() {
 }
 
 #[test]
+fn a_sparse_string_is_compressed_only_if_that_is_smaller() {
+    let mut random = Random::new(1);
+    let (mut regular, mut scattered) = (vec![0; 60_000], vec![0; 60_000]);
+    regular[..5000].fill(b'a');
+    (0..300).for_each(|_| scattered[random.below(60_000)] = 1 << random.below(8));
+    let mut it = Fixture::new(ShardMap::new(1));
+    for (name, bytes) in [("regular", &regular), ("scattered", &scattered)] {
+        let key = it.shard.map.key(name.as_bytes());
+        it.space().load_string(&key, bytes, Expiry::None);
+        assert!(matches!(it.get(name), StringRef::Sparse(_)));
+    }
+    it.pass(ANY);
+    assert!(it.is_compressed("regular") && !it.is_compressed("scattered"));
+    it.pass(Goal::Expand);
+    assert!(matches!(it.get("regular"), string @ StringRef::Sparse(_) if string.bytes() == regular));
+}
+
+#[test]
 fn an_edited_string_is_compressed_again_however_often_it_was_edited() {
     let mut it = Fixture::new(ShardMap::new(1));
     let key = it.shard.map.key(b"k");
@@ -171,7 +189,7 @@ fn a_hot_string_is_stored_plain_while_there_is_room() {
         let mut it = Fixture::new(ShardMap::new(1));
         it.set("k", &[b'a'; 1000]);
         it.pass(ANY);
-        (0..reads).for_each(|_| it.get("k").with_part(|_| ()));
+        (0..reads).for_each(|_| drop(it.get("k").bitmap()));
         it.pass(Goal::Compress { idle_at: None, retries: false, has_room });
         assert_eq!((it.is_compressed("k"), it.get("k").to_vec()), (is_compressed, vec![b'a'; 1000]));
     }

@@ -289,9 +289,12 @@ impl Decoder {
             self.doing = Doing::ReadValue;
             let value = reader.text().and_then(|text| match text {
                 Text::Int(value) => Ok(Token::Integer { key, value: i64::from(value) }),
+                text if let Some(string) = text.long_string()? => {
+                    Ok(Token::Collection { kind, content: Done::Value(Value::Raw(string)) })
+                }
                 text => Ok(Token::String { key, value: Place::of(text, reader, &mut self.second)? }),
             });
-            if let (Err(Halt::Damage(_)), Place::Input { start, end }) = (&value, key) {
+            if let (Err(Halt::Damage(_)) | Ok(Token::Collection { .. }), Place::Input { start, end }) = (&value, key) {
                 self.first = reader.bytes()[start..end].to_vec();
             }
             self.named = matches!(value, Err(Halt::Damage(_)));
@@ -326,7 +329,7 @@ impl Decoder {
         }
         // What is announced is believed no further than as much again as has come.
         text.reserve(part.len().max(text.len().min(*left)));
-        text.extend(part);
+        text.add_part(part);
         *left -= part.len();
         self.at += part.len();
         if *left > 0 {

@@ -24,7 +24,7 @@ use value::list::ListStorage;
 use value::set::SetStorage;
 use value::{Array, Element, FieldView, Hash, Item, List, Set, Value, Zset};
 
-use super::{Form, Meta, Pieces, compressed, length};
+use super::{Form, Meta, PIECE, Pieces, WHOLE, compressed, length};
 use crate::{Kind, Version};
 
 /// An array, or fields with an expiry, cannot be written in the version that the reader understands.
@@ -168,7 +168,10 @@ impl Form {
         pieces: &Pieces,
     ) {
         match value {
-            Value::Raw(raw) => self.long_item(out, Item::Bytes(&raw.bytes()), pieces).await,
+            Value::Raw(raw) => match raw.sparse() {
+                Some(string) if raw.len() > WHOLE => self.produced(out, &mut string.parts(PIECE), pieces).await,
+                _ => self.long_item(out, Item::Bytes(&raw.bytes()), pieces).await,
+            },
             Value::List(list) => match list.storage() {
                 ListStorage::Quicklist(quick) => self.nodes_in_pieces(out, quick, pieces).await,
                 ListStorage::Listpack(_) => self.list(out, list),

@@ -1,5 +1,6 @@
 //! One compressed string.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::Relaxed;
@@ -38,7 +39,7 @@ impl Compressed {
     #[inline(never)]
     pub fn to_vec(&self) -> Vec<u8> {
         let mut plain = Vec::with_capacity(self.len());
-        self.unpack(&mut plain);
+        self.unpack(0..self.len(), &mut plain);
         plain
     }
 
@@ -87,7 +88,7 @@ impl Compressed {
     }
 
     #[inline(never)]
-    pub(crate) fn memory(&self) -> usize {
+    pub fn memory(&self) -> usize {
         size_class(size_of::<([usize; 2], Self)>()) + self.frame.allocation_size()
     }
 
@@ -117,8 +118,12 @@ impl Packed for Compressed {
         self.memory()
     }
 
-    fn unpack(&self, out: &mut Vec<u8>) {
+    fn unpack(&self, range: Range<usize>, out: &mut Vec<u8>) {
+        let start = out.len();
+        out.reserve(self.len());
         self.dictionary.decompress(self.frame.bytes(), self.len(), out);
+        out.truncate(start + range.end);
+        out.drain(start..start + range.start);
     }
 }
 
