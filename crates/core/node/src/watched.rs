@@ -13,7 +13,7 @@ use journal::{ReplId, ReplOffset};
 use parking_lot::Mutex;
 use platform::sockets::{Peer, PeerReply, PeerRequest};
 use platform::{Host, LogLevel};
-use session::{ClientInfo, Flag};
+use session::{ClientInfo, Flag, Label};
 
 use crate::control::Control;
 
@@ -133,5 +133,5 @@ pub(crate) fn position((id, end): (ReplId, ReplOffset)) -> String {
 
 /// Whether a client has the name that Sentinels give their connections.
 pub fn is_sentinel(info: &ClientInfo) -> bool {
-    info.texts.lock().name.starts_with(b"sentinel-")
+    info.texts.lock().label(Label::Name).starts_with(b"sentinel-")
 }

@@ -7,11 +7,10 @@ use std::sync::atomic::Ordering;
 use acl::UserId;
 use keyspace::{DbIndex, UnixMillis};
 use resp::reply::{Proto, Reply};
-use structures::hash::Set;
 use structures::hint::{unlikely, unlikely_some};
 
 use crate::pubsub::Kind;
-use crate::{ClientInfo, Flag, Input, Multi, Obstacle, ReplyQueue, Request, Tracks, Wait, WatchSet};
+use crate::{ClientInfo, Flag, Input, Multi, Obstacle, ReplyQueue, Request, Subscriptions, Tracks, Wait, WatchSet};
 
 /// One client of one thread.
 pub struct Client {
@@ -28,7 +27,7 @@ pub struct Client {
     /// `CLIENT REPLY`.
     pub reply_mode: ReplyMode,
     /// While replies are off: the push messages in the output in progress, which are sent all the same.
-    pushed: Vec<u8>,
+    pushed: Option<Box<Vec<u8>>>,
     /// How far it is behind in reading `out`.
     pub backlog: Backlog,
     /// Other threads may write to its socket (`crate::pubsub::Line`).
@@ -42,7 +41,7 @@ pub struct Client {
     /// Whether it has authenticated.
     pub auth: Auth,
     /// The user names in its certificate, while the server cannot admit them yet.
-    pub pending_names: Option<Box<[Vec<u8>]>>,
+    pub pending_names: Option<Box<Vec<Vec<u8>>>>,
     /// The nonces of a login as `_member` that awaits its proof.
     pub challenge: Option<Box<challenge::Challenge>>,
     /// The open transaction.
@@ -51,8 +50,8 @@ pub struct Client {
     pub watch: Option<Box<WatchSet>>,
     /// The options of `CLIENT TRACKING`, if that is on.
     pub tracks: Option<Box<Tracks>>,
-    /// Subscriptions by kind: channels, patterns, shard channels.
-    pub subscriptions: [Set<Box<[u8]>>; 3],
+    /// Its channels, patterns and shard channels.
+    pub subscriptions: Subscriptions,
     /// It is closed when its output has been sent.
     pub close_after_reply: bool,
     /// It is closed at once.
@@ -152,7 +151,7 @@ impl Client {
             out: Reply::new(Proto::Resp2),
             replies: ReplyQueue::default(),
             reply_mode: ReplyMode::On,
-            pushed: Vec::new(),
+            pushed: None,
             backlog: Backlog::default(),
             rests: false,
             memory: CountedMemory::default(),
@@ -164,7 +163,7 @@ impl Client {
             multi: None,
             watch: None,
             tracks: None,
-            subscriptions: Default::default(),
+            subscriptions: Subscriptions::default(),
             close_after_reply: false,
             close_asap: false,
             asking: false,
@@ -241,7 +240,9 @@ impl Client {
         self.out.bytes.cut(start);
         self.replies.rewind(start);
         self.out.is_cut = false;
-        self.out.raw(&std::mem::take(&mut self.pushed));
+        if let Some(pushed) = self.pushed.take() {
+            self.out.raw(&pushed);
+        }
         self.reply_mode = match self.reply_mode {
             ReplyMode::SkipNext => ReplyMode::Skip,
             ReplyMode::Skip if self.wait().is_none() => ReplyMode::On,
@@ -252,13 +253,13 @@ impl Client {
     /// Marks the output from `start` on as a push message, which `CLIENT REPLY` does not remove.
     pub fn keep_pushed(&mut self, start: usize) {
         if self.reply_mode != ReplyMode::On {
-            self.pushed.extend(self.out.bytes.copy_from(start));
+            self.pushed.get_or_insert_default().extend(self.out.bytes.copy_from(start));
         }
     }
 
     /// Undoes that, for messages that were written while no request was in progress.
     pub fn forget_pushed(&mut self) {
-        self.pushed.clear();
+        self.pushed = None;
     }
 
     /// Whether its next request may run.
@@ -324,13 +325,30 @@ impl Client {
     pub fn subscription_count(&self, kind: Kind) -> usize {
         match kind {
             // The confirmations of SUBSCRIBE and PSUBSCRIBE count both kinds, as in every Redis.
-            Kind::Channel | Kind::Pattern => self.subscriptions[0].len() + self.subscriptions[1].len(),
-            Kind::Shard => self.subscriptions[2].len(),
+            Kind::Channel | Kind::Pattern => {
+                self.subscriptions.count(Kind::Channel) + self.subscriptions.count(Kind::Pattern)
+            }
+            Kind::Shard => self.subscriptions.count(Kind::Shard),
         }
     }
 
     /// Whether any subscription is open.
     pub fn is_subscribed(&self) -> bool {
-        self.subscriptions.iter().any(|s| !s.is_empty())
+        !self.subscriptions.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use structures::footprint::arc_size;
+    use structures::packed::size_class;
+
+    use super::*;
+
+    /// Box a new field that few clients use, if this fails.
+    #[test]
+    fn an_idle_client_is_small() {
+        let (client, info) = (size_of::<Client>(), size_of::<ClientInfo>());
+        assert!(size_class(client) <= 640 && arc_size(info) <= 320, "{client} and {info} bytes");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicI64, AtomicU32, AtomicU64, Ordering};
 
 use crate::pubsub::{Line, Subscriber};
 use keyspace::WaitEntry;
@@ -99,10 +99,8 @@ pub struct ClientInfo {
     pub addr: Option<SocketAddr>,
     /// The local address, `None` for a Unix socket.
     pub laddr: Option<SocketAddr>,
-    /// Identifies the member of a group that relays it. `addr` is then the address that this member has reported.
-    pub relay: Option<u64>,
-    /// The path of the Unix socket.
-    pub path: Option<String>,
+    /// `None` for a direct TCP connection.
+    pub via: Option<Box<Via>>,
     /// The descriptor, for CLIENT LIST.
     pub fd: i32,
     /// When it connected, in ms.
@@ -118,7 +116,7 @@ pub struct ClientInfo {
     /// Subscriptions to channels, patterns and shard channels.
     pub subscriptions: [AtomicU32; 3],
     /// Commands queued in MULTI, -1 outside.
-    pub multi: AtomicI64,
+    pub multi: AtomicI32,
     /// Watched keys.
     pub watched: AtomicU32,
     /// Who hears of changed keys in its place; 0 if nobody does.
@@ -153,17 +151,47 @@ pub struct ClientInfo {
     pub texts: Mutex<Texts>,
 }
 
-/// What a client has said about itself.
+/// How a client is connected.
+#[derive(PartialEq, Eq, Debug)]
+pub enum Via {
+    /// By the Unix socket with this path.
+    Unix(String),
+    /// Through the member of a group that this number identifies. The client's address is the one that this member has reported.
+    Relay(u64),
+}
+
+/// What a client can say about itself.
+#[derive(Clone, Copy, Debug)]
+pub enum Label {
+    /// `CLIENT SETINFO lib-name`.
+    LibName,
+    /// `CLIENT SETINFO lib-ver`.
+    LibVersion,
+    /// `CLIENT SETNAME`.
+    Name,
+}
+
+/// A client's user and labels.
 #[derive(Clone, Default, Debug)]
 pub struct Texts {
-    /// CLIENT SETNAME.
-    pub name: Vec<u8>,
     /// The authenticated user.
     pub user: Vec<u8>,
-    /// CLIENT SETINFO lib-name.
-    pub lib_name: Vec<u8>,
-    /// CLIENT SETINFO lib-ver.
-    pub lib_ver: Vec<u8>,
+    /// In the order of [`Label`], separated by spaces, which a label cannot contain.
+    labels: Box<[u8]>,
+}
+
+impl Texts {
+    /// A label, which is empty unless it was set.
+    pub fn label(&self, label: Label) -> &[u8] {
+        self.labels.splitn(3, |byte| *byte == b' ').nth(label as usize).unwrap_or_default()
+    }
+
+    /// Sets a label.
+    pub fn set_label(&mut self, label: Label, text: &[u8]) {
+        let mut labels = [Label::LibName, Label::LibVersion, Label::Name].map(|label| self.label(label));
+        labels[label as usize] = text;
+        self.labels = labels.join(&b' ').into();
+    }
 }
 
 impl ClientInfo {
@@ -174,8 +202,7 @@ impl ClientInfo {
             thread,
             addr: None,
             laddr: None,
-            relay: None,
-            path: None,
+            via: None,
             fd,
             created: now,
             last_seen: AtomicI64::new(now),
@@ -183,7 +210,7 @@ impl ClientInfo {
             db: AtomicU32::new(0),
             resp: AtomicU32::new(2),
             subscriptions: Default::default(),
-            multi: AtomicI64::new(-1),
+            multi: AtomicI32::new(-1),
             watched: AtomicU32::new(0),
             redirect: AtomicU64::new(0),
             registered: AtomicU64::new(0),
@@ -267,23 +294,23 @@ impl ClientInfo {
 
     /// The peer as CLIENT LIST names it: `ip:port`, `[ip6]:port` or `path:0`.
     pub fn address(&self) -> String {
-        Self::text(self.addr, self.path.as_deref())
+        self.text(self.addr)
     }
 
     /// The local end in the same form.
     pub fn local_address(&self) -> String {
-        Self::text(self.laddr, self.path.as_deref())
+        self.text(self.laddr)
     }
 
-    fn text(addr: Option<SocketAddr>, path: Option<&str>) -> String {
-        match (addr, path) {
+    fn text(&self, addr: Option<SocketAddr>) -> String {
+        match (addr, self.via.as_deref()) {
             (Some(SocketAddr::V6(a)), _) => match a.ip().to_ipv4_mapped() {
                 Some(v4) => format!("{v4}:{}", a.port()),
                 None => a.to_string(),
             },
             (Some(a), _) => a.to_string(),
-            (None, Some(path)) => format!("{path}:0"),
-            (None, None) => "?:0".to_owned(),
+            (None, Some(Via::Unix(path))) => format!("{path}:0"),
+            (None, _) => "?:0".to_owned(),
         }
     }
 }

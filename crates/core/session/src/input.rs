@@ -24,9 +24,9 @@ pub struct Input {
     /// The arguments that the parser has found.
     pub ranges: Vec<ArgRange>,
     /// The delay of its writes for a lagging replica.
-    pub throttled: Option<Throttled>,
+    pub throttled: Option<Box<Throttled>>,
     /// Paces the connection of a slot import.
-    pub import_window: ImportWindow,
+    pub import_window: Option<Box<ImportWindow>>,
     /// The offset that this replica had stored when input last arrived, or 0 if that was applied.
     pub unapplied_offset: u64,
 }
@@ -54,8 +54,9 @@ impl Input {
     pub fn count_new(&mut self) -> usize {
         let new = self.bytes.len().saturating_sub(self.counted);
         (self.counted, self.peak) = (self.bytes.len(), self.peak.max(self.bytes.len()));
-        if let Some(throttled) = self.throttled {
-            self.throttled = throttled.after_read(new);
+        if let Some(throttled) = &self.throttled {
+            cold_path();
+            self.throttled = throttled.after_read(new).map(Box::new);
         }
         new
     }

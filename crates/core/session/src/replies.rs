@@ -48,8 +48,8 @@ struct Hold {
 #[derive(Default, Debug)]
 pub struct ReplyQueue {
     holds: VecDeque<Hold>,
-    /// Holds for state files, ordered by position.
-    files: VecDeque<FileHold>,
+    /// Holds for state files, ordered by position. Never empty.
+    files: Option<Box<VecDeque<FileHold>>>,
     /// Bytes sent from the output buffer so far.
     sent: u64,
     /// The last hold is from the current event loop iteration, so later replies are merged into it.
@@ -69,7 +69,7 @@ impl ReplyQueue {
     /// Whether nothing is held.
     #[inline]
     pub fn is_empty(&self) -> bool {
-        self.holds.is_empty() && self.files.is_empty()
+        self.holds.is_empty() && self.files.is_none()
     }
 
     /// Whether a reply waits for the journal.
@@ -80,14 +80,16 @@ impl ReplyQueue {
     /// Holds the reply at these buffer positions, and all later output, until the disk thread has finished `pass`.
     pub fn hold_for_file(&mut self, reply: Range<usize>, pass: u64, failure: Option<SaveFailure>) {
         let reply = self.sent + reply.start as u64..self.sent + reply.end as u64;
-        let index = self.files.partition_point(|hold| hold.reply.start <= reply.start);
-        self.files.insert(index, FileHold { reply, pass, failure });
+        let files = self.files.get_or_insert_default();
+        let index = files.partition_point(|hold| hold.reply.start <= reply.start);
+        files.insert(index, FileHold { reply, pass, failure });
     }
 
     /// Removes the holds for passes up to `done`. If a file could not be written, its reply in `out` is replaced with
     /// the error, which is also passed to `failed`.
     pub fn release_files(&mut self, done: u64, out: &mut Reply, mut failed: impl FnMut(&Error)) {
-        while let Some(FileHold { reply, failure, .. }) = self.files.pop_front_if(|hold| hold.pass <= done) {
+        let Some(files) = &mut self.files else { return };
+        while let Some(FileHold { reply, failure, .. }) = files.pop_front_if(|hold| hold.pass <= done) {
             let Some(error) = failure.as_deref().and_then(OnceLock::get) else { continue };
             failed(error);
             let [start, end] = [reply.start, reply.end].map(|at| (at - self.sent) as usize);
@@ -100,9 +102,17 @@ impl ReplyQueue {
             out.error(error);
             let new_end = self.sent + out.len() as u64;
             out.raw(&later);
-            let files = self.files.iter_mut().flat_map(|hold| [&mut hold.reply.start, &mut hold.reply.end]);
+            let files = files.iter_mut().flat_map(|hold| [&mut hold.reply.start, &mut hold.reply.end]);
             let positions = files.chain(self.holds.iter_mut().map(|hold| &mut hold.start));
             positions.filter(|at| **at >= reply.end).for_each(|at| *at = *at - reply.end + new_end);
+        }
+        self.files.take_if(|files| files.is_empty());
+    }
+
+    /// Frees the room for holds, if there are none.
+    pub fn shrink(&mut self) {
+        if self.holds.is_empty() {
+            self.holds = VecDeque::new();
         }
     }
 
@@ -129,7 +139,8 @@ impl ReplyQueue {
     pub fn rewind(&mut self, start: usize) {
         let start = self.sent + start as u64;
         self.holds.iter_mut().rev().take_while(|hold| hold.start > start).for_each(|hold| hold.start = start);
-        for hold in self.files.iter_mut().rev().take_while(|hold| hold.reply.start >= start) {
+        let Some(files) = &mut self.files else { return };
+        for hold in files.iter_mut().rev().take_while(|hold| hold.reply.start >= start) {
             (hold.reply, hold.failure) = (start..start, None);
         }
     }
@@ -166,7 +177,8 @@ impl ReplyQueue {
     /// How many bytes may be sent from an output buffer of `len` bytes.
     #[inline]
     pub fn sendable(&self, len: usize) -> usize {
-        let len = unlikely_some(self.files.front())
+        let len = unlikely_some(self.files.as_ref())
+            .and_then(|files| files.front())
             .map_or(len, |hold| len.min(hold.reply.start.saturating_sub(self.sent) as usize));
         unlikely_some(self.holds.front()).map_or(len, |hold| len.min(hold.start.saturating_sub(self.sent) as usize))
     }

@@ -33,7 +33,7 @@ pub enum Wait {
     /// The request cannot run yet. It is retried later with these arguments.
     Parked(Obstacle, OwnedArgs),
     /// The request runs again when `wanted` replicas have reached `offset` (`CLUSTER SETSLOT`, `PSYNC FAILOVER`).
-    Replicated { args: OwnedArgs, wanted: i64, offset: u64, deadline: Option<UnixMillis> },
+    Replicated { args: Box<OwnedArgs>, wanted: i64, offset: u64, deadline: Option<UnixMillis> },
     /// The request is blocked on keys (`BLPOP`, `XREAD BLOCK`).
     Keys(Arc<WaitEntry>),
     /// `WAIT`: until `wanted` replicas have acknowledged `offset`.

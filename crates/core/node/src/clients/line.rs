@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use command::registry::Registry;
-use session::{ClientInfo, Flag};
+use session::{ClientInfo, Flag, Label};
 
 use crate::clients::memory;
 use crate::clients::memory::STATIC_OUTPUT;
@@ -62,7 +62,7 @@ pub fn add_line(to: &mut String, registry: &Registry, now: i64, info: &ClientInf
     let text = String::from_utf8_lossy;
     let (name, user) = match hide_user_data {
         true => (Cow::from("*redacted*"), Cow::from("*redacted*")),
-        false => (text(&texts.name), text(&texts.user)),
+        false => (text(texts.label(Label::Name)), text(&texts.user)),
     };
     let seconds = |since: i64| (now - since).max(0) / 1000;
     let sub = |kind: usize| info.subscriptions[kind].load(Ordering::Relaxed);
@@ -113,8 +113,8 @@ pub fn add_line(to: &mut String, registry: &Registry, now: i64, info: &ClientInf
     line.text(" user=", &user);
     line.number(" redir=", redirect);
     line.number(" resp=", info.resp.load(Ordering::Relaxed));
-    line.text(" lib-name=", &text(&texts.lib_name));
-    line.text(" lib-ver=", &text(&texts.lib_ver));
+    line.text(" lib-name=", &text(texts.label(Label::LibName)));
+    line.text(" lib-ver=", &text(texts.label(Label::LibVersion)));
     line.number(" tot-net-in=", n(&info.bytes_in));
     line.number(" tot-net-out=", n(&info.bytes_out) + info.line.sent_by_others());
     line.number(" tot-cmds=", n(&info.commands));

@@ -54,7 +54,7 @@ pub(crate) fn execute<'a>(
     match result {
         Ok(()) => {
             client.request.attempt.reset();
-            client.input.import_window.record(batch.bytes(), server.journal.end().0);
+            client.input.import_window.get_or_insert_default().record(batch.bytes(), server.journal.end().0);
         }
         Err(Stop::Parked(obstacle)) => {
             client.suspend(Wait::Parked(obstacle, args.to_owned_args()));
@@ -140,7 +140,9 @@ fn admit(executor: &mut Executor<'_>, client: &mut Client, control: &Control, ba
     let Some(job) = jobs.find(|job| job.client == Some(client.id())) else {
         return Err(Stop::Failed("The import has ended".to_owned()));
     };
-    if server.durability.is_on() && client.input.import_window.is_full(server.journal.committed.get().0) {
+    if server.durability.is_on()
+        && client.input.import_window.as_ref().is_some_and(|it| it.is_full(server.journal.committed.get().0))
+    {
         return Err(Stop::Parked(Obstacle::Throttle(UnixMillis(server.engine.now().0 + RETRY_MS))));
     }
     let is_inside = batch.slot.is_some_and(|slot| job.slots.contains(slot));

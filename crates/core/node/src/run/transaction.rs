@@ -55,7 +55,7 @@ fn close(client: &mut Client) -> Option<Box<Multi>> {
 /// Publishes the queue's length and size, for `CLIENT LIST` and client memory accounting.
 fn show_queue(client: &Client) {
     let multi = client.multi.as_deref();
-    client.info.multi.store(multi.map_or(-1, |multi| multi.count() as i64), Ordering::Relaxed);
+    client.info.multi.store(multi.map_or(-1, |multi| multi.count().try_into().unwrap_or(i32::MAX)), Ordering::Relaxed);
     client.info.multi_bytes.store(multi.map_or(0, Multi::memory) as u64, Ordering::Relaxed);
 }
 

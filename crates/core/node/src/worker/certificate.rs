@@ -22,7 +22,7 @@ pub(super) fn recognize(executor: &mut Executor<'_>, client: &mut Client, common
         AuthClientsUser::CommonName => common.into_iter().collect(),
         AuthClientsUser::Uri => uris.iter().map(Vec::as_slice).filter(|uri| !uri.contains(&0)).collect(),
     };
-    client.pending_names = Some(names.into_iter().map(<[u8]>::to_vec).collect());
+    client.pending_names = Some(Box::new(names.into_iter().map(<[u8]>::to_vec).collect()));
     log_in(executor, client);
 }
 

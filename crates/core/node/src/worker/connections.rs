@@ -8,7 +8,6 @@ use session::{Client, ClientInfo, Flag, Wait};
 use stats::add;
 use structures::hint::unlikely;
 
-use super::timers::CHECK_MS;
 use super::{Worker, certificate, waiting};
 use crate::clients::memory::STATIC_OUTPUT;
 use crate::run::admission::{limits, reserve};
@@ -68,9 +67,6 @@ impl Worker<'_> {
             client.info.last_seen.store(now.0, Ordering::Relaxed);
         }
         self.spare_buffers.limit(client);
-        if unlikely(self.spare_buffers.is_full) {
-            self.check_due.get_or_insert_with(|| UnixMillis(self.executor.server.engine.now().0 + CHECK_MS));
-        }
         client.backlog.sent(n);
         if client.memory.total > 0 && unlikely(was_counted || self.executor.server.clients.memory.is_limited()) {
             self.executor.server.weigh(self.executor.counters, client);
@@ -84,6 +80,9 @@ impl Worker<'_> {
                 client.resume();
                 self.resumed.push_back(token);
             }
+        }
+        if unlikely(self.spare_buffers.wants_check) {
+            self.check_clients_soon();
         }
     }
 

@@ -90,6 +90,8 @@ pub struct Worker<'s> {
     held: Held,
     spare_buffers: spare::SpareBuffers,
     check_due: Option<UnixMillis>,
+    /// Whether `check_due` is at most the short interval away.
+    checks_soon: bool,
     /// Clients whose buffered input runs at the next [`Worker::timeout`], or is answered during a busy script.
     resumed: VecDeque<usize>,
     turn_usage: pipeline::TurnUsage,
@@ -124,8 +126,9 @@ impl<'s> Worker<'s> {
             paused: VecDeque::new(),
             wants_global_lock: VecDeque::new(),
             held: Held::default(),
-            spare_buffers: spare::SpareBuffers::default(),
+            spare_buffers: spare::SpareBuffers::new(),
             check_due: None,
+            checks_soon: false,
             resumed: VecDeque::new(),
             turn_usage: pipeline::TurnUsage::default(),
             arrival: None,

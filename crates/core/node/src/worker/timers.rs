@@ -7,11 +7,11 @@ use session::{Client, Wait};
 use structures::hash::Set;
 use structures::hint::unlikely;
 
-use super::{Turn, Worker};
+use super::{Turn, Worker, spare};
 use crate::run::admission::{limits, reserve};
 
-/// The interval of the check, which runs only while a client has an idle timeout, a large buffer or has reached a soft limit.
-pub(super) const CHECK_MS: i64 = 100;
+/// The interval of the check while a client has an idle timeout, a large buffer or has reached a soft limit.
+const CHECK_MS: i64 = 100;
 
 /// The stale timers allowed before a purge, besides a few for each client.
 const STALE_TIMERS: usize = 1024;
@@ -86,7 +86,9 @@ impl<'s> Worker<'s> {
     }
 
     pub(super) fn check_clients_soon(&mut self) {
-        self.check_due.get_or_insert_with(|| UnixMillis(self.executor.server.engine.now().0 + CHECK_MS));
+        if !std::mem::replace(&mut self.checks_soon, true) {
+            self.check_due = Some(UnixMillis(self.executor.server.engine.now().0 + CHECK_MS));
+        }
     }
 
     /// Checks idle timeouts and buffer limits.
@@ -95,9 +97,7 @@ impl<'s> Worker<'s> {
         let mut again = control.config.network.timeout > 0;
         let touched: Set<usize> = self.touched.iter().copied().collect();
         let mut clients = std::mem::take(&mut self.clients);
-        if std::mem::take(&mut self.spare_buffers.is_full) {
-            clients.iter_mut().flatten().for_each(|client| self.spare_buffers.free(client));
-        }
+        let has_buffers = self.spare_buffers.check(clients.iter_mut().flatten(), now);
         for (token, client) in clients.iter_mut().enumerate() {
             let Some(client) = client else { continue };
             // A reply of this iteration has not been offered to the socket yet.
@@ -118,6 +118,7 @@ impl<'s> Worker<'s> {
             }
         }
         self.clients = clients;
-        self.check_due = again.then(|| UnixMillis(now.0 + CHECK_MS));
+        let interval_ms = if again { Some(CHECK_MS) } else { has_buffers.then_some(spare::IDLE_MS) };
+        (self.check_due, self.checks_soon) = (interval_ms.map(|ms| UnixMillis(now.0 + ms)), again);
     }
 }

@@ -62,7 +62,7 @@ impl<'s> Worker<'s> {
             Some(Wait::Keys(entry)) => Some(entry.args.clone()),
             Some(Wait::Replicated { args, .. }) => {
                 client.request.progress_mut().is_replicated = true;
-                Some(args)
+                Some(*args)
             }
             _ => None,
         };

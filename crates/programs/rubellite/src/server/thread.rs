@@ -14,7 +14,7 @@ use node::worker::Worker;
 use runtime::reactor::{DiskWork, Placement, Pool, Workload};
 use runtime::{ConnInfo, Connections, Handler, LimitedHandler, Reenter, Verdict, Waker, errno, log};
 use service::drive::flush;
-use session::{ClientInfo, Flag, Notify};
+use session::{ClientInfo, Flag, Notify, Via};
 use structures::hint::unlikely;
 
 /// How often a replica is given its next piece in one turn.
@@ -135,9 +135,9 @@ impl<'s, W: BorrowMut<Worker<'s>>> Connections for EventLoop<'s, W> {
         let mut info = ClientInfo::new(id, self.index, connection.fd, self.server.engine.now().0);
         info.addr = connection.peer;
         info.laddr = connection.local;
-        info.relay = connection.relay;
-        info.path = connection.path.map(|path| path.display().to_string());
-        info.set(Flag::Unix, info.path.is_some());
+        info.set(Flag::Unix, connection.path.is_some());
+        let unix = connection.path.map(|path| Via::Unix(path.display().to_string()));
+        info.via = connection.relay.map(Via::Relay).or(unix).map(Box::new);
         info.set(Flag::Tls, connection.is_secure);
         info.set(Flag::GroupPort, connection.may_be_relayed);
         info.line.open(connection.fd);

@@ -11,7 +11,7 @@ use node::run::effects::subscriptions;
 use node::run::transaction;
 use resp::error::{self, Error};
 use resp::reply::Proto;
-use session::{Client, Flag, ReplyMode};
+use session::{Client, Flag, Label, ReplyMode};
 use structures::number;
 
 use super::{Call, ControlBinding, Done, free};
@@ -32,7 +32,7 @@ fn ping(call: &mut Call<'_, '_>) -> Done {
     }
     let out = &mut call.client.out;
     let message = call.args.get(1);
-    if out.proto == Proto::Resp2 && call.client.subscriptions.iter().any(|s| !s.is_empty()) {
+    if out.proto == Proto::Resp2 && !call.client.subscriptions.is_empty() {
         out.array(2);
         out.bulk(b"pong");
         out.bulk(message.unwrap_or_default());
@@ -152,7 +152,7 @@ fn hello(call: &mut Call<'_, '_>) -> Done {
         return Err(if control.users.is_gated() { error::config::shared::GATED } else { error::client::HELLO_NOAUTH });
     }
     if let Some(name) = name {
-        call.client.info.texts.lock().name = name.to_vec();
+        call.client.info.texts.lock().set_label(Label::Name, name);
     }
     if let Some(proto) = proto {
         call.client.out.proto = proto;
@@ -217,7 +217,7 @@ fn reset(call: &mut Call<'_, '_>) -> Done {
     for flag in [Flag::NoTouch, Flag::NoEvict, Flag::ReadOnly, Flag::ImportSource] {
         client.info.set(flag, false);
     }
-    client.info.texts.lock().name.clear();
+    client.info.texts.lock().set_label(Label::Name, b"");
     executor.server.clients.become_user(client, UserId::DEFAULT, acl::DEFAULT_USER);
     let is_open = login::is_open_to(&executor.control(), client);
     client.auth.set(is_open);

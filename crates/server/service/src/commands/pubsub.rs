@@ -2,7 +2,7 @@
 
 use node::run::admission::{guest, login};
 use node::run::effects::publication::{Publication, send_queued};
-use node::run::effects::subscriptions::{confirm, hear_last, index, note};
+use node::run::effects::subscriptions::{confirm, hear_last, note};
 use resp::error;
 use session::pubsub::Kind;
 
@@ -33,7 +33,7 @@ fn subscribe(call: &mut Call<'_, '_>, kind: Kind) -> Done {
     send_queued(executor);
     let who = client.info.listener();
     for name in call.args.from(1).iter() {
-        if client.subscriptions[index(kind)].insert(name.into()) {
+        if client.subscriptions.insert(kind, name) {
             client.info.register(session::pubsub::subscription_bytes(name));
             executor.server.pubsub.subscribe(kind, name, &who);
         }
@@ -49,13 +49,13 @@ fn unsubscribe(call: &mut Call<'_, '_>, kind: Kind) -> Done {
     let names: Vec<Box<[u8]>> = if call.args.len() > 1 {
         call.args.from(1).iter().map(Into::into).collect()
     } else {
-        client.subscriptions[index(kind)].iter().cloned().collect()
+        client.subscriptions.names(kind).map(Into::into).collect()
     };
     if names.is_empty() {
         confirm(client, kind.unsubscribe_word(), None, kind);
     }
     for name in &names {
-        if client.subscriptions[index(kind)].contains(name) {
+        if client.subscriptions.contains(kind, name) {
             executor.server.pubsub.unsubscribe(kind, name, client.id());
         }
     }
@@ -63,7 +63,7 @@ fn unsubscribe(call: &mut Call<'_, '_>, kind: Kind) -> Done {
         hear_last(executor, client);
     }
     for name in names {
-        if client.subscriptions[index(kind)].remove(&name) {
+        if client.subscriptions.remove(kind, &name) {
             client.info.deregister(session::pubsub::subscription_bytes(&name));
         }
         confirm(client, kind.unsubscribe_word(), Some(&name), kind);

@@ -337,7 +337,12 @@ fn take_over(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Don
         let mailbox = server.clients.mailboxes[call.client.info.thread].clone();
         server.journal.appended.wait(from, Arc::new(CaughtUp(mailbox)), 0);
         let deadline = Some(UnixMillis(server.engine.now().0 + CATCHES_UP_MS));
-        call.client.suspend(Wait::Replicated { args: call.args.to_owned_args(), wanted: 0, offset: from.0, deadline });
+        call.client.suspend(Wait::Replicated {
+            args: call.args.to_owned_args().into(),
+            wanted: 0,
+            offset: from.0,
+            deadline,
+        });
         return Ok(());
     }
     if !takeover::request(server, true)? {
@@ -345,7 +350,7 @@ fn take_over(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Don
         let timeout = i64::from(call.executor.control().config.replication.durability_timeout);
         let deadline = Some(UnixMillis(server.engine.now().0 + 5 * timeout));
         call.client.suspend(Wait::Replicated {
-            args: call.args.to_owned_args(),
+            args: call.args.to_owned_args().into(),
             wanted: i64::MAX,
             offset: 0,
             deadline,

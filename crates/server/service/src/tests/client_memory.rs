@@ -23,6 +23,22 @@ fn the_largest_clients_are_closed_until_the_others_fit() {
 }
 
 #[test]
+fn idle_clients_lose_their_buffers_and_need_no_timer_then() {
+    let mut node = Node::start("");
+    let peers: Vec<_> = (0..20).map(|_| node.connect()).collect();
+    let echo = format!("ECHO {}", "v".repeat(1000));
+    let has_buffer = |node: &mut Node, who| node.client(who).is_some_and(|client| client.out.bytes.has_room(1));
+    peers.iter().for_each(|who| drop(node.say(*who, &echo)));
+    for _ in 0..5 {
+        node.say(peers[0], &echo);
+        node.run_timers(1000);
+    }
+    assert!(has_buffer(&mut node, peers[0]) && !peers[1..].iter().any(|who| has_buffer(&mut node, *who)));
+    node.run_timers(5000);
+    assert!(!has_buffer(&mut node, peers[0]) && node.next_timer(0).is_none());
+}
+
+#[test]
 fn whatever_a_client_is_registered_with_counts() {
     let mut node = Node::start("");
     let client = node.connect();

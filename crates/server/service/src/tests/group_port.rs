@@ -3,7 +3,7 @@
 use authority::Evidence;
 use node::control::Change;
 use roster::{Reason, Standing};
-use session::Flag;
+use session::{Flag, Via};
 
 use crate::group::port::header::Header;
 use crate::group::port::primary::{self, Announced};
@@ -164,7 +164,8 @@ fn only_an_administrator_gets_a_key() {
 #[test]
 fn a_silent_member_loses_its_blocked_clients_and_then_the_others() {
     let mut node = leader("");
-    let [blocked, idle] = [(); 2].map(|()| node.connect_as(0, "127.0.0.1:5000", |info| info.relay = Some(1)));
+    let [blocked, idle] =
+        [(); 2].map(|()| node.connect_as(0, "127.0.0.1:5000", |info| info.via = Some(Via::Relay(1).into())));
     let direct = connect(&mut node);
     assert_eq!([blocked, direct].map(|client| node.say(client, "BRPOP jobs 0")), ["", ""]);
     let closed_after = |node: &mut Node<'_>, ms: u64| {

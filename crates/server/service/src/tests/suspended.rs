@@ -98,7 +98,7 @@ fn check(reason: Reason, ending: Ending, expected: &str) {
         Reason::Step => parked(Obstacle::Step(soon)),
         Reason::Output => (Some(Wait::Output(soon)), SET),
         Reason::Replicated => {
-            (Some(Wait::Replicated { args: args(SET), wanted: 0, offset: u64::MAX, deadline: None }), "")
+            (Some(Wait::Replicated { args: args(SET).into(), wanted: 0, offset: u64::MAX, deadline: None }), "")
         }
         Reason::Turn => (None, ""),
         Reason::Keys => (None, "BLPOP list 0"),

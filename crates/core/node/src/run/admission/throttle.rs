@@ -57,11 +57,11 @@ fn waits_for_replica(server: &Server, client: &mut Client, row: &Row) -> bool {
     // A command that has waited for a lock was let through before. A Sentinel's hello would delay its PING.
     let is_exempt =
         client.request.attempt.is_queued() || client.request.rerun().is_some() || watched::is_sentinel(&client.info);
-    let since = client.input.throttled.map_or(now, |throttled| throttled.since);
+    let since = client.input.throttled.as_ref().map_or(now, |throttled| throttled.since);
     let is_due = !(0..MAX_DELAY_MS).contains(&(now.0 - since.0));
     let waits = writes_now && !is_exempt && !is_due && server.replication.throttles(&server.journal);
     if waits {
-        client.input.throttled = Some(Throttled { since, unread: None });
+        client.input.throttled = Some(Box::new(Throttled { since, unread: None }));
 
         server.replication.with(|state| state.write_delayed(RETRY_MS as u64));
     } else if let Some(throttled) = &mut client.input.throttled {

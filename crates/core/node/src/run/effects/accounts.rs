@@ -12,7 +12,7 @@ use command::traits::Traits;
 use keyspace::WaitEntry;
 use resp::args::Args;
 use resp::error::{self, Error};
-use session::Client;
+use session::{Client, Label};
 
 use super::withheld::SMALL_REPORT;
 use crate::clients::redact;
@@ -282,7 +282,7 @@ impl Executor<'_> {
                 value,
                 args: commandlog::trimmed(redact::shown(row, &args), args.len(), config),
                 peer: client.info.address(),
-                name: client.info.texts.lock().name.clone(),
+                name: client.info.texts.lock().label(Label::Name).to_vec(),
             };
             let bytes = entry.args.iter().map(Vec::len).sum::<usize>() + SMALL_REPORT;
             self.report(bytes, move |executor| executor.server.stats.command_logs.add(kind, entry, max));

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use resp::reply::Proto;
 use session::pubsub::{Kind, Message, Post, What};
 use session::{Client, Flag};
-use structures::trim::Trim;
 
 use super::tracking;
 use crate::control::Change;
@@ -16,15 +15,9 @@ use crate::run::Executor;
 use crate::server::Server;
 use stats::Counters;
 
-/// The place of a kind in what a client has of each.
-pub fn index(kind: Kind) -> usize {
-    kind as usize
-}
-
-/// A client's subscriptions have changed: publishes their number to other threads, and releases spare memory.
+/// A client's subscriptions have changed: publishes their number to other threads.
 pub fn note(client: &mut Client, kind: Kind) {
-    client.subscriptions[index(kind)].trim();
-    client.info.subscriptions[index(kind)].store(client.subscriptions[index(kind)].len() as u32, Ordering::Relaxed);
+    client.info.subscriptions[kind as usize].store(client.subscriptions.count(kind) as u32, Ordering::Relaxed);
     client.info.set(Flag::PubSub, client.is_subscribed());
 }
 
@@ -90,7 +83,7 @@ pub(crate) fn hear_posts(
 
 /// Gives a client a message. One that has come too late is dropped where it could be taken for a reply.
 pub(crate) fn hear(executor: &mut Executor<'_>, client: &mut Client, message: &Message, offset: u64) {
-    if client.out.is_resp3() || client.subscriptions[index(message.kind)].contains(&message.name) {
+    if client.out.is_resp3() || client.subscriptions.contains(message.kind, &message.name) {
         executor.hold_output(client, client.out.len(), offset);
         client.out.bytes.link(message.bytes(client.out.proto).clone());
     }
@@ -112,7 +105,7 @@ pub fn confirm(client: &mut Client, word: &[u8], name: Option<&[u8]>, kind: Kind
 
 /// A shard channel has left this node: the client is told that its subscription has ended.
 pub(crate) fn shard_lost(client: &mut Client, channel: &[u8]) {
-    if client.subscriptions[index(Kind::Shard)].remove(channel) {
+    if client.subscriptions.remove(Kind::Shard, channel) {
         client.info.deregister(session::pubsub::subscription_bytes(channel));
         confirm(client, Kind::Shard.unsubscribe_word(), Some(channel), Kind::Shard);
         // No command is at work whose reply could be taken back.
@@ -123,10 +116,11 @@ pub(crate) fn shard_lost(client: &mut Client, channel: &[u8]) {
 
 /// Cancels all subscriptions without a word (RESET, a closed connection).
 pub fn unsubscribe_all(executor: &mut Executor<'_>, client: &mut Client) {
+    let subscriptions = std::mem::take(&mut client.subscriptions);
     for kind in [Kind::Channel, Kind::Pattern, Kind::Shard] {
-        for name in client.subscriptions[index(kind)].drain() {
-            executor.server.pubsub.unsubscribe(kind, &name, client.info.id);
-            client.info.deregister(session::pubsub::subscription_bytes(&name));
+        for name in subscriptions.names(kind) {
+            executor.server.pubsub.unsubscribe(kind, name, client.info.id);
+            client.info.deregister(session::pubsub::subscription_bytes(name));
         }
         note(client, kind);
     }

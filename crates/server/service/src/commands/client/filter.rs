@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use node::run::Executor;
 use resp::args::Args;
 use resp::error::{self, Error};
-use session::{ClientInfo, ClientKind, Flag};
+use session::{ClientInfo, ClientKind, Flag, Label};
 use structures::number;
 
 use super::line;
@@ -164,9 +164,9 @@ impl Side {
             at(&self.laddr, ClientInfo::local_address),
             same(&self.user, &texts.user),
             self.flags.as_ref().map(|flags| has_flags(info, flags)),
-            named(&self.name, &texts.name),
-            named(&self.lib_name, &texts.lib_name),
-            named(&self.lib_ver, &texts.lib_ver),
+            named(&self.name, texts.label(Label::Name)),
+            named(&self.lib_name, texts.label(Label::LibName)),
+            named(&self.lib_ver, texts.label(Label::LibVersion)),
             self.db.map(|db| db == info.db.load(Ordering::Relaxed)),
             self.capa.as_ref().map(|capa| capa.is_empty() || info.is(Flag::CapaRedirect)),
             self.ip.as_ref().map(|ip| has_ip(info, ip)),

@@ -11,7 +11,7 @@ mod tracking;
 use filter::Filter;
 use node::clients::line;
 use resp::error;
-use session::{Flag, ReplyMode};
+use session::{Flag, Label, ReplyMode};
 use structures::number;
 
 use super::connection::check_name;
@@ -47,7 +47,7 @@ fn id(call: &mut Call<'_, '_>) -> Done {
 }
 
 fn getname(call: &mut Call<'_, '_>) -> Done {
-    let name = call.client.info.texts.lock().name.clone();
+    let name = call.client.info.texts.lock().label(Label::Name).to_vec();
     match name.is_empty() {
         true => call.client.out.null(),
         false => call.client.out.bulk(&name),
@@ -58,22 +58,20 @@ fn getname(call: &mut Call<'_, '_>) -> Done {
 fn setname(call: &mut Call<'_, '_>) -> Done {
     let name = call.args.at(2);
     check_name(name)?;
-    call.client.info.texts.lock().name = name.to_vec();
+    call.client.info.texts.lock().set_label(Label::Name, name);
     call.client.out.ok();
     Ok(())
 }
 
 fn setinfo(call: &mut Call<'_, '_>) -> Done {
     let (attribute, value) = (call.args.at(2), call.args.at(3));
-    let mut texts = call.client.info.texts.lock();
-    let place = match attribute.to_ascii_lowercase().as_slice() {
-        b"lib-name" => &mut texts.lib_name,
-        b"lib-ver" => &mut texts.lib_ver,
+    let label = match attribute.to_ascii_lowercase().as_slice() {
+        b"lib-name" => Label::LibName,
+        b"lib-ver" => Label::LibVersion,
         _ => return Err(error::client::setinfo_option(attribute)),
     };
     check_name(value).map_err(|_| error::client::setinfo_value(attribute))?;
-    *place = value.to_vec();
-    drop(texts);
+    call.client.info.texts.lock().set_label(label, value);
     call.client.out.ok();
     Ok(())
 }

@@ -174,7 +174,7 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
             let offset = server.journal.end().0;
             let deadline = (timeout > 0).then(|| keyspace::UnixMillis(server.engine.now().0.saturating_add(timeout)));
             let args = call.args.to_owned_args();
-            call.client.suspend(Wait::Replicated { args, wanted: online as i64, offset, deadline });
+            call.client.suspend(Wait::Replicated { args: args.into(), wanted: online as i64, offset, deadline });
             call.executor.pending.wants_acks = true;
             return Ok(());
         }

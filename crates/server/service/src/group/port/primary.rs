@@ -7,7 +7,7 @@ use keyspace::WaitState;
 use node::run::admission::login;
 use node::server::{LogLevel, Server};
 use resp::error::{self, Error};
-use session::{Client, ClientInfo};
+use session::{Client, ClientInfo, Via};
 
 use super::GroupPort;
 use super::header::HEARTBEAT_MS;
@@ -81,7 +81,9 @@ pub fn close_silent(server: &Server) {
     let ends_wait = |info: &ClientInfo| info.wait.lock().as_ref().is_some_and(|wait| wait.end(WaitState::Killed));
     for (id, address, ms) in silent {
         let mut closed = server.clients.connected.all();
-        closed.retain(|info| info.relay == Some(id) && (ms > all_ms || ends_wait(info)) && server.kill(info));
+        closed.retain(|info| {
+            info.via.as_deref() == Some(&Via::Relay(id)) && (ms > all_ms || ends_wait(info)) && server.kill(info)
+        });
         if let count @ 1.. = closed.len() {
             let text = format!("Group: {address} has been silent for {ms} ms. Closed {count} of its relayed clients");
             server.host.log(LogLevel::Warning, &text);
