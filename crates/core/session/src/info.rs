@@ -163,12 +163,12 @@ pub enum Via {
 /// What a client can say about itself.
 #[derive(Clone, Copy, Debug)]
 pub enum Label {
+    /// `CLIENT SETNAME`.
+    Name,
     /// `CLIENT SETINFO lib-name`.
     LibName,
     /// `CLIENT SETINFO lib-ver`.
     LibVersion,
-    /// `CLIENT SETNAME`.
-    Name,
 }
 
 /// A client's user and labels.
@@ -188,9 +188,9 @@ impl Texts {
 
     /// Sets a label.
     pub fn set_label(&mut self, label: Label, text: &[u8]) {
-        let mut labels = [Label::LibName, Label::LibVersion, Label::Name].map(|label| self.label(label));
+        let mut labels = [Label::Name, Label::LibName, Label::LibVersion].map(|label| self.label(label));
         labels[label as usize] = text;
-        self.labels = labels.join(&b' ').into();
+        self.labels = labels.join(&b' ').trim_ascii_end().into();
     }
 }
 
