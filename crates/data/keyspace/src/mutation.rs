@@ -224,6 +224,7 @@ impl Space<'_> {
                     raw.save(parts);
                     let result = f(raw);
                     if was_compressed {
+                        raw.try_sparse();
                         self.note_expanded(key);
                     }
                     return Ok(result);

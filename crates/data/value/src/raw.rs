@@ -129,7 +129,7 @@ impl Record for RawString {
             }
             pages.iter().for_each(|(page, bytes)| string.write_at(page * PAGE, bytes));
             if *was_sparse {
-                string.make_sparse(*len, *len);
+                string.try_sparse();
             }
         }
         self.commit();
@@ -223,7 +223,7 @@ impl RawString {
 
     /// The last part has been added. The string takes its smallest form, and a long one can be shared from now on.
     pub fn finish(&mut self) {
-        self.make_sparse(self.len(), self.len());
+        self.try_sparse();
         if let Storage::Own(buffer) = &mut self.0
             && buffer.len() >= SHARED_MIN
         {
@@ -283,6 +283,11 @@ impl RawString {
     pub fn sparse(&self) -> Option<&Sparse> {
         let storage = if let Storage::Recording(log) = &self.0 { &log.string.0 } else { &self.0 };
         if let Storage::Sparse(string) = storage { Some(string) } else { None }
+    }
+
+    /// Makes it sparse, if that is smaller. O(length).
+    pub fn try_sparse(&mut self) {
+        self.make_sparse(self.len(), self.len());
     }
 
     /// Makes it a sparse string of `len` bytes, if that takes at most `max_memory`.

@@ -123,21 +123,26 @@ fn an_incompressible_value_is_tried_once_until_it_is_overwritten() {
 }
 
 #[test]
-fn a_sparse_string_is_compressed_only_if_that_is_smaller() {
-    let mut random = Random::new(1);
-    let (mut regular, mut scattered) = (vec![0; 60_000], vec![0; 60_000]);
-    regular[..5000].fill(b'a');
-    (0..300).for_each(|_| scattered[random.below(60_000)] = 1 << random.below(8));
-    let mut it = Fixture::new(ShardMap::new(1));
-    for (name, bytes) in [("regular", &regular), ("scattered", &scattered)] {
-        let key = it.shard.map.key(name.as_bytes());
-        it.space().load_string(&key, bytes, Expiry::None);
-        assert!(matches!(it.get(name), StringRef::Sparse(_)));
+fn a_sparse_string_is_compressed_only_if_that_is_smaller_and_is_sparse_again_afterwards() {
+    let (mut random, mut outcomes) = (Random::new(1), Vec::new());
+    for (run, bits) in [(5000, 0), (0, 3), (0, 100), (0, 300), (0, 1000)] {
+        let mut bytes = vec![0; 60_000];
+        bytes[..run].fill(b'a');
+        (0..bits).for_each(|_| bytes[random.below(8000)] = 1 << random.below(8));
+        let mut it = Fixture::new(ShardMap::new(1));
+        let key = it.shard.map.key(b"k");
+        it.space().load_string(&key, &bytes, Expiry::None);
+        let before = it.shard.db(DbIndex(1)).memory();
+        it.pass(ANY);
+        assert!(it.shard.db(DbIndex(1)).memory() <= before, "{bits} bits");
+        outcomes.push(it.is_compressed("k"));
+        it.pass(Goal::Expand);
+        assert!(matches!(it.get("k"), string @ StringRef::Sparse(_) if string.bytes() == bytes));
+        it.pass(ANY);
+        it.space().edit_string(&key, None, |string| string.extend(b"a")).unwrap();
+        assert!(matches!(it.get("k"), StringRef::Sparse(_)));
     }
-    it.pass(ANY);
-    assert!(it.is_compressed("regular") && !it.is_compressed("scattered"));
-    it.pass(Goal::Expand);
-    assert!(matches!(it.get("regular"), string @ StringRef::Sparse(_) if string.bytes() == regular));
+    assert_eq!(outcomes[..2], [true, false]);
 }
 
 #[test]
