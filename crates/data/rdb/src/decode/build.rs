@@ -14,7 +14,7 @@ use structures::listpack::{self, Listpack};
 use structures::number;
 use structures::quicklist::Quicklist;
 use structures::ranked::Unranked;
-use value::{Array, Change, End, Hash, Item, Limits, List, RawString, Set, Value, Zset};
+use value::{Array, Change, End, Hash, Item, Limits, List, Set, Value, Zset};
 
 pub(super) use self::fields::field as module_field;
 use crate::old::{Corrupt, ziplist, zipmap};
@@ -40,9 +40,9 @@ impl From<Done> for Content<'_> {
         match done {
             Done::Value(value) => Self::Value(value),
             Done::Int(value) => Self::Int(value),
-            Done::Text(text) => {
-                Self::Value(Value::Raw(RawString::sparse_from(&text).unwrap_or_else(|| RawString::from_vec(text))))
-            }
+            Done::Text(text) => Self::Value(Value::Raw(
+                value::RawString::sparse_from(&text).unwrap_or_else(|| value::RawString::from_vec(text)),
+            )),
             Done::Empty => Self::Empty,
             Done::Skipped(count) => Self::Skipped(count),
         }

@@ -153,7 +153,7 @@ pub const OTHERS: &[Generator] = &[
         }
     }),
     ("bitmaps", |w| w.repeat(20, 2..40, &[], "SETBIT # @000 1", &[])),
-    ("sparse bitmaps", |w| w.repeat(6, 2..40, &[], "SETBIT # @00007 1", &["SETBIT # @00007 0"])),
+    ("sparse bitmaps", |w| w.repeat(6, 2..40, &[], "SETBIT # 1@0007 1", &["SETBIT # 1@0007 0"])),
     ("HyperLogLogs", |w| w.repeat(10, 2..100, &[], "PFADD # a@ b@ c@ d@ e@ f@", &[])),
     ("sets of integers", |w| w.collections("SADD", |n| n.to_string(), "SREM", |n| n.to_string())),
     ("sets", |w| w.collections("SADD", |n| format!("m{n}"), "SREM", |n| format!("m{n}"))),
