@@ -10,14 +10,17 @@
 //!
 //! A feed belongs to the thread of the replica's connection. It queues one chunk at a time, after the socket has
 //! accepted the previous one. So a slow replica needs only a position in the snapshot or the journal, not a growing
-//! output buffer. No step blocks on reading the on-disk backlog, or on an fsync.
+//! output buffer. No step blocks on an fsync, or on reading older parts of the stream from spill files or the AOF.
 //!
 //! After a diskless sync, the stream starts only at the first `REPLCONF ACK`, because Redis and Valkey replicas look
 //! for the EOF mark at the end of what they have read.
 //!
-//! A replica that [is being disconnected](Replica::is_ending) is still sent the rest of its stream, even if that must
-//! be read from disk or first written to the AOF. The feed then closes the connection, without waiting for an
-//! acknowledgement. It also closes it before a write of a module type that the replica does not support.
+//! If a replica [is being disconnected](Replica::is_ending) because this server's replication ID or data have changed,
+//! and its stream has started, it is still sent the stream up to that change, even if that must be read from disk or
+//! first written to the AOF. The feed then closes the connection, without waiting for an acknowledgement.
+//!
+//! If the stream reaches a write of a module type that the replica does not support, the feed stops before it
+//! (`Withheld`), and closes the connection.
 
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
@@ -78,7 +81,8 @@ struct Feed {
     /// The replica's state when it sent `PSYNC`.
     replica: Replica,
     at: At,
-    /// The position in the journal. `None` until the snapshot has started, or if the replica wants only the RDB file.
+    /// The position in the journal. `None` before the snapshot has started, in `Withheld`, and if the replica wants
+    /// only the RDB file.
     tail: Option<Tail>,
     /// Finds writes of module types that the replica lacks. `None` if it supports all of them.
     screen: Option<Screen>,
@@ -93,13 +97,13 @@ struct Feed {
 enum At {
     /// Waiting for a snapshot to start.
     Waits,
-    /// `+FULLRESYNC` is sent. Waiting until the snapshot can be transferred.
+    /// The snapshot has started, and was announced (usually with `+FULLRESYNC`). Waiting until it can be transferred.
     Announced(Arc<Transfer>),
     /// Sending the snapshot, from this byte position on.
     Snapshot(Arc<Transfer>, u64),
     /// Waiting for the first `REPLCONF ACK` after a diskless sync.
     Acks,
-    /// Sending this range of offsets from the AOF. The backlog thread holds the lock while `reading` is pending.
+    /// Sending this range of offsets from the AOF. A background thread holds the lock while `reading` is pending.
     Replay(Arc<Mutex<Replay>>, Range<u64>),
     /// Sending the replication stream from the journal.
     Stream,
@@ -145,8 +149,8 @@ impl Feed {
         }
     }
 
-    /// Queues the next chunk for the replica. Returns whether there was one, or `None` if the connection must be
-    /// closed.
+    /// Queues the next chunk for the replica, or moves to the next state. Returns false if there is nothing more to do
+    /// for now, and `None` if the connection must be closed.
     fn pump(&mut self, source: &Source<'_>, client: &mut Client) -> Option<bool> {
         let id = client.id();
         let progressed = |is_starved| {
@@ -208,7 +212,8 @@ impl Feed {
                 let (reader, start) = (replay.clone(), ReplOffset(unsent.start));
                 let part =
                     read_in_background(&mut self.reading, move || reader.lock().read(), source.host, &self.wakeup);
-                // Check this after the read: if the journal has restarted, the files may contain different bytes.
+                // Give up if the journal has restarted, as after a full sync. Check after the read, because the files
+                // may then have contained different bytes.
                 self.tail.as_ref()?.kept_from()?;
                 if let Part::Piece(piece) = &part {
                     unsent.start += piece.len() as u64;
@@ -278,8 +283,8 @@ impl Feed {
         sent
     }
 
-    /// The highest offset up to `to` that may be sent now: a replica must not get ahead of the AOF or the recovery log.
-    /// If that is below `to`, a wakeup is registered.
+    /// The highest offset up to `to` that may be sent now: a replica must not get ahead of the AOF or the recovery log,
+    /// or it would have writes that this server lacks after a crash. If that is below `to`, a wakeup is registered.
     fn written(&mut self, source: &Source<'_>, to: ReplOffset) -> ReplOffset {
         let written = source.persistence.sendable(to);
         if written == to {

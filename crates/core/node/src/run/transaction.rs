@@ -73,7 +73,7 @@ impl Executor<'_> {
         let Ready { id, row, args, .. } = *ready;
         let flags = self.flags_of(row, &args);
         let Some(multi) = &mut client.multi else { return };
-        // Admission has checked that its keys are in one slot.
+        // `slot_of` cannot fail: admission has checked that the command's keys are in one slot.
         let slot = control.cluster.as_ref().and_then(|_| route::slot_of(row, &args).ok().flatten());
         multi.push(id, args, flags, slot);
         multi.may_write |= may_write(row, flags);
@@ -171,6 +171,8 @@ impl Executor<'_> {
         let (db, mark, mut queued) = (client.db, client.out.mark(), multi.commands());
         client.out.array(commands.len());
         let last_script = commands.iter().rposition(|(row, _)| row.is(Traits::RUNS_SCRIPT));
+        // Without the global lock, a script may have to be rolled back and retried (`session::Rerun`). The commands
+        // before it must then be undone too, so everything up to the last script runs with an undo log.
         if let Some(last_script) = last_script.filter(|_| self.lease.global().is_none()) {
             self.begin_provisional();
             self.perform_all(client, &mut queued.by_ref().take(last_script + 1), meanwhile, &mut cut_overflow);

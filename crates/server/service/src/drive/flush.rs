@@ -1,7 +1,9 @@
-//! Flushes the journal to the AOF or the recovery log.
+//! Flushes the journal to the AOF or the recovery log. The *recovery log* has the writes since the last RDB snapshot,
+//! so that a server without an AOF can restore them after a crash.
 //!
-//! Event loops must not block on the disk, so they only request a flush. An I/O thread performs it between loop
-//! iterations if it is likely to be quick. Otherwise the flush thread does.
+//! Commands only request a flush. If it is likely to be quick, the I/O thread that runs their event loop performs it
+//! between two iterations. Its clients wait meanwhile, but that costs less than a round trip to another thread.
+//! Otherwise the flush thread performs it.
 
 use std::time::Duration;
 
@@ -64,7 +66,8 @@ pub fn stop(server: &Server) {
     server.persistence.aof.requests.close();
 }
 
-/// Flushes the whole journal if a flush was requested. Returns the number of clients that waited for it.
+/// Flushes the whole journal if a flush was requested. Returns the number of clients that waited for it. The request is
+/// dropped if the server has stopped sending replies (`is_mute`).
 pub fn step(server: &Server) -> usize {
     let aof = &server.persistence.aof;
     let Some(clients) = aof.requests.take().filter(|_| !server.is_mute()) else { return 0 };
@@ -78,7 +81,8 @@ pub fn step(server: &Server) -> usize {
     }
     let config = server.control.load().config.clone();
     match flush_aof(server, server.journal.end().0, &config) {
-        // No watermark has advanced, so nothing else would wake the threads that hold replies.
+        // The durable offset has not advanced, so nothing else would wake the threads that hold replies. They must
+        // check whether the failure releases those.
         Err(_) => server.recheck(),
         Ok(()) => server.clients.acknowledged(),
     }
