@@ -157,7 +157,7 @@ impl Space<'_> {
         self.replace(key, New::Value(Value::Raw(string)), expiry);
     }
 
-    /// Like [`Space::set_string`] for a string from a file or a payload, which is stored sparse if that is smaller.
+    /// Like [`Space::set_string`] for a string from a file or a payload, which is stored sparse if that is worthwhile.
     pub fn load_string(&mut self, key: &Key<'_>, bytes: &[u8], expiry: Expiry) {
         match RawString::sparse_from(bytes) {
             Some(string) => self.set_raw(key, string, expiry),

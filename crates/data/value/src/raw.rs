@@ -11,8 +11,8 @@
 //!
 //! A string may also be [compressed](crate::compression). [`RawString::string`] hides that, and the first change decompresses it.
 //!
-//! A string that is mostly zeros may be [`Sparse`]. It becomes so if it is loaded and that is smaller, or if
-//! [padding](RawString::pad) takes it past a power of two and that halves it. It becomes plain when a write makes that smaller.
+//! A string that is mostly zeros may be [`Sparse`]. It becomes so if it is loaded and that saves a quarter, or if
+//! [padding](RawString::pad) takes it past a power of two and that halves it. It becomes plain when it no longer saves a quarter.
 //! So it changes its form at most twice while its length doubles.
 //!
 //! While a string [records](Record), [`RawString::save`] copies the pages that a change is about to overwrite, each one once.
@@ -30,6 +30,7 @@ use structures::sealed;
 use structures::undo::{Meter, Record};
 
 use crate::compression::Compressed;
+use crate::sparse::max_memory;
 use crate::{Sparse, StringRef};
 
 /// A string from this length on is shared when it is made.
@@ -171,9 +172,9 @@ impl RawString {
         }
     }
 
-    /// A sparse copy of `bytes`, if that is smaller. A load tries this, because files do not say which strings were sparse.
+    /// A sparse copy of `bytes`, if that saves a quarter. A load tries this, because files do not say which strings were sparse.
     pub fn sparse_from(bytes: &[u8]) -> Option<Self> {
-        Sparse::of(bytes, bytes.len(), bytes.len()).map(|string| Self(Storage::Sparse(Arc::new(string))))
+        Sparse::of(bytes, bytes.len(), max_memory(bytes.len())).map(|string| Self(Storage::Sparse(Arc::new(string))))
     }
 
     /// A string that stays in the buffer of its request.
@@ -221,7 +222,7 @@ impl RawString {
         self.reconsider(former_len, self.len());
     }
 
-    /// The last part has been added. The string takes its smallest form, and a long one can be shared from now on.
+    /// The last part has been added. The string becomes sparse if that is worthwhile, and a long one can be shared from now on.
     pub fn finish(&mut self) {
         self.try_sparse();
         if let Storage::Own(buffer) = &mut self.0
@@ -285,9 +286,9 @@ impl RawString {
         if let Storage::Sparse(string) = storage { Some(string) } else { None }
     }
 
-    /// Makes it sparse, if that is smaller. O(length).
+    /// Makes it sparse, if that saves a quarter. O(length).
     pub fn try_sparse(&mut self) {
-        self.make_sparse(self.len(), self.len());
+        self.make_sparse(self.len(), max_memory(self.len()));
     }
 
     /// Makes it a sparse string of `len` bytes, if that takes at most `max_memory`.

@@ -37,6 +37,12 @@ const MAX_OFFSETS: usize = 2048;
 /// A shorter string would save too little for what it costs to load and to read. A longer one would make the list of chunks slow.
 const LENGTHS: RangeInclusive<usize> = 4097..=1 << 30;
 
+/// The most memory that a sparse string of `len` bytes may take. A smaller saving is not worth expanding it for each `GET`, as for a
+/// binary file with a run of zeros.
+pub(crate) fn max_memory(len: usize) -> usize {
+    len - len / 4
+}
+
 /// A sparse string.
 #[derive(Clone, Debug)]
 pub struct Sparse {
@@ -88,7 +94,7 @@ impl Sparse {
         if let Some(chunk @ Chunk { number: 0, .. }) = self.chunks.first() {
             chunk.read(0, &mut head);
         }
-        LENGTHS.contains(&self.len) && self.memory() <= self.len && head != *hyperloglog::MAGIC
+        LENGTHS.contains(&self.len) && self.memory() <= max_memory(self.len) && head != *hyperloglog::MAGIC
     }
 
     /// The length of the string.

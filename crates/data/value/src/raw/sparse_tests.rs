@@ -60,7 +60,7 @@ fn write(random: &mut Random, string: &mut RawString, model: &mut Vec<u8>) {
 
 fn check_reads(random: &mut Random, string: &RawString, model: &[u8]) {
     assert!(string.bytes() == model);
-    assert!(string.sparse().is_none() || string.memory() <= model.len());
+    assert!(string.sparse().is_none() || string.memory() <= max_memory(model.len()));
     let (bitmap, (from, to)) = (string.string().bitmap(), (position(random), position(random)));
     let (from, to) = (from.min(to), from.max(to));
     assert!(*bitmap.part(from..to) == model[from.min(model.len())..to.min(model.len())]);
@@ -179,6 +179,20 @@ fn the_form_follows_the_density_without_flapping() {
         });
         let forms: Vec<_> = std::iter::once(false).chain(forms).collect();
         assert_eq!(forms.windows(2).filter(|pair| pair[0] != pair[1]).count(), changes);
+    }
+}
+
+#[test]
+#[cfg_attr(miri, ignore = "slow")]
+fn a_loaded_file_with_some_zeros_stays_shared() {
+    for (empty_chunks, is_shared) in [(1, true), (4, true), (5, false)] {
+        let mut bytes = vec![b'x'; 16 * CHUNK];
+        bytes[CHUNK..][..empty_chunks * CHUNK].fill(0);
+        let mut in_parts = RawString::new();
+        bytes.chunks(3000).for_each(|part| in_parts.add_part(part));
+        in_parts.finish();
+        assert_eq!(in_parts.shared().is_some(), is_shared, "{empty_chunks}");
+        assert_eq!(RawString::sparse_from(&bytes).is_none(), is_shared, "{empty_chunks}");
     }
 }
 

@@ -49,6 +49,8 @@ impl Group {
         group.servers.iter_mut().for_each(Server::boot);
         group.run("group wait").success();
         group.run("cli -e SETRANGE large 6000000 x").success();
+        // Zeros would take no memory after a restart.
+        group.run("cli -e BITOP NOT large large").success();
         group
     }
 
