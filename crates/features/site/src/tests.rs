@@ -5,4 +5,5 @@ mod delivery;
 mod extensions;
 mod histories;
 mod node;
+mod patches;
 mod plain;

@@ -29,12 +29,17 @@ pub(crate) fn fits(space: &Space<'_>, key: &Key<'_>, theirs: &Root, patch: &Patc
 
 pub(super) fn apply(ctx: &mut Context<'_, '_>, key: &Key<'_>, patch: &Patch) {
     let len = ctx.space.stored(key).and_then(|view| view.string().ok()).map_or(0, |string| string.len());
-    let padding = (len < patch.len).then(|| (patch.len - 1, vec![0]));
-    for (offset, bytes) in padding.iter().chain(&patch.parts) {
+    let grows = len < patch.len;
+    if grows {
+        // As `SETBIT` pads it, so that a bitmap becomes sparse here and on replicas as it did at the writer's site.
+        _ = ctx.space.edit_string(key, None, |string| string.pad(patch.len));
+        journal(ctx, "setbit", key, [number::unsigned(patch.len as u64 * 8 - 1).as_bytes(), b"0"]);
+    }
+    for (offset, bytes) in &patch.parts {
         _ = ctx.space.edit_string(key, Some(*offset..offset + bytes.len()), |string| string.write_at(*offset, bytes));
         journal(ctx, "setrange", key, [number::unsigned(*offset as u64).as_bytes(), bytes]);
     }
-    if padding.is_some() || !patch.parts.is_empty() {
+    if grows || !patch.parts.is_empty() {
         ctx.changed(key, class::STRING, "set", 1);
     }
 }
