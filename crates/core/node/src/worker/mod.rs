@@ -93,6 +93,8 @@ pub struct Worker<'s> {
     held: Held,
     spare_buffers: spare::SpareBuffers,
     check_due: Option<UnixMillis>,
+    /// Whether `check_due` is at most the short interval away.
+    checks_soon: bool,
     /// Tokens of the clients that can continue with input that is already buffered, as after a `BLPOP` was served. No
     /// socket event will announce that input, so [`Worker::timeout`] or a nested turn processes it.
     resumed: VecDeque<usize>,
@@ -129,8 +131,9 @@ impl<'s> Worker<'s> {
             paused: VecDeque::new(),
             wants_global_lock: VecDeque::new(),
             held: Held::default(),
-            spare_buffers: spare::SpareBuffers::default(),
+            spare_buffers: spare::SpareBuffers::new(),
             check_due: None,
+            checks_soon: false,
             resumed: VecDeque::new(),
             turn_usage: pipeline::TurnUsage::default(),
             arrival: None,

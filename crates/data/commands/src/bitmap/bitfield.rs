@@ -8,23 +8,21 @@
 //!
 //! OVERFLOW says what the SETs and INCRBYs behind it do with a result that does not fit: WRAP (the default) keeps its low
 //! bits, SAT takes the nearest limit, FAIL writes nothing and answers null. The string is first made long enough for all
-//! writes, so each of them is a change when it grew.
+//! writes, even if they all fail, so each of them is a change when it grew.
 //!
 //! A SET that saturates does so by the peers' arithmetic ([`Field::nearest_to_set`]), since it travels to replicas as it was
 //! typed, and those may be of another kind.
-//!
-//! Where we differ: when every write fails, a string that is absent or too short is left alone; Redis makes or pads it
-//! without telling its replicas.
+
+use std::ops::Range;
 
 use command::context::{Context, Done};
 use command::effects::class;
-use keyspace::Expiry;
 use resp::args::Args;
 use resp::error::{self, Error};
 use resp::reply::Reply;
 use smallvec::SmallVec;
 use structures::{bits, number};
-use value::{RawString, StringRef};
+use value::RawString;
 
 use super::offset;
 use crate::options::{integer, is};
@@ -121,18 +119,18 @@ struct Operation {
 }
 
 impl Operation {
-    /// The bytes that the string must have for it.
-    fn reach(&self) -> usize {
-        ((self.at + u64::from(self.field.width) - 1) / 8 + 1) as usize
+    /// The bytes that hold its field.
+    fn bytes(&self) -> Range<usize> {
+        (self.at / 8) as usize..(self.at + u64::from(self.field.width)).div_ceil(8) as usize
     }
 
     fn writes(&self) -> bool {
         self.action != Action::Get
     }
 
-    /// Does it and answers; true when it wrote another value than there was. Only a write looks beyond the end.
+    /// Runs it on those of its [bytes](Self::bytes) that the string has, and replies. For a write it has all of them.
     fn run(&self, bytes: &mut [u8], reply: &mut Reply) -> Outcome {
-        let before = self.field.read(bytes, self.at);
+        let before = self.field.read(bytes, self.at % 8);
         let (wide, answers_before) = match self.action {
             Action::Get => {
                 reply.integer(before);
@@ -149,7 +147,7 @@ impl Operation {
             reply.null();
             return Outcome::Failed;
         };
-        bits::write(bytes, self.at, self.field.width, after as u64);
+        bits::write(bytes, self.at % 8, self.field.width, after as u64);
         reply.integer(if answers_before { before } else { after });
         if before == after { Outcome::WroteSame } else { Outcome::WroteOther }
     }
@@ -214,45 +212,40 @@ pub(super) fn bitfield_ro(ctx: &mut Context<'_, '_>) -> Done {
 
 fn read(ctx: &mut Context<'_, '_>, operations: &Operations) -> Done {
     let key = ctx.key(1);
-    let value = ctx.space.read_string(&key)?.unwrap_or(StringRef::Bytes(b""));
-    value.with_part(|bytes| {
-        ctx.reply.array(operations.len());
-        for operation in operations {
-            ctx.reply.integer(operation.field.read(bytes, operation.at));
-        }
-    });
+    let bitmap = ctx.space.read_string(&key)?.map(|value| value.bitmap()).unwrap_or_default();
+    ctx.reply.array(operations.len());
+    for operation in operations {
+        ctx.reply.integer(operation.field.read(&bitmap.part(operation.bytes()), operation.at % 8));
+    }
     Ok(())
 }
 
 fn write(ctx: &mut Context<'_, '_>, operations: &Operations) -> Done {
     let key = ctx.key(1);
-    let present = ctx.space.string_to_write(&key)?;
-    let len = present.map_or(0, |value| value.len());
-    let reach = operations.iter().filter(|operation| operation.writes()).map(Operation::reach).max().unwrap_or(0);
+    let len = ctx.space.string_to_write(&key)?.map_or(0, |value| value.len());
+    let reach = operations.iter().filter(|operation| operation.writes()).map(|it| it.bytes().end).max().unwrap_or(0);
     let grows = reach > len;
     let reply = &mut *ctx.reply;
-    let mut run = |string: &mut RawString| {
+    let run = |string: &mut RawString| {
         if grows {
-            string.resize(reach);
+            string.pad(reach);
         }
         reply.array(operations.len());
-        let outcomes = operations.iter().map(|operation| operation.run(string.as_bytes_mut(), reply));
+        let outcomes = operations.iter().map(|operation| {
+            let (Range { start, end }, len) = (operation.bytes(), len.max(reach));
+            string.edit(start.min(len)..end.min(len), |bytes| operation.run(bytes, reply))
+        });
         outcomes.filter(|o| *o == Outcome::WroteOther || grows && *o == Outcome::WroteSame).count()
     };
-    let changes = if grows && operations.iter().any(|operation| operation.overflow == Overflow::Fail) {
-        // All may fail; so they are tried on a copy.
-        let mut copy = present.map_or(RawString::new(), |value| value.with_bytes(RawString::from_bytes));
-        let changes = run(&mut copy);
-        if changes > 0 {
-            ctx.space.set_raw(&key, copy, Expiry::Keep);
-        }
-        changes
-    } else {
-        let writing = operations.iter().filter(|operation| operation.writes());
-        ctx.space.edit_string(&key, writing.map(|operation| (operation.at / 8) as usize..operation.reach()), run)?
-    };
-    if changes > 0 {
-        ctx.changed(&key, class::STRING, "setbit", changes as u64);
+    let writing = operations.iter().filter(|operation| operation.writes());
+    let changes = ctx.space.edit_string(&key, writing.map(Operation::bytes), run)?;
+    if changes > 0 || grows {
+        ctx.changed(&key, class::STRING, "setbit", changes.max(1) as u64);
+    }
+    if changes == 0 && grows {
+        // A replica of 0.9.0 would not pad its key for the original command.
+        let last_bit = number::unsigned(reach as u64 * 8 - 1);
+        ctx.effects.rewrite(ctx.space.db, &[b"BITFIELD", key.bytes, b"SET", b"u1", &last_bit, b"0"]);
     }
     Ok(())
 }
@@ -305,16 +298,16 @@ mod tests {
     }
 
     #[test]
-    fn failed_writes_leave_no_trace() {
+    fn failed_writes_create_or_pad_the_string() {
         let mut s = Keyspace::new();
         assert_eq!(s.run("BITFIELD k OVERFLOW FAIL SET u8 0 256"), "[nil]");
-        assert!(s.effects().is_empty());
-        assert_eq!(s.run("EXISTS k"), "0");
+        assert_eq!(s.effects(), ["BITFIELD k SET u1 7 0"]);
+        assert_eq!(s.run("STRLEN k"), "1");
         s.run("SET k a");
         assert_eq!(s.run("BITFIELD k OVERFLOW FAIL INCRBY u8 100 256 GET u8 0"), "[nil 97]");
-        assert_eq!(s.run("STRLEN k"), "1");
-        assert_eq!(s.run("BITFIELD k OVERFLOW FAIL INCRBY u8 100 256 INCRBY u8 100 5"), "[nil 5]");
         assert_eq!((s.dirty, s.effects().len(), s.run("STRLEN k").as_str()), (1, 1, "14"));
+        assert_eq!(s.run("BITFIELD k OVERFLOW FAIL INCRBY u8 100 256"), "[nil]");
+        assert_eq!((s.dirty, s.effects().len()), (0, 0));
     }
 
     proptest! {

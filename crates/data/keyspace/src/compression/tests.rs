@@ -123,6 +123,29 @@ fn an_incompressible_value_is_tried_once_until_it_is_overwritten() {
 }
 
 #[test]
+fn a_sparse_string_is_compressed_only_if_that_is_smaller_and_is_sparse_again_afterwards() {
+    let (mut random, mut outcomes) = (Random::new(1), Vec::new());
+    for (run, bits) in [(5000, 0), (0, 3), (0, 100), (0, 300), (0, 1000)] {
+        let mut bytes = vec![0; 60_000];
+        bytes[..run].fill(b'a');
+        (0..bits).for_each(|_| bytes[random.below(8000)] = 1 << random.below(8));
+        let mut it = Fixture::new(ShardMap::new(1));
+        let key = it.shard.map.key(b"k");
+        it.space().load_string(&key, &bytes, Expiry::None);
+        let before = it.shard.db(DbIndex(1)).memory();
+        it.pass(ANY);
+        assert!(it.shard.db(DbIndex(1)).memory() <= before, "{bits} bits");
+        outcomes.push(it.is_compressed("k"));
+        it.pass(Goal::Expand);
+        assert!(matches!(it.get("k"), string @ StringRef::Sparse(_) if string.bytes() == bytes));
+        it.pass(ANY);
+        it.space().edit_string(&key, None, |string| string.extend(b"a")).unwrap();
+        assert!(matches!(it.get("k"), StringRef::Sparse(_)));
+    }
+    assert_eq!(outcomes[..2], [true, false]);
+}
+
+#[test]
 fn an_edited_string_is_compressed_again_however_often_it_was_edited() {
     let mut it = Fixture::new(ShardMap::new(1));
     let key = it.shard.map.key(b"k");
@@ -171,7 +194,7 @@ fn a_hot_string_is_stored_plain_while_there_is_room() {
         let mut it = Fixture::new(ShardMap::new(1));
         it.set("k", &[b'a'; 1000]);
         it.pass(ANY);
-        (0..reads).for_each(|_| it.get("k").with_part(|_| ()));
+        (0..reads).for_each(|_| drop(it.get("k").bitmap()));
         it.pass(Goal::Compress { idle_at: None, retries: false, has_room });
         assert_eq!((it.is_compressed("k"), it.get("k").to_vec()), (is_compressed, vec![b'a'; 1000]));
     }
