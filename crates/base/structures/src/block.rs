@@ -56,6 +56,14 @@ impl Block {
         Self { start }
     }
 
+    /// A block of `len` zeros.
+    pub(crate) fn zeroed(len: usize) -> Self {
+        let layout = layout(len);
+        // SAFETY: the layout has a size of at least 8.
+        let start = unsafe { alloc::alloc_zeroed(layout) };
+        Self { start: NonNull::new(start).unwrap_or_else(|| alloc::handle_alloc_error(layout)) }
+    }
+
     /// Brings the start of the block towards the cache. Its length is not known before that.
     #[inline]
     pub(crate) fn prefetch(&self) {
@@ -75,6 +83,7 @@ impl Block {
     ///
     /// # Safety
     /// `len` is the block's length.
+    #[inline]
     pub(crate) unsafe fn bytes(&self, len: usize) -> &[u8] {
         // SAFETY: the caller promises that `len` bytes are allocated and initialised.
         unsafe { std::slice::from_raw_parts(self.start.as_ptr(), len) }
@@ -84,6 +93,7 @@ impl Block {
     ///
     /// # Safety
     /// `len` is the block's length.
+    #[inline]
     pub(crate) unsafe fn bytes_mut(&mut self, len: usize) -> &mut [u8] {
         // SAFETY: the caller promises that `len` bytes are allocated and initialised.
         unsafe { std::slice::from_raw_parts_mut(self.start.as_ptr(), len) }
@@ -93,6 +103,7 @@ impl Block {
     ///
     /// # Safety
     /// `old` is the block's length. The length is `new` from here on.
+    #[inline]
     pub(crate) unsafe fn resize(&mut self, old: usize, new: usize) {
         if capacity(old) != capacity(new) {
             let wanted = layout(new);

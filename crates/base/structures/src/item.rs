@@ -1,15 +1,16 @@
-//! An element as encodings hold it: a text, or the integer that the text is.
+//! An element as encodings hold it: a text, the integer that the text is, or its [packed](crate::codec) form.
 //!
 //! Question: what do readers of a collection see, when an element `12345` may be stored as an integer in three bytes
 //! or as five bytes of text, and neither copying nor allocating is wanted?
 //!
 //! An [`Item`] borrows the bytes where there are bytes and carries the integer where there is none. Equality and
-//! order are those of the *texts*: `Item::Int(12) == Item::Bytes(b"12")`. [`Item::text`] gives the bytes in either
-//! case; an integer is written into a few bytes on the stack.
+//! order are those of the *texts*: `Item::Int(12) == Item::Bytes(b"12")`. [`Item::text`] gives the bytes in any
+//! case; an integer or a packed text is written to the stack.
 
 use std::cmp::Ordering;
 use std::ops::Deref;
 
+use crate::codec::{self, Packed};
 use crate::number;
 
 /// One element: see the module's page.
@@ -19,6 +20,8 @@ pub enum Item<'a> {
     Int(i64),
     /// An element that is stored as text.
     Bytes(&'a [u8]),
+    /// An element that is stored as a template and an ID; its text is not a canonical integer.
+    Packed(Packed<'a>),
 }
 
 /// The bytes of an [`Item`], borrowed or on the stack.
@@ -28,6 +31,8 @@ pub enum ItemText<'a> {
     Stored(&'a [u8]),
     /// The decimal form of an integer.
     Written(number::Text),
+    /// The text of a packed item.
+    Unpacked(codec::Text),
 }
 
 impl Deref for ItemText<'_> {
@@ -38,6 +43,7 @@ impl Deref for ItemText<'_> {
         match self {
             Self::Stored(bytes) => bytes,
             Self::Written(text) => text,
+            Self::Unpacked(text) => text,
         }
     }
 }
@@ -55,14 +61,17 @@ impl<'a> Item<'a> {
         match *self {
             Self::Int(value) => ItemText::Written(number::int(value)),
             Self::Bytes(bytes) => ItemText::Stored(bytes),
+            Self::Packed(packed) => ItemText::Unpacked(packed.text()),
         }
     }
 
     /// The length of the text.
+    #[inline]
     pub fn len(&self) -> usize {
         match *self {
             Self::Int(value) => number::int_len(value),
             Self::Bytes(bytes) => bytes.len(),
+            Self::Packed(packed) => packed.len(),
         }
     }
 
@@ -76,13 +85,18 @@ impl<'a> Item<'a> {
         match *self {
             Self::Int(value) => Some(value),
             Self::Bytes(bytes) => number::parse_i64(bytes),
+            Self::Packed(_) => None,
         }
     }
 
     /// Lends the bytes to `f`.
     #[inline]
     pub fn with_bytes<R>(&self, f: impl FnOnce(&[u8]) -> R) -> R {
-        f(&self.text())
+        match *self {
+            Self::Int(value) => f(&number::int(value)),
+            Self::Bytes(bytes) => f(bytes),
+            Self::Packed(packed) => f(&packed.text()),
+        }
     }
 
     /// The bytes, owned.
@@ -94,7 +108,7 @@ impl<'a> Item<'a> {
     pub fn canonical(self) -> Self {
         match self {
             Self::Bytes(bytes) => number::parse_i64(bytes).map_or(self, Self::Int),
-            Self::Int(_) => self,
+            Self::Int(_) | Self::Packed(_) => self,
         }
     }
 }
@@ -115,6 +129,7 @@ impl PartialEq for Item<'_> {
             (Self::Int(value), Self::Bytes(bytes)) | (Self::Bytes(bytes), Self::Int(value)) => {
                 number::parse_i64(bytes) == Some(value)
             }
+            (Self::Packed(packed), other) | (other, Self::Packed(packed)) => other.with_bytes(|text| packed.is(text)),
         }
     }
 }
@@ -122,8 +137,13 @@ impl PartialEq for Item<'_> {
 impl Eq for Item<'_> {}
 
 impl PartialEq<[u8]> for Item<'_> {
+    #[inline]
     fn eq(&self, other: &[u8]) -> bool {
-        *self == Item::Bytes(other)
+        match *self {
+            Self::Int(value) => number::parse_i64(other) == Some(value),
+            Self::Bytes(bytes) => are_equal(bytes, other),
+            Self::Packed(packed) => packed.is(other),
+        }
     }
 }
 

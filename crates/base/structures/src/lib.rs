@@ -6,6 +6,7 @@
 //! - [`entry`]: a key of the keyspace with its expiry and its small value, in one allocation.
 //! - [`listpack`], [`intset`]: elements of small collections laid end to end. These byte layouts are those that Redis made
 //!   public, kept to the bit, because RDB files and DUMP payloads carry them verbatim.
+//! - [`codec`]: names as a template and a binary ID; [`leaf`]: rows of such items in one allocation.
 //! - [`quicklist`]: a long list as a deque of listpacks.
 //! - [`dual`]: a small or a big encoding in one word.
 //! - [`item`]: an element borrowed from those encodings; [`blob`]: a string in a table; [`buffer`]: a growable string; each one word.
@@ -37,6 +38,7 @@ pub mod bits;
 pub mod blob;
 mod block;
 pub mod buffer;
+pub mod codec;
 pub mod crc16;
 pub mod crc64;
 pub mod defrag;
@@ -51,6 +53,7 @@ pub mod hint;
 pub mod hyperloglog;
 pub mod intset;
 pub mod item;
+pub mod leaf;
 pub mod listpack;
 pub mod lzf;
 pub mod murmur;

@@ -298,7 +298,7 @@ impl Listpack {
                 (Item::Bytes(text), Item::Int(value)) => {
                     text.len() < 21 && crate::number::parse_i64(text) == Some(value)
                 }
-                (Item::Int(_), Item::Bytes(_)) => false,
+                _ => false,
             };
             if found {
                 return Some(Pos::at(at));

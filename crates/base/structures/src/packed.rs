@@ -24,6 +24,23 @@ pub const fn size_class(bytes: usize) -> usize {
     ((bytes - 1) | (step - 1) | (QUANTUM - 1)) + 1
 }
 
+/// The bytes of a number without its leading zeros.
+#[inline]
+pub(crate) const fn byte_width(number: u64) -> usize {
+    8 - number.leading_zeros() as usize / 8
+}
+
+/// A little-endian number of 1 to 8 bytes, read in overlapping pieces.
+#[inline(always)]
+pub(crate) fn read_uint(bytes: &[u8]) -> u64 {
+    let len = bytes.len();
+    if let (Some(low), Some(high)) = (bytes.first_chunk(), bytes.last_chunk()) {
+        return u64::from(u32::from_le_bytes(*low)) | u64::from(u32::from_le_bytes(*high)) << (8 * (len - 4));
+    }
+    let byte = |at: usize| u64::from(bytes[at]) << (8 * at);
+    byte(0) | byte(len / 2) | byte(len - 1)
+}
+
 /// Bytes of the length `len`.
 pub(crate) const fn length_size(len: usize) -> usize {
     match len {

@@ -2,12 +2,12 @@
 
 /// Appends a number.
 #[inline]
-pub fn write(out: &mut Vec<u8>, mut number: u64) {
+pub fn write(out: &mut impl Extend<u8>, mut number: u64) {
     while number >= 0x80 {
-        out.push(number as u8 | 0x80);
+        out.extend([number as u8 | 0x80]);
         number >>= 7;
     }
-    out.push(number as u8);
+    out.extend([number as u8]);
 }
 
 /// Appends bytes after their length.

@@ -244,6 +244,7 @@ impl Form {
         match item {
             Item::Int(value) => Self::integer(out, value),
             Item::Bytes(bytes) => self.text(out, bytes),
+            Item::Packed(packed) => self.text(out, &packed.text()),
         }
     }
 

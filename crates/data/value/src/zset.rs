@@ -67,7 +67,7 @@ impl std::fmt::Debug for Zset {
 fn score_of(item: Item<'_>) -> f64 {
     match item {
         Item::Int(value) => value as f64,
-        Item::Bytes(text) => number::parse_f64(text).unwrap_or(0.0),
+        _ => item.with_bytes(number::parse_f64).unwrap_or(0.0),
     }
 }
 
@@ -117,7 +117,7 @@ impl Zset {
     pub fn from_listpack(pack: Listpack) -> Option<Self> {
         let scores_are_good = pack.iter().skip(1).step_by(2).all(|score| match score {
             Item::Int(_) => true,
-            Item::Bytes(text) => number::parse_f64(text).is_some(),
+            _ => score.with_bytes(number::parse_f64).is_some(),
         });
         let good = pack.len().is_multiple_of(2)
             && scores_are_good

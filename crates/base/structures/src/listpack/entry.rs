@@ -6,7 +6,8 @@ use crate::item::Item;
 pub(super) struct Encoded<'a> {
     head: [u8; 9],
     head_len: usize,
-    data: &'a [u8],
+    /// The text, if the head does not hold the element.
+    data: Item<'a>,
     back: [u8; 5],
     back_len: usize,
 }
@@ -14,9 +15,9 @@ pub(super) struct Encoded<'a> {
 impl<'a> Encoded<'a> {
     pub(super) fn new(item: Item<'a>) -> Self {
         let mut head = [0; 9];
-        let (head_len, data): (usize, &[u8]) = match item.canonical() {
-            Item::Int(value) => (encode_int(value, &mut head), &[]),
-            Item::Bytes(text) => (encode_text_len(text.len(), &mut head), text),
+        let (head_len, data) = match item.canonical() {
+            Item::Int(value) => (encode_int(value, &mut head), Item::Bytes(&[])),
+            text => (encode_text_len(text.len(), &mut head), text),
         };
         let mut back = [0; 5];
         let back_len = encode_back(head_len + data.len(), &mut back);
@@ -29,7 +30,7 @@ impl<'a> Encoded<'a> {
 
     pub(super) fn append(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.head[..self.head_len]);
-        out.extend_from_slice(self.data);
+        self.data.with_bytes(|text| out.extend_from_slice(text));
         out.extend_from_slice(&self.back[..self.back_len]);
     }
 
@@ -37,7 +38,7 @@ impl<'a> Encoded<'a> {
         let (head, rest) = out.split_at_mut(self.head_len);
         let (data, back) = rest.split_at_mut(self.data.len());
         head.copy_from_slice(&self.head[..self.head_len]);
-        data.copy_from_slice(self.data);
+        self.data.with_bytes(|text| data.copy_from_slice(text));
         back[..self.back_len].copy_from_slice(&self.back[..self.back_len]);
     }
 }
@@ -51,9 +52,9 @@ pub(super) fn size(item: Item<'_>) -> usize {
         Item::Int(-0x80_0000..=0x7F_FFFF) => 4,
         Item::Int(-0x8000_0000..=0x7FFF_FFFF) => 5,
         Item::Int(_) => 9,
-        Item::Bytes(text) if text.len() < 64 => 1 + text.len(),
-        Item::Bytes(text) if text.len() < 4096 => 2 + text.len(),
-        Item::Bytes(text) => 5 + text.len(),
+        text if text.len() < 64 => 1 + text.len(),
+        text if text.len() < 4096 => 2 + text.len(),
+        text => 5 + text.len(),
     };
     entry + back_len(entry)
 }

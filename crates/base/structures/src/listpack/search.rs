@@ -51,7 +51,7 @@ impl Listpack {
 /// Of an integer nothing is known: a foreign listpack may hold it in any width, or as text.
 fn may_hold(entries: &[u8], needle: Item<'_>) -> bool {
     match needle {
-        Item::Int(_) => true,
+        Item::Int(_) | Item::Packed(_) => true,
         Item::Bytes(text) => text.len() < entries.len() && memchr::memmem::find(entries, text).is_some(),
     }
 }

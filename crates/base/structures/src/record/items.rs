@@ -20,7 +20,8 @@ pub(super) fn encode(item: Item<'_>, out: &mut impl Extend<u8>) -> Option<()> {
             out.extend([INTEGER + bits.div_ceil(8) as u8]);
             out.extend(value.to_le_bytes().into_iter().take(bits.div_ceil(8)));
         }
-        Item::Bytes(text) => {
+        _ => {
+            let text = item.text();
             out.extend([u8::try_from(text.len()).ok().filter(|len| *len < INTEGER)?]);
             out.extend(text.iter().copied());
         }

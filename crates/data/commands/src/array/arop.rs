@@ -66,7 +66,7 @@ pub(super) fn arop(ctx: &mut Context<'_, '_>) -> Done {
 fn number(item: Item<'_>) -> Option<Extended> {
     match item {
         Item::Int(n) => Some(Extended::of_integer(n)),
-        Item::Bytes(text) => as_double(text).map(Extended::from).or_else(|| Extended::parse(text)),
+        _ => item.with_bytes(|text| as_double(text).map(Extended::from).or_else(|| Extended::parse(text))),
     }
 }
 

@@ -214,6 +214,7 @@ impl Query {
         match found.member {
             Item::Bytes(bytes) => reply.bulk(bytes),
             Item::Int(n) => reply.bulk_int(n),
+            Item::Packed(packed) => reply.bulk(&packed.text()),
         }
         if self.with_distance {
             reply.bulk(distance_text(found.distance).as_bytes());

@@ -262,7 +262,7 @@ fn sorted(
 fn score(value: Item<'_>) -> Option<f64> {
     match value {
         Item::Int(n) => Some(n as f64),
-        Item::Bytes(text) => number::parse_f64(text),
+        _ => value.with_bytes(number::parse_f64),
     }
 }
 

@@ -113,6 +113,7 @@ fn answer_text(reply: &mut Reply, item: Item<'_>) {
     match item {
         Item::Bytes(bytes) => reply.bulk(bytes),
         Item::Int(n) => reply.bulk_int(n),
+        Item::Packed(packed) => reply.bulk(&packed.text()),
     }
 }
 

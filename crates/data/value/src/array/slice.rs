@@ -170,6 +170,7 @@ impl Slice {
         let packed;
         let (mark, bytes) = match item {
             Item::Bytes(bytes) => (0, bytes),
+            Item::Packed(packed) => return self.set(index, Item::Bytes(&packed.text())),
             Item::Int(n) => {
                 let folded = (n << 1) ^ (n >> 63);
                 packed = folded.to_le_bytes();

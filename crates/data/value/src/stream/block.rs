@@ -117,6 +117,7 @@ fn put_text(out: &mut Vec<u8>, item: Item<'_>) {
         }
         Item::Int(value) => put_bytes(out, number::int(value).as_bytes()),
         Item::Bytes(bytes) => put_bytes(out, bytes),
+        Item::Packed(packed) => put_bytes(out, &packed.text()),
     }
 }
 

@@ -1,0 +1,284 @@
+//! The packed form of members, fields and short values.
+//!
+//! Question: most names are an ID with some fixed text around it, such as `player:48213` or `session:<32 hex digits>`. How are
+//! they stored in a third of their length, so that any bytes come back exactly?
+//!
+//! A text is split into a *template* (its prefix and suffix) and a binary ID ([`id`]). The first byte of an item gives its form:
+//!
+//! ```text
+//!   00..7f  text of that length              ea  template, ID           a template: length │ prefix length │ prefix │ suffix
+//!   80..d7  ID                               eb  varint, text
+//!   d8..e7  ID, with template 0..15 (leaf)   ec  address, length (leaf)
+//!   e8..e9  ID                               f0..ff  ID
+//! ```
+//!
+//! A template pays when items share it, which a [leaf](crate::leaf) arranges for its rows. [`encode`] writes an item that stands
+//! alone, and includes the template only if the result is smaller than the text.
+//!
+//! Invariants:
+//! 1. The split is a function of the text alone. There is no global table of templates, so no size depends on other keys, on
+//!    other threads or on what the process has stored before.
+//! 2. [`encode`] takes no more than the text and its length.
+//! 3. A canonical integer comes back as [`Item::Int`], and never as [`Item::Packed`].
+//! 4. Hashes and order are those of the text. Packed bytes never leave the process.
+//!
+//! Costs: linear in the text, without allocation. A text above [`MAX_TEXT`] bytes is not examined.
+
+mod id;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::ops::Deref;
+
+use smallvec::SmallVec;
+
+use self::id::Id;
+use crate::item::{Item, are_equal};
+use crate::{number, varint};
+
+/// The longest text that is packed.
+pub const MAX_TEXT: usize = 120;
+
+/// The first bytes that are not those of an ID or a short text.
+pub(crate) const SHARED: u8 = 0xd8;
+pub(crate) const LAST_SHARED: u8 = 0xe7;
+const INLINE: u8 = 0xea;
+const LONG: u8 = 0xeb;
+pub(crate) const OUTSIDE: u8 = 0xec;
+
+/// The size of an item that begins with [`OUTSIDE`].
+pub(crate) const OUTSIDE_SIZE: usize = 12;
+
+/// A text that is stored as a template and an ID.
+#[derive(Clone, Copy)]
+pub struct Packed<'a> {
+    /// Without its first byte, the length. Empty for a bare ID.
+    template: &'a [u8],
+    id: &'a [u8],
+}
+
+impl<'a> Packed<'a> {
+    #[inline]
+    pub(crate) fn new(template: &'a [u8], id: &'a [u8]) -> Self {
+        Self { template, id }
+    }
+
+    /// The length of the text.
+    #[inline]
+    pub(crate) fn len(&self) -> usize {
+        self.template.len().saturating_sub(1) + id::text_len(self.id)
+    }
+
+    /// The text, on the stack.
+    #[inline]
+    pub fn text(&self) -> Text {
+        let mut text = Text { bytes: [0; _], len: 0 };
+        text.len = self.write(&mut text.bytes) as u8;
+        text
+    }
+
+    fn write(&self, out: &mut [u8; MAX_TEXT + 1]) -> usize {
+        let (prefix, suffix) = affixes(self.template);
+        out[..prefix.len()].copy_from_slice(prefix);
+        let end = prefix.len() + id::write(self.id, &mut out[prefix.len()..]);
+        if !suffix.is_empty() {
+            out[end..end + suffix.len()].copy_from_slice(suffix);
+        }
+        end + suffix.len()
+    }
+
+    /// Whether this is `text`.
+    pub(crate) fn is(&self, text: &[u8]) -> bool {
+        let (prefix, suffix) = affixes(self.template);
+        let Some(rest) = text.strip_prefix(prefix) else { return false };
+        let middle = if suffix.is_empty() { Some(rest) } else { rest.strip_suffix(suffix) };
+        middle.is_some_and(|middle| id::is(self.id, middle))
+    }
+}
+
+impl std::fmt::Debug for Packed<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.text().fmt(f)
+    }
+}
+
+/// The prefix and the suffix of a template.
+#[inline]
+fn affixes(template: &[u8]) -> (&[u8], &[u8]) {
+    template.split_first().map_or((template, template), |(&prefix_len, rest)| rest.split_at(prefix_len.into()))
+}
+
+/// The text of a [`Packed`].
+#[derive(Clone, Copy)]
+pub struct Text {
+    /// An ID of an odd number of digits writes one byte more.
+    bytes: [u8; MAX_TEXT + 1],
+    len: u8,
+}
+
+impl Deref for Text {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        &self.bytes[..usize::from(self.len)]
+    }
+}
+
+impl std::fmt::Debug for Text {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "\"{}\"", self.escape_ascii())
+    }
+}
+
+/// An item that has an ID, before it is written.
+pub(crate) struct Parts<'a> {
+    prefix: &'a [u8],
+    suffix: &'a [u8],
+    id: Id,
+}
+
+impl<'a> Parts<'a> {
+    /// `None` for a text that stays plain.
+    #[inline]
+    pub(crate) fn of(item: Item<'a>) -> Option<Self> {
+        match item.canonical() {
+            Item::Int(value) => Some(Self { prefix: &[], suffix: &[], id: Id::integer(value) }),
+            Item::Bytes(text) if text.len() > MAX_TEXT => None,
+            Item::Bytes(text) => {
+                let (place, id) = id::find(text)?;
+                Some(Self { prefix: &text[..place.start], suffix: &text[place.end..], id })
+            }
+            Item::Packed(packed) => {
+                let (prefix, suffix) = affixes(packed.template);
+                Some(Self { prefix, suffix, id: Id::copy_of(packed.id) })
+            }
+        }
+    }
+
+    pub(crate) fn id(&self) -> &[u8] {
+        &self.id
+    }
+
+    /// The bytes that [`Parts::write_template`] writes; 0 for a bare ID.
+    #[inline]
+    pub(crate) fn template_size(&self) -> usize {
+        match self.prefix.len() + self.suffix.len() {
+            0 => 0,
+            len => 2 + len,
+        }
+    }
+
+    #[inline]
+    pub(crate) fn has_template(&self, template: &[u8]) -> bool {
+        let (prefix, suffix) = affixes(template);
+        suffix.len() == self.suffix.len()
+            && are_equal(prefix, self.prefix)
+            && (suffix.is_empty() || suffix == self.suffix)
+    }
+
+    pub(crate) fn write_template<const N: usize>(&self, out: &mut SmallVec<u8, N>) {
+        out.extend([self.template_size() as u8 - 1, self.prefix.len() as u8]);
+        out.extend(self.prefix);
+        out.extend(self.suffix);
+    }
+}
+
+/// Appends an item.
+pub fn encode<const N: usize>(item: Item<'_>, out: &mut SmallVec<u8, N>) {
+    encode_parts(item, Parts::of(item).as_ref(), out);
+}
+
+/// [`encode`], if the item's parts are known.
+#[inline]
+pub(crate) fn encode_parts<const N: usize>(item: Item<'_>, parts: Option<&Parts<'_>>, out: &mut SmallVec<u8, N>) {
+    match parts {
+        Some(parts) if parts.template_size() == 0 => out.extend(parts.id()),
+        Some(parts) if parts.template_size() + parts.id().len() < item.len() => {
+            out.push(INLINE);
+            parts.write_template(out);
+            out.extend(parts.id());
+        }
+        _ => item.with_bytes(|text| {
+            if text.len() < 0x80 {
+                out.push(text.len() as u8);
+            } else {
+                out.push(LONG);
+                varint::write(out, text.len() as u64);
+            }
+            out.extend(text);
+        }),
+    }
+}
+
+/// The first item of what [`encode`] has written, and the rest.
+#[inline]
+pub fn split(bytes: &[u8]) -> (Item<'_>, &[u8]) {
+    let (&head, mut rest) = bytes.split_first().expect("an item has a first byte");
+    match head {
+        0..0x80 => {
+            let (text, rest) = rest.split_at(head.into());
+            (Item::Bytes(text), rest)
+        }
+        INLINE => {
+            let (template, rest) = split_template(rest);
+            let (id, rest) = split_id(rest);
+            (Item::Packed(Packed { template, id }), rest)
+        }
+        LONG => (Item::Bytes(varint::read_bytes(&mut rest).expect("a text follows its length")), rest),
+        _ => {
+            let (id, rest) = split_id(bytes);
+            (id::integer(id).map_or(Item::Packed(Packed { template: &[], id }), Item::Int), rest)
+        }
+    }
+}
+
+/// What follows the first item.
+#[inline]
+pub fn skip(bytes: &[u8]) -> &[u8] {
+    match bytes[0] {
+        len @ 0..0x80 => &bytes[1 + usize::from(len)..],
+        SHARED..=LAST_SHARED => split_id(&bytes[1..]).1,
+        INLINE | LONG => split(bytes).1,
+        OUTSIDE => &bytes[OUTSIDE_SIZE..],
+        _ => split_id(bytes).1,
+    }
+}
+
+#[inline]
+pub(crate) fn split_template(bytes: &[u8]) -> (&[u8], &[u8]) {
+    bytes[1..].split_at(bytes[0].into())
+}
+
+#[inline]
+pub(crate) fn split_id(bytes: &[u8]) -> (&[u8], &[u8]) {
+    bytes.split_at(id::size(bytes[0]))
+}
+
+/// A text that is prepared for comparisons with many items.
+pub struct Needle<'a> {
+    text: &'a [u8],
+    integer: Option<i64>,
+    parts: Option<Parts<'a>>,
+}
+
+impl<'a> Needle<'a> {
+    /// Prepares `text`.
+    #[inline]
+    pub fn new(text: &'a [u8]) -> Self {
+        let integer = number::parse_i64(text);
+        Self { text, integer, parts: if integer.is_none() { Parts::of(Item::Bytes(text)) } else { None } }
+    }
+
+    /// Whether `item` is the text.
+    #[inline]
+    pub fn matches(&self, item: Item<'_>) -> bool {
+        match item {
+            Item::Int(value) => self.integer == Some(value),
+            Item::Bytes(text) => are_equal(text, self.text),
+            Item::Packed(Packed { template, id }) => {
+                self.parts.as_ref().is_some_and(|parts| are_equal(parts.id(), id) && parts.has_template(template))
+            }
+        }
+    }
+}

@@ -1,0 +1,395 @@
+//! Rows of packed items in one allocation: a small collection, or a part of a large one.
+//!
+//! Question: how do a few dozen elements take little more than their IDs, and yet are found without a walk through all of them?
+//!
+//! ```text
+//!   header (8) │ tags │ lengths │ base │ numbers │ templates │ items of row 0 │ items of row 1 │ … │ bytes of long items (8)
+//!
+//!   header:  size (2) │ size of the templates │ MARK │ rows (2) │ widths of base and numbers │ flags and shift
+//! ```
+//!
+//! A row has a *tag* (a byte of its hash, unless the leaf is untagged), a *number* such as a score or an expiry ([`Numbers`]),
+//! and one or two [packed](crate::codec) items, which an integer may follow. The owner chooses the order of the rows.
+//!
+//! Invariants:
+//! 1. Each template is used by a row of this leaf, and goes with the last one. An item whose template finds no room is stored
+//!    as [`codec::encode`] writes it.
+//! 2. An item above [`codec::MAX_TEXT`] bytes has its own allocation, which the leaf owns. The last field exists only with such items.
+//! 3. Removing rows never makes a leaf larger.
+//!
+//! Costs: a search reads the tags and the rows whose tag matches. A change moves the bytes after it.
+
+mod builder;
+mod numbers;
+mod rows;
+mod storage;
+mod templates;
+#[cfg(test)]
+mod tests;
+
+use std::ops::Range;
+
+use smallvec::SmallVec;
+
+pub use self::builder::Builder;
+use self::numbers::Column;
+pub use self::numbers::Numbers;
+pub use self::rows::{Items, Row, Rows};
+use self::storage::Storage;
+use self::templates::Templates;
+use crate::codec::{self, Needle};
+use crate::footprint::Footprint;
+use crate::item::Item;
+use crate::packed::size_class;
+
+/// The fourth byte of a leaf, which distinguishes it from a listpack, an intset and a record.
+pub const MARK: u8 = 0xfe;
+
+/// Offsets in the header. They count from after the size, which belongs to [`Storage`].
+const TEMPLATES_SIZE: usize = 0;
+const ROWS: usize = 2;
+const WIDTHS: usize = 4;
+const FLAGS: usize = 5;
+const HEADER: usize = 6;
+
+const TAGGED: u8 = 0x80;
+const HAS_LONG: u8 = 0x40;
+const SHIFT: u8 = 0x3f;
+
+/// Up to this, one more row fits, with its templates and with wider numbers.
+fn has_room(size: usize, rows: usize) -> bool {
+    size + 8 * rows < usize::from(u16::MAX) - 1024
+}
+
+/// See the module's page.
+#[repr(transparent)]
+pub struct Leaf(Storage);
+
+/// Where the fields of a leaf begin. The tags begin at [`HEADER`].
+#[derive(Clone, Copy)]
+struct Layout {
+    rows: usize,
+    tag_width: usize,
+    width: usize,
+    lengths: usize,
+    base: usize,
+    numbers: usize,
+    templates: usize,
+    items: usize,
+}
+
+impl Layout {
+    #[inline(always)]
+    fn of(header: &[u8; HEADER]) -> Layout {
+        let rows = usize::from(u16::from_le_bytes([header[ROWS], header[ROWS + 1]]));
+        let (tag_width, width) = (usize::from(header[FLAGS] & TAGGED != 0), usize::from(header[WIDTHS] & 15));
+        let lengths = HEADER + tag_width * rows;
+        let numbers = lengths + rows + usize::from(header[WIDTHS] >> 4);
+        let templates = numbers + width * rows;
+        let items = templates + usize::from(header[TEMPLATES_SIZE]);
+        Layout { rows, tag_width, width, lengths, base: lengths + rows, numbers, templates, items }
+    }
+
+    /// Where the items of a row begin.
+    #[inline(always)]
+    fn row(&self, bytes: &[u8], index: usize) -> usize {
+        assert!(index <= self.rows);
+        self.items + sum(&bytes[self.lengths - HEADER..self.lengths + index], HEADER)
+    }
+
+    /// Where the tag, the length and the number of a row are.
+    #[inline(always)]
+    fn cells(&self, index: usize) -> [usize; 3] {
+        [HEADER + index * self.tag_width, self.lengths + index, self.numbers + index * self.width]
+    }
+}
+
+/// The sum of `bytes[from..]`, eight at a time. The bytes before `from` let the last ones be read as a word.
+#[inline(always)]
+fn sum(bytes: &[u8], from: usize) -> usize {
+    const EVEN: u64 = 0x00ff_00ff_00ff_00ff;
+    let pairs = |word: u64| (word & EVEN) + (word >> 8 & EVEN);
+    let (words, rest) = bytes[from..].as_chunks();
+    let last = match bytes.last_chunk() {
+        Some(word) => u64::from_le_bytes(*word).unbounded_shr(64 - 8 * rest.len() as u32),
+        None => rest.first().map_or(0, |byte| u64::from(*byte)),
+    };
+    // The items of a leaf take less than 64 kB, so no lane overflows.
+    let lanes = words.iter().fold(pairs(last), |lanes, word| lanes + pairs(u64::from_le_bytes(*word)));
+    (lanes.wrapping_mul(0x0001_0001_0001_0001) >> 48) as usize
+}
+
+impl Default for Leaf {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Leaf {
+    /// An empty leaf.
+    pub fn new() -> Leaf {
+        Leaf::empty(TAGGED)
+    }
+
+    /// An empty leaf that stores no tags, and is searched row by row.
+    pub fn untagged() -> Leaf {
+        Leaf::empty(0)
+    }
+
+    fn empty(flags: u8) -> Leaf {
+        let mut storage = Storage::zeroed(HEADER);
+        storage.bytes_mut().copy_from_slice(&[0, MARK, 0, 0, 0, flags | SHIFT]);
+        Leaf(storage)
+    }
+
+    #[inline(always)]
+    fn layout(&self) -> Layout {
+        Layout::of(self.0.header())
+    }
+
+    /// The number of rows.
+    #[inline]
+    pub fn len(&self) -> usize {
+        self.layout().rows
+    }
+
+    /// Whether there are no rows.
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// The bytes in use, without those of long items.
+    #[inline]
+    pub fn size(&self) -> usize {
+        self.0.size()
+    }
+
+    /// Whether any row can be inserted or replaced.
+    #[inline]
+    pub fn has_room(&self) -> bool {
+        has_room(self.size(), self.len())
+    }
+
+    /// The tags of the rows; none if the leaf is untagged.
+    #[inline]
+    pub fn tags(&self) -> &[u8] {
+        &self.0.bytes()[HEADER..self.layout().lengths]
+    }
+
+    /// The numbers of the rows.
+    #[inline(always)]
+    pub fn numbers(&self) -> Numbers<'_> {
+        Numbers::of(self)
+    }
+
+    /// One row.
+    #[inline(always)]
+    pub fn row(&self, index: usize) -> Row<'_> {
+        Row::of(self, index)
+    }
+
+    /// These rows, which exist.
+    #[inline]
+    pub fn rows(&self, range: Range<usize>) -> Rows<'_> {
+        Rows::of(self, range)
+    }
+
+    /// All rows.
+    #[inline]
+    pub fn iter(&self) -> Rows<'_> {
+        self.rows(0..self.len())
+    }
+
+    /// The first row with this tag whose first item is `text`, and its index.
+    #[inline]
+    pub fn find(&self, tag: u8, text: &[u8]) -> Option<(usize, Row<'_>)> {
+        if self.layout().tag_width == 0 {
+            return self.find_untagged(text);
+        }
+        let (tags, mut from) = (self.tags(), 0);
+        loop {
+            let index = from + memchr::memchr(tag, &tags[from..])?;
+            let row = self.row(index);
+            if row.key() == *text {
+                return Some((index, row));
+            }
+            from = index + 1;
+        }
+    }
+
+    fn find_untagged(&self, text: &[u8]) -> Option<(usize, Row<'_>)> {
+        let needle = Needle::new(text);
+        self.iter().enumerate().find(|(_, row)| needle.matches(row.key()))
+    }
+
+    /// Inserts a row before row `index`. The leaf [has room](Leaf::has_room).
+    pub fn insert(&mut self, index: usize, tag: u8, number: u64, items: &[Item<'_>]) {
+        let mut body = SmallVec::<u8, 256>::new();
+        self.pack(items, &mut body);
+        let code = self.code_of(number, None);
+        let layout = self.layout();
+        let [tag_at, length_at, number_at] = layout.cells(index);
+        let body_at = layout.row(self.0.bytes(), index);
+        let (tag, code) = (&[tag][..layout.tag_width], &code.to_le_bytes()[..layout.width]);
+        self.0.insert([(tag_at, tag), (length_at, &[row_length(&body)]), (number_at, code), (body_at, &body)]);
+        self.set_len(layout.rows + 1);
+    }
+
+    /// Replaces the items of a row. The leaf [has room](Leaf::has_room).
+    pub fn replace(&mut self, index: usize, items: &[Item<'_>]) {
+        let mut body = SmallVec::<u8, 256>::new();
+        self.pack(items, &mut body);
+        let (layout, old) = (self.layout(), self.bodies(index..index + 1));
+        let (used, freed) = self.release(old.clone());
+        self.0.bytes_mut()[layout.lengths + index] = row_length(&body);
+        self.0.splice(old, &body);
+        self.tidy(used, freed);
+    }
+
+    /// Changes the number of a row.
+    pub fn set_number(&mut self, index: usize, number: u64) {
+        assert!(index < self.len());
+        let code = self.code_of(number, Some(index));
+        let layout = self.layout();
+        let [.., at] = layout.cells(index);
+        self.0.bytes_mut()[at..at + layout.width].copy_from_slice(&code.to_le_bytes()[..layout.width]);
+    }
+
+    /// Removes these rows, which exist.
+    pub fn remove(&mut self, rows: Range<usize>) {
+        let (layout, bodies) = (self.layout(), self.bodies(rows.clone()));
+        let (used, freed) = self.release(bodies.clone());
+        let (from, to) = (layout.cells(rows.start), layout.cells(rows.end));
+        self.0.remove([from[0]..to[0], from[1]..to[1], from[2]..to[2], bodies]);
+        self.set_len(layout.rows - rows.len());
+        self.tidy(used, freed);
+    }
+
+    fn set_len(&mut self, rows: usize) {
+        self.0.bytes_mut()[ROWS..ROWS + 2].copy_from_slice(&(rows as u16).to_le_bytes());
+    }
+
+    /// Where the items of these rows are.
+    #[inline(always)]
+    fn bodies(&self, rows: Range<usize>) -> Range<usize> {
+        let (layout, bytes) = (self.layout(), self.0.bytes());
+        assert!(rows.start <= rows.end && rows.end <= layout.rows);
+        let start = layout.row(bytes, rows.start);
+        let lengths = &bytes[layout.lengths + rows.start - HEADER..layout.lengths + rows.end];
+        start..start + if rows.len() == 1 { lengths[HEADER].into() } else { sum(lengths, HEADER) }
+    }
+
+    #[inline(always)]
+    fn templates(&self) -> Templates<'_> {
+        let layout = self.layout();
+        Templates(&self.0.bytes()[layout.templates..layout.items])
+    }
+
+    /// Packs the items of a row that is about to enter, and takes on their templates and long items.
+    #[inline]
+    fn pack(&mut self, items: &[Item<'_>], body: &mut SmallVec<u8, 256>) {
+        let mut added = SmallVec::<u8, 256>::new();
+        let mut long = 0;
+        for &item in items {
+            long += self.templates().pack(item, &mut added, body);
+        }
+        if !added.is_empty() {
+            let end = self.layout().items;
+            self.0.insert([(end, &added)]);
+            self.0.bytes_mut()[TEMPLATES_SIZE] += added.len() as u8;
+        }
+        if long > 0 {
+            self.set_long_bytes(self.long_bytes() + long);
+        }
+    }
+
+    /// Accounts for rows that have left: they used these templates, and had so many bytes of long items.
+    #[inline]
+    fn tidy(&mut self, templates: u16, freed: usize) {
+        if templates != 0 {
+            self.drop_unused(templates);
+        }
+        if freed > 0 {
+            self.set_long_bytes(self.long_bytes() - freed);
+        }
+    }
+
+    /// How a number is stored. If it does not fit, the column is rewritten first, and loses the number of row `replaced`.
+    #[inline]
+    fn code_of(&mut self, number: u64, replaced: Option<usize>) -> u64 {
+        self.numbers().column().and_then(|column| column.code(number)).unwrap_or_else(|| self.refit(number, replaced))
+    }
+
+    fn refit(&mut self, number: u64, replaced: Option<usize>) -> u64 {
+        let mut numbers: SmallVec<u64, 64> = self.numbers().iter().collect();
+        if let Some(index) = replaced {
+            numbers[index] = number;
+        }
+        let column = Column::fit(numbers.iter().copied().chain([number]));
+        let (layout, mut bytes) = (self.layout(), SmallVec::<u8, 528>::new());
+        column.write(&numbers, &mut bytes);
+        self.0.splice(layout.base..layout.templates, &bytes);
+        column.describe(self.0.bytes_mut());
+        column.code(number).expect("the column was made for it")
+    }
+
+    #[inline]
+    fn has_long(&self) -> bool {
+        self.0.header()[FLAGS] & HAS_LONG != 0
+    }
+
+    /// The bytes allocated for long items.
+    #[inline]
+    fn long_bytes(&self) -> usize {
+        self.0.bytes().last_chunk().filter(|_| self.has_long()).map_or(0, |bytes| u64::from_le_bytes(*bytes) as usize)
+    }
+
+    fn set_long_bytes(&mut self, bytes: usize) {
+        let (old, end) = (8 * usize::from(self.has_long()), self.0.bytes().len());
+        self.0.splice(end - old..end, &(bytes as u64).to_le_bytes()[..8 * usize::from(bytes > 0)]);
+        let flags = &mut self.0.bytes_mut()[FLAGS];
+        *flags = *flags & !HAS_LONG | if bytes > 0 { HAS_LONG } else { 0 };
+    }
+
+    /// Where the items of all rows are.
+    #[inline]
+    fn all_bodies(&self) -> Range<usize> {
+        self.layout().items..self.0.bytes().len() - 8 * usize::from(self.has_long())
+    }
+
+    /// Shows each item within `bodies` to `f`, which may change it but not its size.
+    fn for_each_item(&mut self, bodies: Range<usize>, mut f: impl FnMut(&mut [u8])) {
+        let mut rest = &mut self.0.bytes_mut()[bodies];
+        while !rest.is_empty() {
+            let (size, item);
+            size = rest.len() - codec::skip(rest).len();
+            (item, rest) = rest.split_at_mut(size);
+            f(item);
+        }
+    }
+
+    /// Brings the start of the leaf towards the cache.
+    #[inline]
+    pub fn prefetch(&self) {
+        self.0.prefetch();
+    }
+}
+
+#[inline]
+fn row_length(body: &[u8]) -> u8 {
+    u8::try_from(body.len()).expect("a row has at most two items and an integer")
+}
+
+impl Footprint for Leaf {
+    #[inline]
+    fn footprint(&self) -> usize {
+        size_class(self.size()) + self.long_bytes()
+    }
+}
+
+impl std::fmt::Debug for Leaf {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.iter().map(|row| (row.number(), row.items().collect::<Vec<_>>()))).finish()
+    }
+}

@@ -1,0 +1,192 @@
+//! Making a leaf in one allocation: from new rows, or from those of other leaves.
+
+use smallvec::SmallVec;
+
+use super::numbers::Column;
+use super::storage::{self, SIZE, Storage};
+use super::templates::Templates;
+use super::{FLAGS, HAS_LONG, HEADER, Leaf, MARK, Row, TAGGED, row_length};
+use crate::codec::{self, LAST_SHARED, OUTSIDE, SHARED};
+use crate::footprint::Footprint;
+use crate::item::Item;
+use crate::packed::size_class;
+
+/// Collects the rows of a leaf on the stack.
+#[derive(Default)]
+pub struct Builder {
+    untagged: bool,
+    tags: SmallVec<u8, 64>,
+    lengths: SmallVec<u8, 64>,
+    numbers: SmallVec<u64, 64>,
+    templates: SmallVec<u8, 256>,
+    bodies: SmallVec<u8, 1280>,
+    /// The bytes of the long items that it owns.
+    long: usize,
+}
+
+impl Builder {
+    /// No rows.
+    pub fn new() -> Builder {
+        Builder::default()
+    }
+
+    /// For leaves without tags.
+    pub fn untagged() -> Builder {
+        let mut builder = Builder::new();
+        builder.untagged = true;
+        builder
+    }
+
+    /// The number of rows.
+    pub fn len(&self) -> usize {
+        self.lengths.len()
+    }
+
+    /// Whether there are no rows.
+    pub fn is_empty(&self) -> bool {
+        self.lengths.is_empty()
+    }
+
+    /// The bytes of the leaf, without its numbers and long items.
+    pub fn size(&self) -> usize {
+        SIZE + HEADER + self.tags.len() + self.lengths.len() + self.templates.len() + self.bodies.len()
+    }
+
+    /// Whether any row can be added.
+    pub fn has_room(&self) -> bool {
+        super::has_room(self.size(), self.len())
+    }
+
+    /// Adds a row at the end.
+    pub fn push(&mut self, tag: u8, number: u64, items: &[Item<'_>]) {
+        let start = self.bodies.len();
+        for &item in items {
+            self.long += Templates(&[]).pack(item, &mut self.templates, &mut self.bodies);
+        }
+        self.end_row(tag, number, start);
+    }
+
+    #[inline(always)]
+    fn end_row(&mut self, tag: u8, number: u64, start: usize) {
+        if !self.untagged {
+            self.tags.push(tag);
+        }
+        self.lengths.push(row_length(&self.bodies[start..]));
+        self.numbers.push(number);
+    }
+
+    /// The leaf. The builder is empty afterwards.
+    pub fn finish(&mut self) -> Leaf {
+        let leaf = self.build(self.long);
+        self.long = 0;
+        self.tags.clear();
+        self.lengths.clear();
+        self.numbers.clear();
+        self.templates.clear();
+        self.bodies.clear();
+        leaf
+    }
+
+    fn column(&self) -> Column {
+        Column::fit(self.numbers.iter().copied())
+    }
+
+    /// A leaf that owns the long items of the rows, which have `long` bytes.
+    fn build(&self, long: usize) -> Leaf {
+        let (column, mut numbers) = (self.column(), SmallVec::<u8, 528>::new());
+        column.write(&self.numbers, &mut numbers);
+        let [low, high] = (self.len() as u16).to_le_bytes();
+        let mut header = [self.templates.len() as u8, MARK, low, high, 0, if self.untagged { 0 } else { TAGGED }];
+        column.describe(&mut header);
+        header[FLAGS] |= if long > 0 { HAS_LONG } else { 0 };
+        let long = &(long as u64).to_le_bytes()[..8 * usize::from(long > 0)];
+        let fields: [&[u8]; _] = [&header, &self.tags, &self.lengths, &numbers, &self.templates, &self.bodies, long];
+        let mut storage = Storage::zeroed(fields.iter().map(|field| field.len()).sum());
+        let mut rest = storage.bytes_mut();
+        for field in fields {
+            rest.split_off_mut(..field.len()).expect("the sizes were summed").copy_from_slice(field);
+        }
+        Leaf(storage)
+    }
+
+    /// For rows of `leaf`.
+    fn like(leaf: &Leaf) -> Builder {
+        let mut builder = Builder::new();
+        builder.untagged = leaf.layout().tag_width == 0;
+        builder.templates.extend(leaf.templates().0);
+        builder
+    }
+
+    /// Adds a row whose templates have the same positions here. Its leaf still owns its long items.
+    #[inline(always)]
+    fn copy(&mut self, row: Row<'_>, number: u64) {
+        let start = self.bodies.len();
+        self.bodies.extend(row.body);
+        self.end_row(row.tag(), number, start);
+    }
+
+    /// The same for a row with other templates.
+    fn translate(&mut self, row: Row<'_>, number: u64) {
+        let (start, mut items) = (self.bodies.len(), row.items());
+        while let (packed @ [head, ..], Some(item)) = (items.rest(), items.next()) {
+            if (SHARED..=LAST_SHARED).contains(head) {
+                Templates(&[]).pack(item, &mut self.templates, &mut self.bodies);
+            } else {
+                self.bodies.extend(&packed[..packed.len() - items.rest().len()]);
+            }
+        }
+        self.end_row(row.tag(), number, start);
+    }
+
+    /// A leaf of some rows of `source`, with their long items and only their templates.
+    fn build_part(&self, source: &Leaf) -> Leaf {
+        let (mut long, mut rest) = (0, if source.has_long() { &self.bodies[..] } else { &[] });
+        while let [head, ..] = rest {
+            long += if *head == OUTSIDE { size_class(storage::long_text(rest).len()) } else { 0 };
+            rest = codec::skip(rest);
+        }
+        let mut leaf = self.build(long);
+        leaf.tidy(((1u32 << source.templates().count()) - 1) as u16, 0);
+        leaf
+    }
+}
+
+impl Drop for Builder {
+    fn drop(&mut self) {
+        if self.long > 0 {
+            self.finish();
+        }
+    }
+}
+
+impl Leaf {
+    /// Moves the rows that `moves` chooses to a new leaf, in their order.
+    pub fn extract(&mut self, mut moves: impl FnMut(usize, Row<'_>) -> bool) -> Leaf {
+        let (mut kept, mut moved) = (Builder::like(self), Builder::like(self));
+        for (index, (row, number)) in self.iter().zip(self.numbers().iter()).enumerate() {
+            if moves(index, row) { &mut moved } else { &mut kept }.copy(row, number);
+        }
+        let (kept, moved) = (kept.build_part(self), moved.build_part(self));
+        self.give_way_to(kept);
+        moved
+    }
+
+    /// Moves all rows of `other` to the end, unless the result would take more than both leaves and `allowance` together.
+    pub fn try_append(&mut self, other: &mut Leaf, allowance: usize) -> bool {
+        let mut all = Builder::like(self);
+        self.iter().zip(self.numbers().iter()).for_each(|(row, number)| all.copy(row, number));
+        let same = self.templates() == other.templates();
+        for (row, number) in other.iter().zip(other.numbers().iter()) {
+            if same { all.copy(row, number) } else { all.translate(row, number) }
+        }
+        let long = self.long_bytes() + other.long_bytes();
+        let size = all.size() + all.column().size(all.len()) + 8 * usize::from(long > 0);
+        let limit = allowance.saturating_add(self.footprint() + other.footprint());
+        let fits = all.has_room() && size_class(size) + long <= limit;
+        if fits {
+            self.give_way_to(all.build(long));
+            other.give_way_to(Leaf::empty(other.0.header()[FLAGS] & TAGGED));
+        }
+        fits
+    }
+}

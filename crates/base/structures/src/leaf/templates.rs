@@ -1,0 +1,103 @@
+//! The templates that the rows of a leaf share: up to 16, in up to 255 bytes. An item refers to one by its position.
+
+use smallvec::SmallVec;
+
+use super::{Leaf, TEMPLATES_SIZE, storage};
+use crate::codec::{self, LAST_SHARED, MAX_TEXT, Parts, SHARED};
+use crate::item::Item;
+
+const MOST: usize = (LAST_SHARED - SHARED) as usize + 1;
+
+/// Templates, one after the other.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) struct Templates<'a>(pub &'a [u8]);
+
+impl<'a> Iterator for Templates<'a> {
+    type Item = &'a [u8];
+
+    #[inline]
+    fn next(&mut self) -> Option<&'a [u8]> {
+        self.0.first()?;
+        let template;
+        (template, self.0) = codec::split_template(self.0);
+        Some(template)
+    }
+}
+
+impl Templates<'_> {
+    /// Appends an item to `body`, and a new template to `added`, which continues these. Returns the bytes that it has allocated.
+    #[inline]
+    pub(super) fn pack<const N: usize>(
+        self,
+        item: Item<'_>,
+        added: &mut SmallVec<u8, 256>,
+        body: &mut SmallVec<u8, N>,
+    ) -> usize {
+        if let Item::Bytes(text) = item
+            && text.len() > MAX_TEXT
+        {
+            let (reference, allocated) = storage::allocate_long(text);
+            body.extend(&reference);
+            return allocated;
+        }
+        let parts = Parts::of(item);
+        if let Some(parts) = parts.as_ref().filter(|parts| parts.template_size() > 0)
+            && let Some(position) = self.position(parts, added)
+        {
+            body.push(SHARED + position as u8);
+            body.extend(parts.id());
+        } else {
+            codec::encode_parts(item, parts.as_ref(), body);
+        }
+        0
+    }
+
+    #[inline]
+    fn position(self, parts: &Parts<'_>, added: &mut SmallVec<u8, 256>) -> Option<usize> {
+        let mut position = 0;
+        for template in self.chain(Templates(added)) {
+            if parts.has_template(template) {
+                return Some(position);
+            }
+            position += 1;
+        }
+        let fits = position < MOST && self.0.len() + added.len() + parts.template_size() <= usize::from(u8::MAX);
+        fits.then(|| parts.write_template(added)).map(|()| position)
+    }
+}
+
+/// The bit of the template that an item uses, if any.
+#[inline]
+pub(super) fn bit(item: &[u8]) -> u16 {
+    if (SHARED..=LAST_SHARED).contains(&item[0]) { 1 << (item[0] - SHARED) } else { 0 }
+}
+
+impl Leaf {
+    /// Drops those of the `suspects` that no row uses. The first rows usually show that all are in use.
+    #[inline]
+    pub(super) fn drop_unused(&mut self, mut suspects: u16) {
+        let mut rest = &self.0.bytes()[self.all_bodies()];
+        while !rest.is_empty() {
+            suspects &= !bit(rest);
+            if suspects == 0 {
+                return;
+            }
+            rest = codec::skip(rest);
+        }
+        self.drop_templates(suspects);
+    }
+
+    fn drop_templates(&mut self, unused: u16) {
+        let mut kept = SmallVec::<u8, 256>::new();
+        for (_, template) in self.templates().enumerate().filter(|(position, _)| unused >> position & 1 == 0) {
+            kept.push(template.len() as u8);
+            kept.extend(template);
+        }
+        let layout = self.layout();
+        self.0.splice(layout.templates..layout.items, &kept);
+        self.0.bytes_mut()[TEMPLATES_SIZE] = kept.len() as u8;
+        self.for_each_item(self.all_bodies(), |item| {
+            item[0] -= (unused & bit(item).saturating_sub(1)).count_ones() as u8;
+        });
+    }
+}

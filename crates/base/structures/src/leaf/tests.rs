@@ -1,0 +1,122 @@
+use proptest::prelude::*;
+
+use super::*;
+use crate::codec::tests::text;
+use crate::defrag::{Cursor, Defrag, MoveAll};
+
+type Plain = (u8, u64, Vec<Vec<u8>>);
+
+fn items(row: &Plain) -> Vec<Item<'_>> {
+    row.2.iter().map(Item::from).collect()
+}
+
+fn check(leaf: &Leaf, model: &[Plain], tagged: bool) {
+    let plain = |row: Row<'_>| (row.tag(), row.number(), row.items().map(|item| item.to_vec()).collect::<Vec<_>>());
+    assert_eq!(leaf.iter().map(plain).collect::<Vec<_>>(), model);
+    let part = model.len() / 3..model.len() * 3 / 4;
+    assert!(leaf.rows(part.clone()).rev().map(plain).eq(model[part].iter().rev().cloned()));
+    for (index, (tag, _, texts)) in model.iter().enumerate() {
+        let first = model.iter().position(|row| (!tagged || row.0 == *tag) && row.2[0] == texts[0]);
+        assert_eq!(leaf.find(*tag, &texts[0]).map(|(index, _)| index), first);
+        assert_eq!(plain(leaf.row(index)), model[index]);
+    }
+    assert!(leaf.find(0, b"absent:123").is_none());
+    let long = model.iter().flat_map(|row| &row.2).map(Vec::len).filter(|len| *len > codec::MAX_TEXT);
+    assert_eq!(leaf.footprint(), size_class(leaf.size()) + long.map(size_class).sum::<usize>());
+    let (mut used, mut copy) = (0, leaf.clone());
+    copy.for_each_item(copy.all_bodies(), |item| used |= u32::from(templates::bit(item)));
+    assert_eq!(used + 1, 1 << leaf.templates().count(), "each template is in use");
+}
+
+fn row() -> impl Strategy<Value = Plain> {
+    let number =
+        prop_oneof![6 => 1000..1200u64, 2 => (0..9u64).prop_map(|n| n << 60), 1 => any::<u64>(), 1 => Just(!0)];
+    (0..4u8, number, proptest::collection::vec(text(), 1..3))
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: if cfg!(miri) { 1 } else { 100 }, failure_persistence: None, ..Default::default() })]
+
+    #[test]
+    fn a_leaf_is_a_vector_of_rows(
+        tagged: bool,
+        steps in proptest::collection::vec((0..16u8, any::<usize>(), row()), 1..if cfg!(miri) { 20 } else { 120 }),
+    ) {
+        let (mut leaf, mut model) = (if tagged { Leaf::new() } else { Leaf::untagged() }, Vec::<Plain>::new());
+        for (what, at, mut row) in steps {
+            row.0 *= u8::from(tagged);
+            let (index, before) = (at % model.len().max(1), leaf.footprint());
+            match if model.is_empty() { 15 } else { what } {
+                0 | 1 => {
+                    let rows = index..model.len().min(index + usize::from(row.0 | what));
+                    leaf.remove(rows.clone());
+                    model.drain(rows);
+                    assert!(leaf.footprint() <= before);
+                }
+                2 => {
+                    leaf.replace(index, &items(&row));
+                    model[index].2 = row.2;
+                }
+                3 => {
+                    leaf.set_number(index, row.1);
+                    model[index].1 = row.1;
+                }
+                4 => {
+                    let moves = |index: usize| at >> (index % 64) & 1 == 1;
+                    let (mut other, mut next) = (leaf.extract(|index, _| moves(index)), 0..);
+                    let moved: Vec<_> = model.extract_if(.., |_| next.next().is_some_and(moves)).collect();
+                    check(&leaf, &model, tagged);
+                    check(&other, &moved, tagged);
+                    let both = leaf.footprint() + other.footprint();
+                    if leaf.try_append(&mut other, 0) {
+                        assert!(leaf.footprint() <= both);
+                    } else {
+                        assert!(leaf.try_append(&mut other, usize::MAX));
+                    }
+                    check(&other, &[], tagged);
+                    model.extend(moved);
+                }
+                5 => {
+                    leaf = leaf.clone();
+                    leaf.defrag(&mut Defrag::new(&MoveAll, Cursor::default(), 1));
+                }
+                6 => {
+                    let mut builder = if tagged { Builder::new() } else { Builder::untagged() };
+                    model.iter().for_each(|row| builder.push(row.0, row.1, &items(row)));
+                    leaf = builder.finish();
+                    builder.push(row.0, row.1, &items(&row));
+                }
+                _ => {
+                    let index = at % (model.len() + 1);
+                    leaf.insert(index, row.0, row.1, &items(&row));
+                    model.insert(index, row);
+                }
+            }
+            check(&leaf, &model, tagged);
+        }
+    }
+}
+
+#[test]
+fn rows_share_a_template_until_the_last_one_leaves() {
+    let mut leaf = Leaf::new();
+    for id in 0..40 {
+        leaf.insert(id, 0, 5000 + id as u64, &[format!("secret:{}", 100_000 + id).as_bytes().into()]);
+    }
+    assert_eq!(leaf.size(), 8 + 2 + 9 + 40 * 8);
+    leaf.insert(0, 0, 5000, &[b"plain".into()]);
+    leaf.remove(1..41);
+    assert!(memchr::memmem::find(leaf.0.bytes(), b"secret").is_none());
+}
+
+#[test]
+#[cfg_attr(miri, ignore = "slow")]
+fn a_leaf_with_room_takes_any_row() {
+    let (mut leaf, text) = (Leaf::new(), [b'x'; codec::MAX_TEXT]);
+    while leaf.has_room() {
+        leaf.insert(leaf.len(), 0, 0, &[Item::Int(1)]);
+    }
+    leaf.remove(0..1);
+    leaf.insert(9, 1, u64::MAX, &[(&text).into(), (&text).into(), Item::Int(i64::MIN)]);
+    assert_eq!(leaf.find(1, &text).map(|(index, row)| (index, row.number())), Some((9, u64::MAX)));
+}
