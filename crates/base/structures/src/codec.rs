@@ -178,10 +178,15 @@ impl<'a> Parts<'a> {
     }
 
     pub(crate) fn write_template<const N: usize>(&self, out: &mut SmallVec<u8, N>) {
-        out.extend([self.template_size() as u8 - 1, self.prefix.len() as u8]);
-        out.extend(self.prefix);
-        out.extend(self.suffix);
+        out.extend_from_slice_copy(&[self.template_size() as u8 - 1, self.prefix.len() as u8]);
+        out.extend_from_slice_copy(self.prefix);
+        out.extend_from_slice_copy(self.suffix);
     }
+}
+
+/// Whether a text has an ID, without being an integer.
+pub fn is_id(text: &[u8]) -> bool {
+    number::parse_i64(text).is_none() && Parts::of(Item::Bytes(text)).is_some()
 }
 
 /// Appends an item.
@@ -193,11 +198,11 @@ pub fn encode<const N: usize>(item: Item<'_>, out: &mut SmallVec<u8, N>) {
 #[inline]
 pub(crate) fn encode_parts<const N: usize>(item: Item<'_>, parts: Option<&Parts<'_>>, out: &mut SmallVec<u8, N>) {
     match parts {
-        Some(parts) if parts.template_size() == 0 => out.extend(parts.id()),
+        Some(parts) if parts.template_size() == 0 => out.extend_from_slice_copy(parts.id()),
         Some(parts) if parts.template_size() + parts.id().len() < item.len() => {
             out.push(INLINE);
             parts.write_template(out);
-            out.extend(parts.id());
+            out.extend_from_slice_copy(parts.id());
         }
         _ => item.with_bytes(|text| {
             if text.len() < 0x80 {
@@ -206,7 +211,7 @@ pub(crate) fn encode_parts<const N: usize>(item: Item<'_>, parts: Option<&Parts<
                 out.push(LONG);
                 varint::write(out, text.len() as u64);
             }
-            out.extend(text);
+            out.extend_from_slice_copy(text);
         }),
     }
 }

@@ -55,6 +55,8 @@ const HEADER: usize = 6;
 const TAGGED: u8 = 0x80;
 const HAS_LONG: u8 = 0x40;
 const SHIFT: u8 = 0x3f;
+/// The top bit of the count of rows.
+const VERBATIM: u8 = 0x80;
 
 /// Up to this, one more row fits, with its templates and with wider numbers.
 fn has_room(size: usize, rows: usize) -> bool {
@@ -81,7 +83,7 @@ struct Layout {
 impl Layout {
     #[inline(always)]
     fn of(header: &[u8; HEADER]) -> Layout {
-        let rows = usize::from(u16::from_le_bytes([header[ROWS], header[ROWS + 1]]));
+        let rows = usize::from(u16::from_le_bytes([header[ROWS], header[ROWS + 1] & !VERBATIM]));
         let (tag_width, width) = (usize::from(header[FLAGS] & TAGGED != 0), usize::from(header[WIDTHS] & 15));
         let lengths = HEADER + tag_width * rows;
         let numbers = lengths + rows + usize::from(header[WIDTHS] >> 4);
@@ -147,6 +149,23 @@ impl Leaf {
         Layout::of(self.0.header())
     }
 
+    /// Whether it stores tags.
+    #[inline]
+    pub fn is_tagged(&self) -> bool {
+        self.0.header()[FLAGS] & TAGGED != 0
+    }
+
+    /// From now on an [`Item::Bytes`] comes back as one, also from leaves that are extracted from this one.
+    pub fn keep_verbatim(&mut self) {
+        self.0.bytes_mut()[ROWS + 1] |= VERBATIM;
+    }
+
+    /// Whether it [keeps texts as they are](Leaf::keep_verbatim).
+    #[inline]
+    pub fn is_verbatim(&self) -> bool {
+        self.0.header()[ROWS + 1] & VERBATIM != 0
+    }
+
     /// The number of rows.
     #[inline]
     pub fn len(&self) -> usize {
@@ -204,7 +223,7 @@ impl Leaf {
     /// The first row with this tag whose first item is `text`, and its index.
     #[inline]
     pub fn find(&self, tag: u8, text: &[u8]) -> Option<(usize, Row<'_>)> {
-        if self.layout().tag_width == 0 {
+        if !self.is_tagged() {
             return self.find_untagged(text);
         }
         let (tags, mut from) = (self.tags(), 0);
@@ -232,17 +251,23 @@ impl Leaf {
         let [tag_at, length_at, number_at] = layout.cells(index);
         let body_at = layout.row(self.0.bytes(), index);
         let (tag, code) = (&[tag][..layout.tag_width], &code.to_le_bytes()[..layout.width]);
-        self.0.insert([(tag_at, tag), (length_at, &[row_length(&body)]), (number_at, code), (body_at, &body)]);
+        self.0.insert([(tag_at, tag), (length_at, &[row_length(body.len())]), (number_at, code), (body_at, &body)]);
         self.set_len(layout.rows + 1);
     }
 
     /// Replaces the items of a row. The leaf [has room](Leaf::has_room).
     pub fn replace(&mut self, index: usize, items: &[Item<'_>]) {
+        self.replace_from(index, 0, items);
+    }
+
+    /// The same for the items after the first `keep`, which exist.
+    pub fn replace_from(&mut self, index: usize, keep: usize, items: &[Item<'_>]) {
         let mut body = SmallVec::<u8, 256>::new();
         self.pack(items, &mut body);
-        let (layout, old) = (self.layout(), self.bodies(index..index + 1));
+        let (layout, row) = (self.layout(), self.bodies(index..index + 1));
+        let old = row.end - (0..keep).fold(&self.0.bytes()[row.clone()], |rest, _| codec::skip(rest)).len()..row.end;
         let (used, freed) = self.release(old.clone());
-        self.0.bytes_mut()[layout.lengths + index] = row_length(&body);
+        self.0.bytes_mut()[layout.lengths + index] = row_length(row.len() - old.len() + body.len());
         self.0.splice(old, &body);
         self.tidy(used, freed);
     }
@@ -267,7 +292,8 @@ impl Leaf {
     }
 
     fn set_len(&mut self, rows: usize) {
-        self.0.bytes_mut()[ROWS..ROWS + 2].copy_from_slice(&(rows as u16).to_le_bytes());
+        let (header, [low, high]) = (self.0.bytes_mut(), (rows as u16).to_le_bytes());
+        (header[ROWS], header[ROWS + 1]) = (low, header[ROWS + 1] & VERBATIM | high);
     }
 
     /// Where the items of these rows are.
@@ -292,7 +318,7 @@ impl Leaf {
         let mut added = SmallVec::<u8, 256>::new();
         let mut long = 0;
         for &item in items {
-            long += self.templates().pack(item, &mut added, body);
+            long += self.templates().pack(item, self.is_verbatim(), &mut added, body);
         }
         if !added.is_empty() {
             let end = self.layout().items;
@@ -377,8 +403,8 @@ impl Leaf {
 }
 
 #[inline]
-fn row_length(body: &[u8]) -> u8 {
-    u8::try_from(body.len()).expect("a row has at most two items and an integer")
+fn row_length(size: usize) -> u8 {
+    u8::try_from(size).expect("a row has at most two items and an integer")
 }
 
 impl Footprint for Leaf {

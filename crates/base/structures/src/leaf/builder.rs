@@ -5,7 +5,7 @@ use smallvec::SmallVec;
 use super::numbers::Column;
 use super::storage::{self, SIZE, Storage};
 use super::templates::Templates;
-use super::{FLAGS, HAS_LONG, HEADER, Leaf, MARK, Row, TAGGED, row_length};
+use super::{FLAGS, HAS_LONG, HEADER, Leaf, MARK, ROWS, Row, TAGGED, VERBATIM, row_length};
 use crate::codec::{self, LAST_SHARED, OUTSIDE, SHARED};
 use crate::footprint::Footprint;
 use crate::item::Item;
@@ -15,6 +15,7 @@ use crate::packed::size_class;
 #[derive(Default)]
 pub struct Builder {
     untagged: bool,
+    verbatim: bool,
     tags: SmallVec<u8, 64>,
     lengths: SmallVec<u8, 64>,
     numbers: SmallVec<u64, 64>,
@@ -35,6 +36,11 @@ impl Builder {
         let mut builder = Builder::new();
         builder.untagged = true;
         builder
+    }
+
+    /// See [`Leaf::keep_verbatim`].
+    pub fn keep_verbatim(&mut self) {
+        self.verbatim = true;
     }
 
     /// The number of rows.
@@ -61,7 +67,7 @@ impl Builder {
     pub fn push(&mut self, tag: u8, number: u64, items: &[Item<'_>]) {
         let start = self.bodies.len();
         for &item in items {
-            self.long += Templates(&[]).pack(item, &mut self.templates, &mut self.bodies);
+            self.long += Templates(&[]).pack(item, self.verbatim, &mut self.templates, &mut self.bodies);
         }
         self.end_row(tag, number, start);
     }
@@ -71,7 +77,7 @@ impl Builder {
         if !self.untagged {
             self.tags.push(tag);
         }
-        self.lengths.push(row_length(&self.bodies[start..]));
+        self.lengths.push(row_length(self.bodies.len() - start));
         self.numbers.push(number);
     }
 
@@ -96,6 +102,7 @@ impl Builder {
         let (column, mut numbers) = (self.column(), SmallVec::<u8, 528>::new());
         column.write(&self.numbers, &mut numbers);
         let [low, high] = (self.len() as u16).to_le_bytes();
+        let high = high | if self.verbatim { VERBATIM } else { 0 };
         let mut header = [self.templates.len() as u8, MARK, low, high, 0, if self.untagged { 0 } else { TAGGED }];
         column.describe(&mut header);
         header[FLAGS] |= if long > 0 { HAS_LONG } else { 0 };
@@ -112,8 +119,8 @@ impl Builder {
     /// For rows of `leaf`.
     fn like(leaf: &Leaf) -> Builder {
         let mut builder = Builder::new();
-        builder.untagged = leaf.layout().tag_width == 0;
-        builder.templates.extend(leaf.templates().0);
+        (builder.untagged, builder.verbatim) = (!leaf.is_tagged(), leaf.is_verbatim());
+        builder.templates.extend_from_slice_copy(leaf.templates().0);
         builder
     }
 
@@ -121,7 +128,7 @@ impl Builder {
     #[inline(always)]
     fn copy(&mut self, row: Row<'_>, number: u64) {
         let start = self.bodies.len();
-        self.bodies.extend(row.body);
+        self.bodies.extend_from_slice_copy(row.body);
         self.end_row(row.tag(), number, start);
     }
 
@@ -130,9 +137,9 @@ impl Builder {
         let (start, mut items) = (self.bodies.len(), row.items());
         while let (packed @ [head, ..], Some(item)) = (items.rest(), items.next()) {
             if (SHARED..=LAST_SHARED).contains(head) {
-                Templates(&[]).pack(item, &mut self.templates, &mut self.bodies);
+                Templates(&[]).pack(item, false, &mut self.templates, &mut self.bodies);
             } else {
-                self.bodies.extend(&packed[..packed.len() - items.rest().len()]);
+                self.bodies.extend_from_slice_copy(&packed[..packed.len() - items.rest().len()]);
             }
         }
         self.end_row(row.tag(), number, start);
@@ -160,6 +167,13 @@ impl Drop for Builder {
 }
 
 impl Leaf {
+    /// An empty leaf of the same kind.
+    fn emptied(&self) -> Leaf {
+        let mut empty = Leaf::empty(self.0.header()[FLAGS] & TAGGED);
+        empty.0.bytes_mut()[ROWS + 1] = self.0.header()[ROWS + 1] & VERBATIM;
+        empty
+    }
+
     /// Moves the rows that `moves` chooses to a new leaf, in their order.
     pub fn extract(&mut self, mut moves: impl FnMut(usize, Row<'_>) -> bool) -> Leaf {
         let (mut kept, mut moved) = (Builder::like(self), Builder::like(self));
@@ -185,7 +199,7 @@ impl Leaf {
         let fits = all.has_room() && size_class(size) + long <= limit;
         if fits {
             self.give_way_to(all.build(long));
-            other.give_way_to(Leaf::empty(other.0.header()[FLAGS] & TAGGED));
+            other.give_way_to(other.emptied());
         }
         fits
     }

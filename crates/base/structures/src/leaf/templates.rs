@@ -30,6 +30,7 @@ impl Templates<'_> {
     pub(super) fn pack<const N: usize>(
         self,
         item: Item<'_>,
+        verbatim: bool,
         added: &mut SmallVec<u8, 256>,
         body: &mut SmallVec<u8, N>,
     ) -> usize {
@@ -37,15 +38,15 @@ impl Templates<'_> {
             && text.len() > MAX_TEXT
         {
             let (reference, allocated) = storage::allocate_long(text);
-            body.extend(&reference);
+            body.extend_from_slice_copy(&reference);
             return allocated;
         }
-        let parts = Parts::of(item);
+        let parts = if verbatim && matches!(item, Item::Bytes(_)) { None } else { Parts::of(item) };
         if let Some(parts) = parts.as_ref().filter(|parts| parts.template_size() > 0)
             && let Some(position) = self.position(parts, added)
         {
             body.push(SHARED + position as u8);
-            body.extend(parts.id());
+            body.extend_from_slice_copy(parts.id());
         } else {
             codec::encode_parts(item, parts.as_ref(), body);
         }
@@ -91,7 +92,7 @@ impl Leaf {
         let mut kept = SmallVec::<u8, 256>::new();
         for (_, template) in self.templates().enumerate().filter(|(position, _)| unused >> position & 1 == 0) {
             kept.push(template.len() as u8);
-            kept.extend(template);
+            kept.extend_from_slice_copy(template);
         }
         let layout = self.layout();
         self.0.splice(layout.templates..layout.items, &kept);

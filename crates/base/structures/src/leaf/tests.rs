@@ -54,8 +54,9 @@ proptest! {
                     assert!(leaf.footprint() <= before);
                 }
                 2 => {
-                    leaf.replace(index, &items(&row));
-                    model[index].2 = row.2;
+                    let keep = at % 2;
+                    leaf.replace_from(index, keep, &items(&row)[keep..]);
+                    model[index].2.splice(keep.., row.2.drain(keep..));
                 }
                 3 => {
                     leaf.set_number(index, row.1);
@@ -95,6 +96,17 @@ proptest! {
             check(&leaf, &model, tagged);
         }
     }
+}
+
+#[test]
+fn a_verbatim_leaf_and_its_parts_lend_their_texts() {
+    let mut leaf = Leaf::new();
+    leaf.keep_verbatim();
+    leaf.insert(0, 0, 0, &[b"12345".into()]);
+    let mut part = leaf.extract(|_, _| true);
+    part.insert(1, 0, 0, &[b"user:12345".into()]);
+    assert!(part.iter().all(|row| matches!(row.key(), Item::Bytes(_))));
+    assert!(leaf.try_append(&mut part, 0) && leaf.is_verbatim() && part.is_verbatim() && leaf.len() == 2);
 }
 
 #[test]
