@@ -32,8 +32,8 @@ use std::ops::Range;
 use smallvec::SmallVec;
 
 pub use self::builder::Builder;
-use self::numbers::Column;
 pub use self::numbers::Numbers;
+use self::numbers::{Column, Span};
 pub use self::rows::{Items, Row, Rows};
 use self::storage::Storage;
 use self::templates::Templates;
@@ -352,7 +352,7 @@ impl Leaf {
         if let Some(index) = replaced {
             numbers[index] = number;
         }
-        let column = Column::fit(numbers.iter().copied().chain([number]));
+        let column = Column::fit(numbers.iter().copied().fold(Span::default().with(number), Span::with));
         let (layout, mut bytes) = (self.layout(), SmallVec::<u8, 528>::new());
         column.write(&numbers, &mut bytes);
         self.0.splice(layout.base..layout.templates, &bytes);

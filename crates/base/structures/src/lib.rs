@@ -21,10 +21,10 @@
 //! - [`pace`]: yielding while a huge value is freed.
 //! - [`prefetch`]: cache hints.
 //! - [`random`]: the seeded random generator.
-//! - [`ranked`]: the sorted set: a table of members and a B+tree with counts.
 //! - [`record`]: a small hash that shares the names of its fields.
 //! - [`runs`]: a long sorted sequence whose clones share what has not changed.
 //! - [`sealed`]: large immutable strings, for zero-copy sends.
+//! - [`sorted_set`]: a B+tree of leaves with counts, and an index of its members.
 //! - [`trim`]: releases the spare capacity of standard collections after a burst.
 //! - [`undo`]: the interface of structures that record their own changes for a rollback.
 //! - [`varint`]: numbers of variable length.
@@ -63,11 +63,11 @@ pub mod packed;
 pub mod prefetch;
 pub mod quicklist;
 pub mod random;
-pub mod ranked;
 pub mod record;
 pub mod runs;
 pub mod sealed;
 mod shortest;
+pub mod sorted_set;
 pub mod table;
 pub mod trim;
 pub mod undo;

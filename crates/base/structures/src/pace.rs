@@ -30,7 +30,7 @@ mod tests {
     use super::*;
     use crate::blob::Blob;
     use crate::quicklist::{End, Options, Quicklist};
-    use crate::ranked::SortedSet;
+    use crate::sorted_set::SortedSet;
     use crate::table::Table;
 
     thread_local! {
@@ -55,7 +55,7 @@ mod tests {
         assert!(pauses(table()) > COUNT as usize / 400);
         let mut set = SortedSet::new();
         for name in names() {
-            set.insert(&name, 1.0, &mut ());
+            set.insert(&name, 1.0);
         }
         assert!(pauses(set) > COUNT as usize / 400);
         let mut list = Quicklist::new();

@@ -1,4 +1,4 @@
 //! The hash table and the sorted set against naive models.
 
-mod ranked;
+mod sorted_set;
 mod table;

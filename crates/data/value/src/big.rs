@@ -13,7 +13,6 @@ use structures::entry::{Entry, Payload};
 use structures::footprint::Footprint;
 use structures::hash::hash;
 use structures::packed::size_class;
-use structures::ranked::Member;
 use structures::table::{Found, FoundMut, Probe, Table, Thin, Watch, reverse_cursor, walk_cost};
 
 use crate::changes::Changes;
@@ -33,12 +32,6 @@ pub(crate) trait Element: Thin {
 impl Element for Blob {
     fn copy(&self) -> Self {
         self.clone()
-    }
-}
-
-impl Element for Member {
-    fn copy(&self) -> Self {
-        Member::new(self.score(), self.bytes())
     }
 }
 

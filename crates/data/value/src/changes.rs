@@ -19,12 +19,10 @@
 //! few times at most.
 
 use structures::hash::Set;
-use structures::ranked::Member;
 use structures::undo::{Meter, Record};
 
 use crate::Value;
 use crate::big::{Big, Element};
-use crate::zset::Sorted;
 
 /// Changes are looked through for elements that are in there twice when there are so many, and twice as many as at the last look.
 const FIRST_LOOK: usize = 64;
@@ -67,11 +65,6 @@ impl<E: Element> Changes<E> {
     /// Notes what an element was; `None` if there was none.
     pub fn note(&mut self, key: &[u8], before: Option<E>) {
         self.push(before.map_or_else(|| Before::Absent(key.into()), Before::Was));
-    }
-
-    /// Notes an element that has left the table.
-    pub fn note_gone(&mut self, element: E) {
-        self.push(Before::Was(element));
     }
 
     fn push(&mut self, before: Before<E>) {
@@ -127,40 +120,6 @@ impl<E: Element> Record for Big<E> {
     }
 }
 
-impl Record for Sorted {
-    fn record(&mut self, meter: &Meter) {
-        self.handed.changes.get_or_insert_with(|| Changes::new(meter));
-    }
-
-    fn is_recording(&self) -> bool {
-        self.handed.changes.is_some()
-    }
-
-    fn commit(&mut self) {
-        self.handed.changes = None;
-    }
-
-    fn rollback(&mut self) {
-        let Some(changes) = self.handed.changes.take() else { return };
-        for before in changes.list.into_iter().rev() {
-            match before {
-                Before::Was(member) => drop(self.set.insert(member.bytes(), member.score(), &mut self.handed)),
-                Before::Absent(member) => drop(self.set.remove(&member, &mut self.handed)),
-            }
-        }
-    }
-}
-
-impl Sorted {
-    /// Saves a member that is about to change, if the set records.
-    #[inline]
-    pub(crate) fn note(&mut self, member: &[u8]) {
-        if let Some(changes) = &mut self.handed.changes {
-            changes.note(member, self.set.find(member).map(|found| Member::new(found.score(), found.bytes())));
-        }
-    }
-}
-
 impl Value {
     /// The part of the value that has the undo log; `None` for a listpack, an intset, or a type whose clones are cheap.
     pub fn recorder(&mut self) -> Option<&mut dyn Record> {
@@ -170,7 +129,7 @@ impl Value {
             Value::List(_) => None,
             Value::Set(set) => Some(set.big()?),
             Value::Hash(hash) => Some(hash.big()?),
-            Value::Zset(zset) => Some(zset.sorted()?),
+            Value::Zset(zset) => Some(zset.tree()?),
             Value::Stream(stream) => Some(stream),
             Value::Extension(value) => value.recorder(),
         }
@@ -195,8 +154,8 @@ impl Value {
                 }
             }
             (Value::Zset(old), Value::Zset(new)) => {
-                if let (Some(old), Some(new)) = (old.sorted(), new.sorted()) {
-                    new.handed.changes = old.handed.changes.take();
+                if let (Some(old), Some(new)) = (old.tree(), new.tree()) {
+                    *new.log = old.log.take();
                 }
             }
             _ => {}

@@ -33,7 +33,7 @@ impl Value {
         match self {
             Self::Set(set) => matches!(set.storage(), SetStorage::Table),
             Self::Hash(hash) => !hash.is_small(),
-            Self::Zset(zset) => zset.listpack().is_none(),
+            Self::Zset(zset) => zset.is_tree(),
             _ => false,
         }
     }
@@ -52,7 +52,7 @@ impl Value {
         match self {
             Self::Set(set) => set.big().map(|big| big.begin_snapshot(k)).is_some(),
             Self::Hash(hash) => hash.big().map(|big| big.begin_snapshot(k)).is_some(),
-            Self::Zset(zset) => zset.sorted().map(|sorted| sorted.begin_snapshot(k)).is_some(),
+            Self::Zset(zset) => zset.tree().map(|tree| tree.set.begin_snapshot(k)).is_some(),
             _ => false,
         }
     }
@@ -66,8 +66,10 @@ impl Value {
                 hash.big()?.walk_snapshot(k, cursor, budget, |field| f(Element::Field(view_of_field(field))))
             }
             Self::Zset(zset) => zset
-                .sorted()?
-                .walk_snapshot(k, cursor, budget, |member| f(Element::Scored(member.bytes(), member.score()))),
+                .tree()?
+                .set
+                .walk_snapshot(k, budget, |member, score| f(Element::Scored(member, score)))
+                .then_some(cursor),
             _ => None,
         }
     }
@@ -77,7 +79,7 @@ impl Value {
         match self {
             Self::Set(set) => set.big().into_iter().for_each(|big| big.end_snapshot(k)),
             Self::Hash(hash) => hash.big().into_iter().for_each(|big| big.end_snapshot(k)),
-            Self::Zset(zset) => zset.sorted().into_iter().for_each(|sorted| sorted.end_snapshot(k)),
+            Self::Zset(zset) => zset.tree().into_iter().for_each(|tree| tree.set.end_snapshot(k)),
             _ => {}
         }
     }
@@ -87,7 +89,7 @@ impl Value {
         match self {
             Self::Set(set) => set.big().into_iter().for_each(|big| big.abandon_snapshot(k)),
             Self::Hash(hash) => hash.big().into_iter().for_each(|big| big.abandon_snapshot(k)),
-            Self::Zset(zset) => zset.sorted().into_iter().for_each(|sorted| sorted.abandon_snapshot(k)),
+            Self::Zset(zset) => zset.tree().into_iter().for_each(|tree| tree.set.end_snapshot(k)),
             _ => {}
         }
     }

@@ -1,8 +1,8 @@
-//! Sorted sets: a listpack of members and scores in turn while small, a table with a counting tree when big.
+//! Sorted sets: a listpack of members and scores in turn while small, a tree when large.
 //!
 //! ```text
 //!   listpack:   member score member score …      in order of scores, then of members
-//!   skiplist:   structures::ranked::SortedSet    (the peer's name for the encoding; ours is a B+tree with counts)
+//!   skiplist:   structures::sorted_set           (the peer's name for the encoding; ours is a B+tree with counts)
 //! ```
 //!
 //! A listpack becomes a tree when a member is added beyond `zset-max-listpack-entries` or one longer than
@@ -14,6 +14,8 @@
 //!
 //! Costs: score O(1), the rest O(log n) and what is walked; a listpack O(n) within its limits.
 
+mod tree;
+
 use std::ops::Range;
 
 use structures::defrag::Defrag;
@@ -22,10 +24,10 @@ use structures::footprint::Footprint;
 use structures::listpack::{self, Listpack, Pos};
 use structures::number;
 use structures::packed::size_class;
-pub use structures::ranked::Change;
-use structures::ranked::{self, Member, SortedSet, Unranked};
+pub use structures::sorted_set::Change;
+use structures::sorted_set::{self, SortedSet};
 
-use crate::big::{self, Handed};
+use self::tree::Tree;
 use crate::random::{Selection, below};
 use crate::{Item, LexBound, Limits, ScoreBound};
 
@@ -35,21 +37,7 @@ pub struct Zset {
     repr: Repr,
 }
 
-type Repr = Dual<Listpack, Sorted>;
-
-/// A sorted set with what it has handed over early to snapshots.
-#[derive(Default)]
-pub(crate) struct Sorted {
-    pub(crate) set: SortedSet,
-    pub(crate) handed: Handed<Member>,
-}
-
-impl Clone for Sorted {
-    /// Copies the elements; no snapshot walks the copy.
-    fn clone(&self) -> Self {
-        Self { set: self.set.clone(), handed: Handed::default() }
-    }
-}
+type Repr = Dual<Listpack, Tree>;
 
 impl Default for Zset {
     fn default() -> Self {
@@ -161,11 +149,6 @@ impl Zset {
         }
     }
 
-    /// A set of these members, as a tree.
-    pub fn from_unranked(members: Unranked) -> Zset {
-        Zset { repr: Repr::big(Box::new(Sorted { set: members.rank(), handed: Handed::default() })) }
-    }
-
     /// A set of these members, which differ and stand in order, in the encoding that the limits give it.
     pub fn from_ordered<M: AsRef<[u8]>>(members: &[(M, f64)], limits: &Limits) -> Zset {
         let mut pack = Listpack::new();
@@ -182,17 +165,14 @@ impl Zset {
         if fits {
             return Zset { repr: Repr::small(pack) };
         }
-        let set = SortedSet::from_ordered(members.iter().map(|(member, score)| (member.as_ref(), *score)));
-        Zset { repr: Repr::big(Box::new(Sorted { set, handed: Handed::default() })) }
+        let set = SortedSet::from_ordered(members.iter().map(|(member, score)| (Item::Bytes(member.as_ref()), *score)));
+        Zset { repr: Repr::big(Box::new(set.into())) }
     }
 
-    fn become_table(&mut self) -> &mut Sorted {
+    fn become_table(&mut self) -> &mut Tree {
         if let DualRef::Small(pack) = self.repr.get() {
-            let mut sorted = Box::<Sorted>::default();
-            for (_, member, score) in pairs(pack) {
-                sorted.set.insert(&member.text(), score, &mut ());
-            }
-            self.repr = Repr::big(sorted);
+            let set = SortedSet::from_ordered(pairs(pack).map(|(_, member, score)| (member, score)));
+            self.repr = Repr::big(Box::new(set.into()));
         }
         match self.repr.get_mut() {
             DualMut::Big(sorted) => sorted,
@@ -245,19 +225,33 @@ impl Zset {
     pub fn score_hashed(&self, hash: u64, member: &[u8]) -> Option<f64> {
         match self.repr.get() {
             DualRef::Small(_) => self.score(member),
-            DualRef::Big(sorted) => sorted.set.members().find(hash, member).map(|found| found.score()),
+            DualRef::Big(sorted) => sorted.set.score_hashed(hash, member),
         }
     }
 
     /// Asks for the memory in which members with these hashes will be looked for.
     pub fn fetch(&self, hashes: &[u64]) {
         if let DualRef::Big(sorted) = self.repr.get() {
-            sorted.set.members().prefetch_all(hashes);
+            sorted.set.prefetch_all(hashes);
         }
     }
 
     /// Adds a member or changes its score, which is not NaN.
     pub fn insert(&mut self, member: &[u8], score: f64, limits: &Limits) -> Change {
+        self.update(member, limits, |_| Some(score))
+    }
+
+    /// The same with the score, if any, that `choose` makes of the present one.
+    pub fn update(
+        &mut self,
+        member: &[u8],
+        limits: &Limits,
+        choose: impl FnOnce(Option<f64>) -> Option<f64>,
+    ) -> Change {
+        if let DualMut::Big(sorted) = self.repr.get_mut() {
+            return sorted.update(member, choose);
+        }
+        let Some(score) = choose(self.score(member)) else { return Change::Same };
         assert!(!score.is_nan(), "a score is a number");
         if let DualMut::Small(pack) = self.repr.get_mut() {
             if let Some((pos, old)) = find_packed(pack, member) {
@@ -276,9 +270,7 @@ impl Zset {
                 return Change::Added;
             }
         }
-        let sorted = self.become_table();
-        sorted.note(member);
-        sorted.set.insert(member, score, &mut sorted.handed)
+        self.become_table().update(member, |_| Some(score))
     }
 
     /// Removes a member and answers its score.
@@ -289,10 +281,7 @@ impl Zset {
                 pack.remove_from(pos, 2);
                 Some(score)
             }
-            DualMut::Big(sorted) => {
-                sorted.note(member);
-                sorted.set.remove(member, &mut sorted.handed)
-            }
+            DualMut::Big(sorted) => sorted.remove(member),
         }
     }
 
@@ -360,14 +349,7 @@ impl Zset {
                 }
             }
             DualMut::Big(sorted) => {
-                let mut changes = sorted.handed.changes.take();
-                sorted.set.remove_range(ranks, &mut sorted.handed, |member| {
-                    f(Item::Bytes(member.bytes()), member.score());
-                    if let Some(changes) = &mut changes {
-                        changes.note_gone(member);
-                    }
-                });
-                sorted.handed.changes = changes;
+                sorted.remove_range(ranks, |member, score| f(Item::Bytes(member), score));
             }
         }
         before - self.len()
@@ -400,9 +382,7 @@ impl Zset {
                 self.iter().for_each(|(member, score)| f(member, score));
                 0
             }
-            DualRef::Big(sorted) => big::scan(sorted.set.members(), cursor, count, |found| {
-                f(Item::Bytes(found.bytes()), found.score());
-            }),
+            DualRef::Big(sorted) => sorted.set.scan(cursor, count, f),
         }
     }
 
@@ -411,28 +391,28 @@ impl Zset {
         if self.is_empty() {
             return None;
         }
-        match self.repr.get() {
-            DualRef::Small(_) => {
-                let rank = below(rng, self.len());
-                self.range(rank..rank + 1).next()
-            }
-            DualRef::Big(sorted) => {
-                sorted.set.random(&mut || rng()).map(|found| (Item::Bytes(found.bytes()), found.score()))
-            }
-        }
+        let rank = below(rng, self.len());
+        self.range(rank..rank + 1).next()
     }
 
     /// Shows `count` different members chosen at random, all if there are fewer, in no particular order.
     pub fn sample<'a>(&'a self, count: usize, rng: &mut dyn FnMut() -> u64, mut f: impl FnMut(Item<'a>, f64)) {
         match self.repr.get() {
-            DualRef::Small(_) => {
+            DualRef::Big(sorted) if count.saturating_mul(3) < self.len() && self.is_tree() => {
+                let mut seen = structures::hash::Set::with_capacity_and_hasher(count, structures::hash::State);
+                let ranks = std::iter::repeat_with(|| below(rng, self.len())).filter(|rank| seen.insert(*rank));
+                ranks.take(count).map(|rank| sorted.set.get(rank)).for_each(|(member, score)| f(member, score));
+            }
+            _ => {
                 let mut selection = Selection::new(self.len(), count);
                 self.iter().filter(|_| selection.next(rng)).for_each(|(member, score)| f(member, score));
             }
-            DualRef::Big(sorted) => big::sample(sorted.set.members(), count, rng, |found| {
-                f(Item::Bytes(found.bytes()), found.score());
-            }),
         }
+    }
+
+    /// Whether its encoding is `skiplist`.
+    pub fn is_tree(&self) -> bool {
+        matches!(self.repr.get(), DualRef::Big(_))
     }
 
     // --- for codecs, snapshots and statistics
@@ -450,7 +430,7 @@ impl Zset {
     pub fn memory(&self) -> usize {
         match self.repr.get() {
             DualRef::Small(pack) => pack.memory(),
-            DualRef::Big(sorted) => size_class(size_of::<Sorted>()) + sorted.set.footprint(),
+            DualRef::Big(sorted) => size_class(size_of::<Tree>()) + sorted.set.footprint(),
         }
     }
 
@@ -462,41 +442,11 @@ impl Zset {
         }
     }
 
-    pub(crate) fn sorted(&mut self) -> Option<&mut Sorted> {
+    pub(crate) fn tree(&mut self) -> Option<&mut Tree> {
         match self.repr.get_mut() {
             DualMut::Small(_) => None,
             DualMut::Big(sorted) => Some(sorted),
         }
-    }
-}
-
-impl Sorted {
-    pub(crate) fn begin_snapshot(&mut self, snapshot: u8) {
-        self.set.begin_snapshot(snapshot);
-        self.handed.begin(snapshot);
-    }
-
-    pub(crate) fn walk_snapshot(
-        &mut self,
-        snapshot: u8,
-        cursor: u64,
-        budget: usize,
-        mut f: impl FnMut(&Member),
-    ) -> Option<u64> {
-        if !self.handed.drain(snapshot, budget, &mut f) {
-            return Some(cursor);
-        }
-        self.set.walk(snapshot, cursor, budget, f)
-    }
-
-    pub(crate) fn end_snapshot(&mut self, snapshot: u8) {
-        self.set.end_snapshot(snapshot);
-        self.handed.end(snapshot);
-    }
-
-    pub(crate) fn abandon_snapshot(&mut self, snapshot: u8) {
-        self.set.abandon_snapshot(snapshot);
-        self.handed.end(snapshot);
     }
 }
 
@@ -524,7 +474,7 @@ pub struct Elements<'a> {
 
 enum Walk<'a> {
     Packed(listpack::Iter<'a>),
-    Table(ranked::Elements<'a>),
+    Table(sorted_set::Elements<'a>),
 }
 
 impl<'a> Iterator for Elements<'a> {
@@ -534,23 +484,7 @@ impl<'a> Iterator for Elements<'a> {
     fn next(&mut self) -> Option<Self::Item> {
         match &mut self.walk {
             Walk::Packed(items) => Some((items.next()?, score_of(items.next()?))),
-            Walk::Table(elements) => elements.next().map(|(member, score)| (Item::Bytes(member), score)),
-        }
-    }
-
-    #[inline]
-    fn all<F: FnMut(Self::Item) -> bool>(&mut self, mut f: F) -> bool {
-        match &mut self.walk {
-            Walk::Packed(_) => std::iter::from_fn(|| self.next()).all(f),
-            Walk::Table(elements) => elements.all(|(member, score)| f((Item::Bytes(member), score))),
-        }
-    }
-
-    #[inline]
-    fn fold<B, F: FnMut(B, Self::Item) -> B>(mut self, sum: B, mut f: F) -> B {
-        match self.walk {
-            Walk::Packed(_) => std::iter::from_fn(|| self.next()).fold(sum, f),
-            Walk::Table(elements) => elements.fold(sum, |sum, (member, score)| f(sum, (Item::Bytes(member), score))),
+            Walk::Table(elements) => elements.next(),
         }
     }
 }
@@ -562,7 +496,7 @@ impl DoubleEndedIterator for Elements<'_> {
                 let score = score_of(items.next_back()?);
                 Some((items.next_back()?, score))
             }
-            Walk::Table(elements) => elements.next_back().map(|(member, score)| (Item::Bytes(member), score)),
+            Walk::Table(elements) => elements.next_back(),
         }
     }
 }

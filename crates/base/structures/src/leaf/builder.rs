@@ -2,7 +2,7 @@
 
 use smallvec::SmallVec;
 
-use super::numbers::Column;
+use super::numbers::{Column, Span};
 use super::storage::{self, SIZE, Storage};
 use super::templates::Templates;
 use super::{FLAGS, HAS_LONG, HEADER, Leaf, MARK, ROWS, Row, TAGGED, VERBATIM, row_length};
@@ -19,6 +19,7 @@ pub struct Builder {
     tags: SmallVec<u8, 64>,
     lengths: SmallVec<u8, 64>,
     numbers: SmallVec<u64, 64>,
+    span: Span,
     templates: SmallVec<u8, 256>,
     bodies: SmallVec<u8, 1280>,
     /// The bytes of the long items that it owns.
@@ -53,9 +54,15 @@ impl Builder {
         self.lengths.is_empty()
     }
 
-    /// The bytes of the leaf, without its numbers and long items.
+    /// The bytes of the leaf, without its long items.
+    #[inline]
     pub fn size(&self) -> usize {
-        SIZE + HEADER + self.tags.len() + self.lengths.len() + self.templates.len() + self.bodies.len()
+        SIZE + HEADER
+            + Column::fit(self.span).size(self.len())
+            + self.tags.len()
+            + self.lengths.len()
+            + self.templates.len()
+            + self.bodies.len()
     }
 
     /// Whether any row can be added.
@@ -79,12 +86,13 @@ impl Builder {
         }
         self.lengths.push(row_length(self.bodies.len() - start));
         self.numbers.push(number);
+        self.span = self.span.with(number);
     }
 
     /// The leaf. The builder is empty afterwards.
     pub fn finish(&mut self) -> Leaf {
         let leaf = self.build(self.long);
-        self.long = 0;
+        (self.long, self.span) = (0, Span::default());
         self.tags.clear();
         self.lengths.clear();
         self.numbers.clear();
@@ -93,13 +101,9 @@ impl Builder {
         leaf
     }
 
-    fn column(&self) -> Column {
-        Column::fit(self.numbers.iter().copied())
-    }
-
     /// A leaf that owns the long items of the rows, which have `long` bytes.
     fn build(&self, long: usize) -> Leaf {
-        let (column, mut numbers) = (self.column(), SmallVec::<u8, 528>::new());
+        let (column, mut numbers) = (Column::fit(self.span), SmallVec::<u8, 528>::new());
         column.write(&self.numbers, &mut numbers);
         let [low, high] = (self.len() as u16).to_le_bytes();
         let high = high | if self.verbatim { VERBATIM } else { 0 };
@@ -194,7 +198,7 @@ impl Leaf {
             if same { all.copy(row, number) } else { all.translate(row, number) }
         }
         let long = self.long_bytes() + other.long_bytes();
-        let size = all.size() + all.column().size(all.len()) + 8 * usize::from(long > 0);
+        let size = all.size() + 8 * usize::from(long > 0);
         let limit = allowance.saturating_add(self.footprint() + other.footprint());
         let fits = all.has_room() && size_class(size) + long <= limit;
         if fits {

@@ -12,10 +12,31 @@ pub(super) struct Column {
     width: usize,
 }
 
+/// What a column needs to know of its numbers.
+#[derive(Clone, Copy)]
+pub(super) struct Span {
+    min: u64,
+    max: u64,
+    bits: u64,
+}
+
+impl Default for Span {
+    fn default() -> Span {
+        Span { min: u64::MAX, max: 0, bits: 0 }
+    }
+}
+
+impl Span {
+    #[inline]
+    pub(super) fn with(self, number: u64) -> Span {
+        Span { min: self.min.min(number), max: self.max.max(number), bits: self.bits | number }
+    }
+}
+
 impl Column {
-    /// The narrowest column for these numbers, with equal room below and above them.
-    pub(super) fn fit(numbers: impl Iterator<Item = u64>) -> Column {
-        let (min, max, bits) = numbers.fold((u64::MAX, 0, 0), |(min, max, bits), n| (n.min(min), n.max(max), n | bits));
+    /// The narrowest column for some numbers, with equal room below and above them.
+    #[inline]
+    pub(super) fn fit(Span { min, max, bits }: Span) -> Column {
         let shift = (bits.trailing_zeros() as u8).min(SHIFT);
         let (min, max) = (min.min(max) >> shift, max >> shift);
         let width = byte_width(max - min);

@@ -34,6 +34,12 @@ impl<'a> Row<'a> {
         Items { templates: self.templates, rest: self.body }
     }
 
+    /// Its index in the leaf.
+    #[inline(always)]
+    pub fn index(&self) -> usize {
+        self.index
+    }
+
     /// The number.
     #[inline(always)]
     pub fn number(&self) -> u64 {

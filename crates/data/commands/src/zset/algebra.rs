@@ -122,7 +122,9 @@ fn sift<'s>(members: Members<'s>, others: &[Input<'s>], mut f: impl FnMut(u64, &
     let mut show = |few: &mut Few<'s>| {
         let hashes: SmallVec<u64, TOGETHER> = few.iter().map(|(hash, ..)| *hash).collect();
         others.iter().for_each(|input| input.members.fetch(&hashes));
-        few.drain(..).all(|(hash, member, score)| f(hash, &member, score))
+        let goes_on = few.iter().all(|(hash, member, score)| f(*hash, member, *score));
+        few.clear();
+        goes_on
     };
     let mut goes_on = true;
     members.all(|member, score| {
@@ -188,13 +190,35 @@ fn sort(inputs: &mut Inputs<'_>) {
     inputs.sort_by_key(|input| input.members.len());
 }
 
-/// A member by its bytes, wherever they are.
-#[derive(Clone, Copy)]
-struct Name<'s>(ItemText<'s>);
+/// A member by its bytes. An [`ItemText`] would take twice the memory in a result.
+pub(super) enum Name<'s> {
+    Stored(&'s [u8]),
+    Written(SmallVec<u8, 40>),
+}
+
+impl<'s> From<&ItemText<'s>> for Name<'s> {
+    #[inline]
+    fn from(text: &ItemText<'s>) -> Self {
+        match text {
+            ItemText::Stored(bytes) => Name::Stored(bytes),
+            _ => Name::Written(text[..].into()),
+        }
+    }
+}
+
+impl AsRef<[u8]> for Name<'_> {
+    #[inline]
+    fn as_ref(&self) -> &[u8] {
+        match self {
+            Name::Stored(bytes) => bytes,
+            Name::Written(bytes) => bytes,
+        }
+    }
+}
 
 impl PartialEq for Name<'_> {
     fn eq(&self, other: &Self) -> bool {
-        self.0[..] == other.0[..]
+        self.as_ref() == other.as_ref()
     }
 }
 
@@ -202,16 +226,17 @@ impl Eq for Name<'_> {}
 
 impl Hash for Name<'_> {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write(&self.0);
+        state.write(self.as_ref());
     }
 }
 
 /// Members with their scores, in the order of a sorted set.
-pub(super) type Ranked<'s> = Vec<(ItemText<'s>, f64)>;
+pub(super) type Ranked<'s> = Vec<(Name<'s>, f64)>;
 
 fn rank(mut members: Ranked<'_>) -> Ranked<'_> {
-    members
-        .sort_unstable_by(|(a, x), (b, y)| x.partial_cmp(y).unwrap_or(Ordering::Equal).then_with(|| a[..].cmp(&b[..])));
+    members.sort_unstable_by(|(a, x), (b, y)| {
+        x.partial_cmp(y).unwrap_or(Ordering::Equal).then_with(|| a.as_ref().cmp(b.as_ref()))
+    });
     members
 }
 
@@ -222,18 +247,18 @@ pub(super) fn union(mut inputs: Inputs<'_>, aggregate: Aggregate) -> Ranked<'_> 
     for input in &inputs {
         input.members.all(|member, score| {
             let weighted = or_zero(aggregate.weigh(input.weight, score));
-            let so_far = result.entry(Name(member.text()));
+            let so_far = result.entry(Name::from(&member.text()));
             so_far.and_modify(|so_far| *so_far = aggregate.of(*so_far, weighted)).or_insert(weighted);
             true
         });
     }
-    rank(result.into_iter().map(|(member, score)| (member.0, score)).collect())
+    rank(result.into_iter().collect())
 }
 
 pub(super) fn intersection(inputs: Inputs<'_>, aggregate: Aggregate) -> Ranked<'_> {
     let mut result = Vec::new();
     intersect(inputs, aggregate, |member, score| {
-        result.push((member, score));
+        result.push((member.into(), score));
         true
     });
     rank(result)
@@ -243,7 +268,7 @@ pub(super) fn intersection(inputs: Inputs<'_>, aggregate: Aggregate) -> Ranked<'
 pub(super) fn intersect<'s>(
     mut inputs: Inputs<'s>,
     aggregate: Aggregate,
-    mut f: impl FnMut(ItemText<'s>, f64) -> bool,
+    mut f: impl FnMut(&ItemText<'s>, f64) -> bool,
 ) {
     sort(&mut inputs);
     let Some((smallest, others)) = inputs.split_first() else { return };
@@ -254,7 +279,7 @@ pub(super) fn intersect<'s>(
             let Some(score) = input.members.score(hash, member) else { return true };
             sum = Some(aggregate.of(sum.unwrap_or_else(first), aggregate.weigh(input.weight, score)));
         }
-        f(*member, sum.unwrap_or_else(first))
+        f(member, sum.unwrap_or_else(first))
     });
 }
 
@@ -263,7 +288,7 @@ pub(super) fn difference(inputs: Inputs<'_>) -> Ranked<'_> {
     if let Some((first, others)) = inputs.split_first() {
         sift(first.members, others, |hash, member, score| {
             if others.iter().all(|input| input.members.score(hash, member).is_none()) {
-                result.push((*member, score));
+                result.push((member.into(), score));
             }
             true
         });

@@ -65,11 +65,6 @@ impl Options {
         Ok(options)
     }
 
-    /// Whether what happens to a member does not depend on its present score.
-    fn is_plain(&self) -> bool {
-        !(self.only_new || self.only_present || self.only_greater || self.only_less || self.increment)
-    }
-
     /// The score that a member is to get; `None` where an option forbids it.
     fn score(&self, given: f64, present: Option<f64>) -> Result<Option<f64>, Error> {
         let Some(present) = present else { return Ok((!self.only_present).then_some(given)) };
@@ -141,10 +136,12 @@ fn add(ctx: &mut Context<'_, '_>, increment: bool) -> Done {
     zset.prepare(scores.len(), longest, limits);
     for (i, &given) in scores.iter().enumerate() {
         let member = pairs.at(2 * i + 1);
-        result = if options.is_plain() { Some(given) } else { options.score(given, zset.score(member))? };
-        if let Some(score) = result {
-            tally.note(zset.insert(member, score, limits));
-        }
+        let mut chosen = Ok(None);
+        tally.note(zset.update(member, limits, |present| {
+            chosen = options.score(given, present);
+            *chosen.as_ref().ok()?
+        }));
+        result = chosen?;
     }
     let changes = tally.added + tally.updated;
     if changes > 0 {

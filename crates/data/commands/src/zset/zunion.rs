@@ -188,7 +188,7 @@ pub(super) fn zintercard(ctx: &mut Context<'_, '_>) -> Done {
 
 fn answer_result(reply: &mut Reply, result: &Ranked<'_>, with_scores: bool) {
     begin(reply, result.len(), with_scores);
-    result.iter().for_each(|(member, score)| show(reply, Item::Bytes(member), *score, with_scores));
+    result.iter().for_each(|(member, score)| show(reply, Item::Bytes(member.as_ref()), *score, with_scores));
 }
 
 #[cfg(test)]

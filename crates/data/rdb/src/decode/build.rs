@@ -13,7 +13,6 @@ use structures::intset::Intset;
 use structures::listpack::{self, Listpack};
 use structures::number;
 use structures::quicklist::Quicklist;
-use structures::ranked::Unranked;
 use value::{Array, Change, End, Hash, Item, Limits, List, Set, Value, Zset};
 
 pub(super) use self::fields::field as module_field;
@@ -68,12 +67,6 @@ pub(crate) enum Build {
     Zset {
         left: u64,
         zset: Zset,
-        kind: Kind,
-    },
-    /// A sorted set that will be a tree.
-    Members {
-        left: u64,
-        members: Unranked,
         kind: Kind,
     },
     Hash {
@@ -134,11 +127,9 @@ impl Build {
             }
             Kind::ZSET | Kind::ZSET_2 => {
                 let left = reader.length()?;
-                if exceeds(left, limits.zset_listpack_entries) {
-                    Self::Members { left, members: Unranked::new(), kind }
-                } else {
-                    Self::Zset { left, zset: Zset::new(), kind }
-                }
+                let mut zset = Zset::new();
+                zset.prepare(usize::try_from(left).unwrap_or(usize::MAX), 0, limits);
+                Self::Zset { left, zset, kind }
             }
             Kind::HASH | Kind::HASH_2 | Kind::HASH_METADATA => {
                 let expiry = match kind {
@@ -187,7 +178,6 @@ impl Build {
             Self::List { left, .. }
             | Self::Set { left, .. }
             | Self::Zset { left, .. }
-            | Self::Members { left, .. }
             | Self::Hash { left, .. }
             | Self::Array { left, .. }
             | Self::Nodes { left, .. } => *left == 0,
@@ -231,7 +221,6 @@ impl Build {
             Self::List { left: 0, .. }
             | Self::Set { left: 0, .. }
             | Self::Zset { left: 0, .. }
-            | Self::Members { left: 0, .. }
             | Self::Hash { left: 0, .. }
             | Self::Array { left: 0, .. }
             | Self::Nodes { left: 0, .. }
@@ -253,13 +242,6 @@ impl Build {
             Self::Zset { left, zset, kind } => {
                 let (member, score) = scored(reader, *kind)?;
                 if zset.insert(member.bytes(first)?, score, limits) != Change::Added {
-                    return Err(Damage::Duplicate(*kind).into());
-                }
-                left
-            }
-            Self::Members { left, members, kind } => {
-                let (member, score) = scored(reader, *kind)?;
-                if !members.add(member.bytes(first)?, score) {
                     return Err(Damage::Duplicate(*kind).into());
                 }
                 left
@@ -290,11 +272,6 @@ impl Build {
             Self::Zset { zset, .. } => {
                 zset.settle(limits);
                 Value::Zset(std::mem::take(zset))
-            }
-            Self::Members { members, .. } => {
-                let mut zset = Zset::from_unranked(std::mem::take(members));
-                zset.settle(limits);
-                Value::Zset(zset)
             }
             Self::Hash { hash, .. } => Value::Hash(std::mem::take(hash)),
             Self::Array { array, .. } => Value::extension(std::mem::take(array)),
