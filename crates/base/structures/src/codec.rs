@@ -27,12 +27,14 @@
 mod id;
 #[cfg(test)]
 pub(crate) mod tests;
+mod words;
 
 use std::ops::Deref;
 
 use smallvec::SmallVec;
 
 use self::id::Id;
+use self::words::are_same;
 use crate::item::{Item, are_equal};
 use crate::{number, varint};
 
@@ -77,9 +79,17 @@ impl<'a> Packed<'a> {
         text
     }
 
-    fn write(&self, out: &mut [u8; MAX_TEXT + 1]) -> usize {
+    fn write(&self, out: &mut [u8; MAX_TEXT + 7]) -> usize {
         let (prefix, suffix) = affixes(self.template);
-        out[..prefix.len()].copy_from_slice(prefix);
+        // Most prefixes are short, and two moves cost less than a call.
+        match (prefix.len(), prefix.first_chunk::<4>(), prefix.last_chunk::<4>()) {
+            (0, ..) => {}
+            (len @ ..=8, Some(first), Some(last)) => {
+                out[..4].copy_from_slice(first);
+                out[len - 4..len].copy_from_slice(last);
+            }
+            (len, ..) => out[..len].copy_from_slice(prefix),
+        }
         let end = prefix.len() + id::write(self.id, &mut out[prefix.len()..]);
         if !suffix.is_empty() {
             out[end..end + suffix.len()].copy_from_slice(suffix);
@@ -90,9 +100,9 @@ impl<'a> Packed<'a> {
     /// Whether this is `text`.
     pub(crate) fn is(&self, text: &[u8]) -> bool {
         let (prefix, suffix) = affixes(self.template);
-        let Some(rest) = text.strip_prefix(prefix) else { return false };
-        let middle = if suffix.is_empty() { Some(rest) } else { rest.strip_suffix(suffix) };
-        middle.is_some_and(|middle| id::is(self.id, middle))
+        let Some((start, rest)) = text.split_at_checked(prefix.len()) else { return false };
+        let Some((middle, end)) = rest.split_at_checked(rest.len().wrapping_sub(suffix.len())) else { return false };
+        are_same(start, prefix) && are_same(end, suffix) && id::is(self.id, middle)
     }
 }
 
@@ -111,8 +121,8 @@ fn affixes(template: &[u8]) -> (&[u8], &[u8]) {
 /// The text of a [`Packed`].
 #[derive(Clone, Copy)]
 pub struct Text {
-    /// An ID of an odd number of digits writes one byte more.
-    bytes: [u8; MAX_TEXT + 1],
+    /// A number is written as a whole word.
+    bytes: [u8; MAX_TEXT + 7],
     len: u8,
 }
 
@@ -172,9 +182,7 @@ impl<'a> Parts<'a> {
     #[inline]
     pub(crate) fn has_template(&self, template: &[u8]) -> bool {
         let (prefix, suffix) = affixes(template);
-        suffix.len() == self.suffix.len()
-            && are_equal(prefix, self.prefix)
-            && (suffix.is_empty() || suffix == self.suffix)
+        are_same(prefix, self.prefix) && are_same(suffix, self.suffix)
     }
 
     pub(crate) fn write_template<const N: usize>(&self, out: &mut SmallVec<u8, N>) {
@@ -217,9 +225,9 @@ pub(crate) fn encode_parts<const N: usize>(item: Item<'_>, parts: Option<&Parts<
 }
 
 /// The first item of what [`encode`] has written, and the rest.
-#[inline]
+#[inline(always)]
 pub fn split(bytes: &[u8]) -> (Item<'_>, &[u8]) {
-    let (&head, mut rest) = bytes.split_first().expect("an item has a first byte");
+    let (&head, rest) = bytes.split_first().expect("an item has a first byte");
     match head {
         0..0x80 => {
             let (text, rest) = rest.split_at(head.into());
@@ -230,7 +238,7 @@ pub fn split(bytes: &[u8]) -> (Item<'_>, &[u8]) {
             let (id, rest) = split_id(rest);
             (Item::Packed(Packed { template, id }), rest)
         }
-        LONG => (Item::Bytes(varint::read_bytes(&mut rest).expect("a text follows its length")), rest),
+        LONG => split_long(rest),
         _ => {
             let (id, rest) = split_id(bytes);
             (id::integer(id).map_or(Item::Packed(Packed { template: &[], id }), Item::Int), rest)
@@ -238,13 +246,18 @@ pub fn split(bytes: &[u8]) -> (Item<'_>, &[u8]) {
     }
 }
 
+fn split_long(mut rest: &[u8]) -> (Item<'_>, &[u8]) {
+    (Item::Bytes(varint::read_bytes(&mut rest).expect("a text follows its length")), rest)
+}
+
 /// What follows the first item.
-#[inline]
+#[inline(always)]
 pub fn skip(bytes: &[u8]) -> &[u8] {
     match bytes[0] {
         len @ 0..0x80 => &bytes[1 + usize::from(len)..],
         SHARED..=LAST_SHARED => split_id(&bytes[1..]).1,
-        INLINE | LONG => split(bytes).1,
+        INLINE => split_id(split_template(&bytes[1..]).1).1,
+        LONG => split_long(&bytes[1..]).1,
         OUTSIDE => &bytes[OUTSIDE_SIZE..],
         _ => split_id(bytes).1,
     }
@@ -282,7 +295,7 @@ impl<'a> Needle<'a> {
             Item::Int(value) => self.integer == Some(value),
             Item::Bytes(text) => are_equal(text, self.text),
             Item::Packed(Packed { template, id }) => {
-                self.parts.as_ref().is_some_and(|parts| are_equal(parts.id(), id) && parts.has_template(template))
+                self.parts.as_ref().is_some_and(|parts| are_same(parts.id(), id) && parts.has_template(template))
             }
         }
     }

@@ -55,8 +55,10 @@ const HEADER: usize = 6;
 const TAGGED: u8 = 0x80;
 const HAS_LONG: u8 = 0x40;
 const SHIFT: u8 = 0x3f;
-/// The top bit of the count of rows.
+/// The top bits of the count of rows.
 const VERBATIM: u8 = 0x80;
+const OWNERS_FLAG: u8 = 0x40;
+const MODES: u8 = VERBATIM | OWNERS_FLAG;
 
 /// Up to this, one more row fits, with its templates and with wider numbers.
 fn has_room(size: usize, rows: usize) -> bool {
@@ -83,7 +85,7 @@ struct Layout {
 impl Layout {
     #[inline(always)]
     fn of(header: &[u8; HEADER]) -> Layout {
-        let rows = usize::from(u16::from_le_bytes([header[ROWS], header[ROWS + 1] & !VERBATIM]));
+        let rows = usize::from(u16::from_le_bytes([header[ROWS], header[ROWS + 1] & !MODES]));
         let (tag_width, width) = (usize::from(header[FLAGS] & TAGGED != 0), usize::from(header[WIDTHS] & 15));
         let lengths = HEADER + tag_width * rows;
         let numbers = lengths + rows + usize::from(header[WIDTHS] >> 4);
@@ -166,6 +168,18 @@ impl Leaf {
         self.0.header()[ROWS + 1] & VERBATIM != 0
     }
 
+    /// A bit that means nothing to the leaf. A leaf that is extracted from this one has it too.
+    #[inline]
+    pub fn flag(&self) -> bool {
+        self.0.header()[ROWS + 1] & OWNERS_FLAG != 0
+    }
+
+    /// Changes the [flag](Leaf::flag).
+    pub fn set_flag(&mut self, flag: bool) {
+        let modes = &mut self.0.bytes_mut()[ROWS + 1];
+        *modes = *modes & !OWNERS_FLAG | if flag { OWNERS_FLAG } else { 0 };
+    }
+
     /// The number of rows.
     #[inline]
     pub fn len(&self) -> usize {
@@ -221,14 +235,14 @@ impl Leaf {
     }
 
     /// The first row with this tag whose first item is `text`, and its index.
-    #[inline]
+    #[inline(always)]
     pub fn find(&self, tag: u8, text: &[u8]) -> Option<(usize, Row<'_>)> {
         if !self.is_tagged() {
             return self.find_untagged(text);
         }
-        let (tags, mut from) = (self.tags(), 0);
+        let mut from = 0;
         loop {
-            let index = from + memchr::memchr(tag, &tags[from..])?;
+            let index = from + memchr::memchr(tag, &self.tags()[from..])?;
             let row = self.row(index);
             if row.key() == *text {
                 return Some((index, row));
@@ -250,8 +264,22 @@ impl Leaf {
         let layout = self.layout();
         let [tag_at, length_at, number_at] = layout.cells(index);
         let body_at = layout.row(self.0.bytes(), index);
-        let (tag, code) = (&[tag][..layout.tag_width], &code.to_le_bytes()[..layout.width]);
-        self.0.insert([(tag_at, tag), (length_at, &[row_length(body.len())]), (number_at, code), (body_at, &body)]);
+        let (end, Layout { tag_width, width, .. }, body) = (self.0.bytes().len(), layout, &body[..]);
+        let cells = tag_width + 1 + width;
+        self.0.resize(end + cells + body.len());
+        let bytes = self.0.bytes_mut();
+        if body_at < end {
+            bytes.copy_within(body_at..end, body_at + cells + body.len());
+        }
+        bytes[body_at + cells..][..body.len()].copy_from_slice(body);
+        bytes.copy_within(number_at..body_at, number_at + cells);
+        bytes.copy_within(length_at..number_at, length_at + tag_width + 1);
+        bytes[length_at + tag_width] = row_length(body.len());
+        if tag_width > 0 {
+            bytes.copy_within(tag_at..length_at, tag_at + 1);
+            bytes[tag_at] = tag;
+        }
+        numbers::write_code(bytes, number_at + cells, width, code);
         self.set_len(layout.rows + 1);
     }
 
@@ -277,8 +305,30 @@ impl Leaf {
         assert!(index < self.len());
         let code = self.code_of(number, Some(index));
         let layout = self.layout();
-        let [.., at] = layout.cells(index);
-        self.0.bytes_mut()[at..at + layout.width].copy_from_slice(&code.to_le_bytes()[..layout.width]);
+        numbers::write_code(self.0.bytes_mut(), layout.cells(index + 1)[2], layout.width, code);
+    }
+
+    /// Gives a row another index and number.
+    pub fn move_row(&mut self, from: usize, to: usize, number: u64) {
+        if from != to {
+            let rows = from.min(to)..from.max(to) + 1;
+            let (layout, bodies) = (self.layout(), self.bodies(rows.clone()));
+            let (start, end, bytes) = (layout.cells(rows.start), layout.cells(rows.end), self.0.bytes_mut());
+            let (length, mut own) = (bytes[layout.lengths + from].into(), [0; 256]);
+            let mut rotate = |field: Range<usize>, width: usize| {
+                let (field, own) = (&mut bytes[field], &mut own[..width]);
+                let rest = field.len() - width;
+                let (old, others, shifted, new) = if from < to { (0, width, 0, rest) } else { (rest, 0, width, 0) };
+                own.copy_from_slice(&field[old..old + width]);
+                field.copy_within(others..others + rest, shifted);
+                field[new..new + width].copy_from_slice(own);
+            };
+            rotate(start[0]..end[0], layout.tag_width);
+            rotate(start[1]..end[1], 1);
+            rotate(start[2]..end[2], layout.width);
+            rotate(bodies, length);
+        }
+        self.set_number(to, number);
     }
 
     /// Removes these rows, which exist.
@@ -286,14 +336,25 @@ impl Leaf {
         let (layout, bodies) = (self.layout(), self.bodies(rows.clone()));
         let (used, freed) = self.release(bodies.clone());
         let (from, to) = (layout.cells(rows.start), layout.cells(rows.end));
-        self.0.remove([from[0]..to[0], from[1]..to[1], from[2]..to[2], bodies]);
+        let bytes = self.0.bytes_mut();
+        let (end, mut kept) = (bytes.len(), from[0]);
+        let mut keep = |part: Range<usize>| {
+            bytes.copy_within(part.clone(), kept);
+            kept += part.end - part.start;
+        };
+        keep(to[0]..from[1]);
+        keep(to[1]..from[2]);
+        keep(to[2]..bodies.start);
+        keep(bodies.end..end);
+        self.0.resize(kept);
         self.set_len(layout.rows - rows.len());
         self.tidy(used, freed);
     }
 
+    #[inline]
     fn set_len(&mut self, rows: usize) {
         let (header, [low, high]) = (self.0.bytes_mut(), (rows as u16).to_le_bytes());
-        (header[ROWS], header[ROWS + 1]) = (low, header[ROWS + 1] & VERBATIM | high);
+        (header[ROWS], header[ROWS + 1]) = (low, header[ROWS + 1] & MODES | high);
     }
 
     /// Where the items of these rows are.
@@ -322,7 +383,7 @@ impl Leaf {
         }
         if !added.is_empty() {
             let end = self.layout().items;
-            self.0.insert([(end, &added)]);
+            self.0.splice(end..end, &added);
             self.0.bytes_mut()[TEMPLATES_SIZE] += added.len() as u8;
         }
         if long > 0 {
@@ -385,6 +446,7 @@ impl Leaf {
     }
 
     /// Shows each item within `bodies` to `f`, which may change it but not its size.
+    #[inline(always)]
     fn for_each_item(&mut self, bodies: Range<usize>, mut f: impl FnMut(&mut [u8])) {
         let mut rest = &mut self.0.bytes_mut()[bodies];
         while !rest.is_empty() {

@@ -155,28 +155,23 @@ pub fn unsigned(value: u64) -> Text {
     out
 }
 
-fn push_digits(out: &mut Text, value: u64) {
-    out.len += write_digits(&mut out.bytes[usize::from(out.len)..], value) as u8;
-}
-
-/// Writes the digits of `value` at the start of `out`, and returns their count.
-#[inline]
-pub(crate) fn write_digits(out: &mut [u8], mut value: u64) -> usize {
+fn push_digits(out: &mut Text, mut value: u64) {
     let len = digits(value);
-    let mut at = len;
+    let start = usize::from(out.len);
+    out.len += len as u8;
+    let mut at = start + len;
     while value >= 100 {
         let pair = (value % 100) as usize * 2;
         value /= 100;
         at -= 2;
-        out[at..at + 2].copy_from_slice(&PAIRS[pair..pair + 2]);
+        out.bytes[at..at + 2].copy_from_slice(&PAIRS[pair..pair + 2]);
     }
     if value >= 10 {
         let pair = value as usize * 2;
-        out[at - 2..at].copy_from_slice(&PAIRS[pair..pair + 2]);
+        out.bytes[at - 2..at].copy_from_slice(&PAIRS[pair..pair + 2]);
     } else {
-        out[at - 1] = b'0' + value as u8;
+        out.bytes[at - 1] = b'0' + value as u8;
     }
-    len
 }
 
 /// `00 01 02 … 99`.

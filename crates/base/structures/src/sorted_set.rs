@@ -28,6 +28,7 @@ mod elements;
 mod index;
 mod order;
 mod slab;
+mod small;
 mod snapshot;
 mod tree;
 
@@ -38,6 +39,7 @@ use smallvec::SmallVec;
 pub use self::elements::Elements;
 use self::index::Index;
 use self::order::{Cut, key_of, score_of, short_hash};
+pub use self::small::SmallSortedSet;
 use self::snapshot::Snapshots;
 use self::tree::{LeafId, Side, Tree};
 use crate::defrag::Defrag;
@@ -192,10 +194,11 @@ impl SortedSet {
     }
 
     fn rescore(&mut self, hash: u32, member: &[u8], from: &Place, score: f64) {
-        let numbers = self.tree.leaf(from.leaf).numbers();
-        let is_inner = (1..self.tree.leaf(from.leaf).len() - 1).contains(&from.row);
-        if is_inner && score_of(numbers.get(from.row - 1)) < score && score < score_of(numbers.get(from.row + 1)) {
-            return self.edit(from.leaf, |leaf| leaf.set_number(from.row, key_of(score)));
+        let (leaf, numbers) = (self.tree.leaf(from.leaf), self.tree.leaf(from.leaf).numbers());
+        if score_of(numbers.get(0)) < score && score < score_of(numbers.get(leaf.len() - 1)) {
+            let row = Cut::element(score, member, true).position(leaf);
+            let row = row - usize::from(row > from.row);
+            return self.edit(from.leaf, |leaf| leaf.move_row(from.row, row, key_of(score)));
         }
         self.edit(from.leaf, |leaf| leaf.remove(from.row..from.row + 1));
         let (id, row, has_grown) = self.insert_row(hash, member, score);

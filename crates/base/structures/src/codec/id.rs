@@ -11,6 +11,7 @@
 
 use std::ops::{Deref, Range};
 
+use super::words;
 use crate::number;
 use crate::packed::{byte_width, read_uint};
 
@@ -23,11 +24,10 @@ const UUID: u8 = 0xe8;
 const UPPER_UUID: u8 = 0xe9;
 const TINY: u8 = 0xf0;
 
+const MIN_HEX: usize = 16;
 const MAX_HEX: usize = 64;
 const MAX_DIGITS: usize = 40;
 const UUID_LEN: usize = 36;
-/// The hex digits of a UUID, between its dashes.
-const UUID_GROUPS: [Range<usize>; 5] = [0..8, 9..13, 14..18, 19..23, 24..36];
 
 const ALPHABETS: [&[u8; 16]; 3] = [b"0123456789abcdef", b"0123456789ABCDEF", b"0123456789-.:_TZ"];
 
@@ -43,19 +43,16 @@ static PAIRS: [[[u8; 2]; 256]; 3] = {
     pairs
 };
 
-/// For each character, its value in the low four bits, and above them a bit for each alphabet that has it.
-static CHARACTERS: [u8; 256] = {
-    let mut characters = [0; 256];
-    let mut at = 0;
-    while at < 3 * 16 {
-        characters[ALPHABETS[at / 16][at % 16] as usize] |= (IN_LOWER << (at / 16)) | (at % 16) as u8;
-        at += 1;
+/// The values of the last alphabet, and 16 for other characters.
+static NIBBLES: [u8; 256] = {
+    let mut nibbles = [16; 256];
+    let mut value = 0;
+    while value < 16 {
+        nibbles[ALPHABETS[2][value] as usize] = value as u8;
+        value += 1;
     }
-    characters
+    nibbles
 };
-const IN_LOWER: u8 = 0x10;
-const IN_UPPER: u8 = 0x20;
-const IN_DIGITS: u8 = 0x40;
 
 static SIZES: [u8; 256] = {
     let mut sizes = [1; 256];
@@ -106,106 +103,141 @@ impl Id {
         id
     }
 
-    /// Only the last of the `groups` may have an odd length.
-    #[inline]
-    fn nibbles<'a>(head: u8, groups: impl IntoIterator<Item = &'a [u8]>) -> Id {
-        let value = |character: u8| CHARACTERS[usize::from(character)] & 15;
-        let mut id = Id([0; _]);
-        id.0[0] = head;
-        let mut at = 1;
-        for group in groups {
-            let (pairs, odd) = group.as_chunks();
-            for (byte, &[high, low]) in id.0[at..].iter_mut().zip(pairs) {
-                *byte = value(high) << 4 | value(low);
-            }
-            at += pairs.len();
-            if let [last] = odd {
-                id.0[at] = value(*last) << 4;
-            }
-        }
+    #[inline(always)]
+    fn hex(head: u8, words: impl Iterator<Item = u64>) -> Id {
+        let mut id = Id([head; _]);
+        id.0[1..].as_chunks_mut().0.iter_mut().zip(words).for_each(|(bytes, word)| *bytes = words::from_hex(word));
         id
     }
 }
 
-/// The alphabets that have all these characters.
-#[inline]
-fn alphabets(text: &[u8]) -> u8 {
-    text.iter().fold(!0, |all, &character| all & CHARACTERS[usize::from(character)])
-}
+/// A text of ASCII characters, followed by zeros.
+struct Padded([u8; 256 + 8]);
 
-/// The longest ID of a text, if sharing the text around it is likely to pay.
-pub(super) fn find(text: &[u8]) -> Option<(Range<usize>, Id)> {
-    let (mut place, mut head, mut from) = (0..0, DIGITS, 0);
-    while let Some(skipped) = text[from..].iter().position(u8::is_ascii_digit) {
-        let digit = from + skipped;
-        let digits = digit..digits_end(text, digit);
-        let (next, kind) = match hex_around(text, from, digit) {
-            Some(hex) if hex.0.end >= digits.end => hex,
-            _ => (digits, DIGITS),
-        };
-        from = next.end;
-        if next.len() >= place.len() {
-            (place, head) = (next, kind);
+impl Padded {
+    #[inline(always)]
+    fn byte(&self, at: usize) -> u8 {
+        self.0[at % 256]
+    }
+
+    #[inline(always)]
+    fn word(&self, at: usize) -> u64 {
+        u64::from_le_bytes(*self.0[at % 256..].first_chunk().expect("eight bytes are left"))
+    }
+
+    /// The first place from `at` on that is in a `class`, which includes the zeros.
+    #[inline(always)]
+    fn first(&self, mut at: usize, class: impl Fn(u64) -> u64) -> usize {
+        loop {
+            match class(self.word(at)) {
+                0 => at += 8,
+                found => return at + found.trailing_zeros() as usize / 8,
+            }
         }
     }
-    // One or two digits in a word, as in `utf8` or `line2`, are rarely an ID. Neither are digits among binary data.
-    let is_word = |at: usize| text.get(at).is_some_and(u8::is_ascii_alphanumeric);
-    let stands_apart = || place.start > 2 && !is_word(place.start - 1) && !is_word(place.end);
-    if !(place.len() > 2 || stands_apart()) || !text.is_ascii() {
+
+    /// The UUID that begins at `at`.
+    #[inline(always)]
+    fn uuid(&self, at: usize) -> Option<Id> {
+        if [8, 13, 18, 23].iter().any(|dash| self.byte(at + dash) != b'-') {
+            return None;
+        }
+        let joined = |first: usize| self.word(at + first) & 0xffff_ffff | self.word(at + first + 5) << 32;
+        let words = [self.word(at), joined(9), joined(19), self.word(at + 28)];
+        let is_in_case = |a| words::others(words.iter().fold(!0, |all, &word| all & words::hex(word, a))) == 0;
+        let head = if is_in_case(b'a') { UUID } else { is_in_case(b'A').then_some(UPPER_UUID)? };
+        Some(Id::hex(head, words.into_iter()))
+    }
+
+    /// The end of the digits before `end`, with those that follow after single separators, and a `Z` that ends the text.
+    #[inline(always)]
+    fn digits_end(&self, mut end: usize) -> usize {
+        while NIBBLES[usize::from(self.byte(end))] < 16 && self.byte(end + 1).is_ascii_digit() {
+            end = self.first(end + 1, |word| words::others(words::digits(word)));
+        }
+        end + usize::from(self.word(end) as u16 == u16::from(b'Z'))
+    }
+
+    /// The ID of decimal digits, with or without separators.
+    #[inline(always)]
+    fn digits(&self, Range { start, end }: Range<usize>, has_separators: bool) -> Id {
+        let len = end - start;
+        if !has_separators && len < 20 && (len == 1 || self.byte(start) != b'0') {
+            let first = (len - 1) % 8 + 1;
+            let (mut number, mut at) = (words::from_decimal(self.word(start), first), start + first);
+            while at < end {
+                (number, at) = (number * 100_000_000 + words::from_decimal(self.word(at), 8), at + 8);
+            }
+            if let Ok(number) = i64::try_from(number) {
+                return Id::integer(number);
+            }
+        }
+        let value = |character: u8| NIBBLES[usize::from(character)] & 15;
+        let mut id = Id([DIGITS + len as u8 - 1; _]);
+        let pairs = self.0[start..end + len % 2].as_chunks().0;
+        id.0[1..].iter_mut().zip(pairs).for_each(|(byte, &[high, low])| *byte = value(high) << 4 | value(low));
+        id.0[pairs.len()] &= if len % 2 == 1 { 0xf0 } else { 0xff };
+        id
+    }
+}
+
+/// The ID of a text of up to [`MAX_TEXT`](super::MAX_TEXT) bytes, if sharing the text around it is likely to pay: its first UUID,
+/// or else its longest run of digits.
+pub(super) fn find(text: &[u8]) -> Option<(Range<usize>, Id)> {
+    if !text.is_ascii() {
         return None;
     }
-    let own = &text[place.clone()];
-    let id = match head {
-        UUID | UPPER_UUID => Id::nibbles(head, UUID_GROUPS.map(|group| &own[group])),
-        HEX | UPPER_HEX => Id::nibbles(head + (own.len() / 4 - 1) as u8, [own]),
-        _ => number::parse_i64(own).map_or_else(|| Id::nibbles(DIGITS + own.len() as u8 - 1, [own]), Id::integer),
+    let (len, mut padded) = (text.len(), Padded([0; _]));
+    padded.0[..len].copy_from_slice(text);
+    let text = &padded;
+    let (mut place, mut kind, mut from) = (0..0, NUMBER, 0);
+    while from < len {
+        let found = words::digits(text.word(from));
+        if found == 0 {
+            from += 8;
+            continue;
+        }
+        let digit = from + found.trailing_zeros() as usize / 8;
+        let plain = text.first(digit, |word| words::others(words::digits(word)));
+        let end = text.digits_end(plain).min(digit + MAX_DIGITS);
+        let mut next = (digit..end, if end > plain { DIGITS } else { NUMBER });
+        if len >= MIN_HEX {
+            let mut start = digit;
+            while start > 0 && text.byte(start - 1).is_ascii_hexdigit() && !text.byte(start - 1).is_ascii_digit() {
+                start -= 1;
+            }
+            if let Some(id) = text.uuid(start) {
+                return Some((start..start + UUID_LEN, id));
+            }
+            let letter = text.byte(if start < digit { digit - 1 } else { plain });
+            if letter.is_ascii_hexdigit() {
+                let (head, a) = if letter < b'a' { (UPPER_HEX, b'A') } else { (HEX, b'a') };
+                let end = text.first(start, |word| words::others(words::hex(word, a)));
+                let hex = (end - start).min(MAX_HEX) / 4 * 4;
+                if hex >= MIN_HEX && end >= next.0.end {
+                    next = (end - hex..end, head);
+                }
+            }
+        }
+        from = next.0.end;
+        if next.0.len() >= place.len() {
+            (place, kind) = next;
+        }
+    }
+    // One or two digits in a word, as in `utf8` or `line2`, are rarely an ID.
+    let is_word = |at: usize| text.byte(at).is_ascii_alphanumeric();
+    if place.len() < 3 && (place.start < 3 || is_word(place.start - 1) || is_word(place.end)) {
+        return None;
+    }
+    let id = match kind {
+        NUMBER | DIGITS => text.digits(place.clone(), kind == DIGITS),
+        _ => Id::hex(kind + (place.len() / 4 - 1) as u8, place.clone().step_by(8).map(|at| text.word(at))),
     };
     Some((place, id))
 }
 
-/// The end of the digits from `start` on, with single separators between them and a `Z` after them.
-#[inline]
-fn digits_end(text: &[u8], start: usize) -> usize {
-    let text = &text[..text.len().min(start + MAX_DIGITS)];
-    let mut end = start;
-    loop {
-        end += text[end..].iter().take_while(|character| character.is_ascii_digit()).count();
-        match text[end..] {
-            [b'Z'] => return end + 1,
-            [separator, b'0'..=b'9', ..] if alphabets(&[separator]) & IN_DIGITS != 0 => end += 1,
-            _ => return end,
-        }
-    }
-}
-
-/// The UUID, or the hex digits with a letter among them, that include the decimal digit at `digit` and start at `from` or later.
-#[inline]
-fn hex_around(text: &[u8], from: usize, digit: usize) -> Option<(Range<usize>, u8)> {
-    if text.len() - from < 16 {
-        return None;
-    }
-    let is_hex = |character: &&u8| alphabets(&[**character]) & (IN_LOWER | IN_UPPER) != 0;
-    let start = digit - text[from..digit].iter().rev().take_while(is_hex).count();
-    let end = digit + text[digit..].iter().take_while(is_hex).count();
-    let in_case = |all: u8, lower: u8, upper: u8| match all {
-        _ if all & IN_LOWER != 0 => Some(lower),
-        _ if all & IN_UPPER != 0 => Some(upper),
-        _ => None,
-    };
-    if end - start == 8
-        && let Some(uuid) = text[start..].first_chunk::<UUID_LEN>()
-        && UUID_GROUPS[..4].iter().all(|group| uuid[group.end] == b'-')
-    {
-        let all = UUID_GROUPS.into_iter().fold(!0, |all, group| all & alphabets(&uuid[group]));
-        return Some((start..start + UUID_LEN, in_case(all, UUID, UPPER_UUID)?));
-    }
-    let len = (end - start).min(MAX_HEX) / 4 * 4;
-    let all = if len < 16 { 0 } else { alphabets(&text[end - len..end]) };
-    in_case(all, HEX, UPPER_HEX).filter(|_| all & IN_DIGITS == 0).map(|head| (end - len..end, head))
-}
-
 /// The value of an ID that is a number.
-#[inline]
+#[inline(always)]
 pub(super) fn integer(id: &[u8]) -> Option<i64> {
     match id[0] {
         NUMBER..NEGATIVE => Some(read_uint(&id[1..]) as i64),
@@ -225,44 +257,36 @@ pub(super) fn text_len(id: &[u8]) -> usize {
     }
 }
 
-/// Writes the text of an ID that is not negative, and returns its length. It may overwrite one more byte.
-#[inline]
+/// Writes the text of an ID that is not negative, and returns its length. It may overwrite up to seven more bytes.
+#[inline(always)]
 pub(super) fn write(id: &[u8], out: &mut [u8]) -> usize {
-    if let Some(value) = integer(id) {
-        return number::write_digits(out, value as u64);
+    match integer(id) {
+        Some(value) => words::write_decimal(value as u64, out),
+        None => write_nibbles(id, out),
     }
-    let (head, mut bytes) = (id[0], &id[1..]);
-    let pairs = match head {
-        HEX..UPPER_HEX | UUID => &PAIRS[0],
-        UPPER_HEX..DIGITS | UPPER_UUID => &PAIRS[1],
-        _ => &PAIRS[2],
-    };
-    let expand = |bytes: &[u8], out: &mut [u8]| {
-        out.as_chunks_mut().0.iter_mut().zip(bytes).for_each(|(pair, &byte)| *pair = pairs[usize::from(byte)]);
-    };
-    if head < UUID {
-        expand(bytes, out);
-    } else {
-        let out = &mut out[..UUID_LEN];
-        out.fill(b'-');
-        for group in UUID_GROUPS {
-            let own;
-            (own, bytes) = bytes.split_at(group.len() / 2);
-            expand(own, &mut out[group]);
+}
+
+fn write_nibbles(id: &[u8], out: &mut [u8]) -> usize {
+    let (pairs, len) = match id[0] {
+        head @ HEX..DIGITS => (&PAIRS[usize::from(head >= UPPER_HEX)], 2 * (id.len() - 1)),
+        head @ DIGITS..UUID => (&PAIRS[2], usize::from(head - DIGITS) + 1),
+        head => {
+            let (pairs, out) = (&PAIRS[usize::from(head == UPPER_UUID)], &mut out[..UUID_LEN]);
+            out.fill(b'-');
+            for (at, &byte) in [0, 2, 4, 6, 9, 11, 14, 16, 19, 21, 24, 26, 28, 30, 32, 34].iter().zip(&id[1..17]) {
+                out[*at..at + 2].copy_from_slice(&pairs[usize::from(byte)]);
+            }
+            return UUID_LEN;
         }
-    }
-    text_len(id)
+    };
+    out.as_chunks_mut().0.iter_mut().zip(&id[1..]).for_each(|(pair, &byte)| *pair = pairs[usize::from(byte)]);
+    len
 }
 
 /// Whether `text` is the text of the ID.
-#[inline]
+#[inline(always)]
 pub(super) fn is(id: &[u8], text: &[u8]) -> bool {
-    if let Some(value) = integer(id) {
-        return number::parse_i64(text) == Some(value);
-    }
     let mut own = [0; MAX_HEX];
-    text.len() == text_len(id) && {
-        let len = write(id, &mut own);
-        own[..len] == *text
-    }
+    let len = write(id, &mut own);
+    words::are_same(&own[..len], text)
 }

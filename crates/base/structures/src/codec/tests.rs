@@ -74,6 +74,15 @@ fn common_names_have_these_sizes() {
     }
 }
 
+#[test]
+#[cfg_attr(miri, ignore = "slow")]
+fn numbers_of_every_length_come_back() {
+    let near_powers = (0..20).flat_map(|power| [10u64.pow(power) - 1, 10u64.pow(power), 10u64.pow(power) / 9 * 7]);
+    for number in near_powers.chain((0..10_000).map(|four| four * 10_001)) {
+        check(format!("user:{number}").as_bytes(), b"user:1");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 3000, failure_persistence: None, ..Default::default() })]
 

@@ -1,11 +1,13 @@
 //! Making a leaf in one allocation: from new rows, or from those of other leaves.
 
+use std::ops::Range;
+
 use smallvec::SmallVec;
 
 use super::numbers::{Column, Span};
 use super::storage::{self, SIZE, Storage};
 use super::templates::Templates;
-use super::{FLAGS, HAS_LONG, HEADER, Leaf, MARK, ROWS, Row, TAGGED, VERBATIM, row_length};
+use super::{FLAGS, HAS_LONG, HEADER, Leaf, MARK, MODES, ROWS, Row, TAGGED, VERBATIM, row_length};
 use crate::codec::{self, LAST_SHARED, OUTSIDE, SHARED};
 use crate::footprint::Footprint;
 use crate::item::Item;
@@ -15,7 +17,7 @@ use crate::packed::size_class;
 #[derive(Default)]
 pub struct Builder {
     untagged: bool,
-    verbatim: bool,
+    modes: u8,
     tags: SmallVec<u8, 64>,
     lengths: SmallVec<u8, 64>,
     numbers: SmallVec<u64, 64>,
@@ -41,7 +43,7 @@ impl Builder {
 
     /// See [`Leaf::keep_verbatim`].
     pub fn keep_verbatim(&mut self) {
-        self.verbatim = true;
+        self.modes |= VERBATIM;
     }
 
     /// The number of rows.
@@ -74,7 +76,7 @@ impl Builder {
     pub fn push(&mut self, tag: u8, number: u64, items: &[Item<'_>]) {
         let start = self.bodies.len();
         for &item in items {
-            self.long += Templates(&[]).pack(item, self.verbatim, &mut self.templates, &mut self.bodies);
+            self.long += Templates(&[]).pack(item, self.modes & VERBATIM != 0, &mut self.templates, &mut self.bodies);
         }
         self.end_row(tag, number, start);
     }
@@ -106,7 +108,7 @@ impl Builder {
         let (column, mut numbers) = (Column::fit(self.span), SmallVec::<u8, 528>::new());
         column.write(&self.numbers, &mut numbers);
         let [low, high] = (self.len() as u16).to_le_bytes();
-        let high = high | if self.verbatim { VERBATIM } else { 0 };
+        let high = high | self.modes;
         let mut header = [self.templates.len() as u8, MARK, low, high, 0, if self.untagged { 0 } else { TAGGED }];
         column.describe(&mut header);
         header[FLAGS] |= if long > 0 { HAS_LONG } else { 0 };
@@ -123,21 +125,24 @@ impl Builder {
     /// For rows of `leaf`.
     fn like(leaf: &Leaf) -> Builder {
         let mut builder = Builder::new();
-        (builder.untagged, builder.verbatim) = (!leaf.is_tagged(), leaf.is_verbatim());
+        (builder.untagged, builder.modes) = (!leaf.is_tagged(), leaf.0.header()[ROWS + 1] & MODES);
         builder.templates.extend_from_slice_copy(leaf.templates().0);
         builder
     }
 
-    /// Adds a row whose templates have the same positions here. Its leaf still owns its long items.
-    #[inline(always)]
-    fn copy(&mut self, row: Row<'_>, number: u64) {
-        let start = self.bodies.len();
-        self.bodies.extend_from_slice_copy(row.body);
-        self.end_row(row.tag(), number, start);
+    /// Adds rows whose templates have the same positions here. Their leaf still owns their long items.
+    fn copy(&mut self, leaf: &Leaf, rows: Range<usize>) {
+        let (bytes, numbers) = (leaf.0.bytes(), leaf.numbers());
+        self.tags.extend_from_slice_copy(leaf.tags().get(rows.clone()).unwrap_or_default());
+        self.lengths.extend_from_slice_copy(&bytes[leaf.layout().lengths..][rows.clone()]);
+        self.bodies.extend_from_slice_copy(&bytes[leaf.bodies(rows.clone())]);
+        let mut span = self.span;
+        self.numbers.extend(rows.map(|row| numbers.get(row)).inspect(|&number| span = span.with(number)));
+        self.span = span;
     }
 
     /// The same for a row with other templates.
-    fn translate(&mut self, row: Row<'_>, number: u64) {
+    fn translate(&mut self, row: Row<'_>) {
         let (start, mut items) = (self.bodies.len(), row.items());
         while let (packed @ [head, ..], Some(item)) = (items.rest(), items.next()) {
             if (SHARED..=LAST_SHARED).contains(head) {
@@ -146,7 +151,7 @@ impl Builder {
                 self.bodies.extend_from_slice_copy(&packed[..packed.len() - items.rest().len()]);
             }
         }
-        self.end_row(row.tag(), number, start);
+        self.end_row(row.tag(), row.number(), start);
     }
 
     /// A leaf of some rows of `source`, with their long items and only their templates.
@@ -174,15 +179,18 @@ impl Leaf {
     /// An empty leaf of the same kind.
     fn emptied(&self) -> Leaf {
         let mut empty = Leaf::empty(self.0.header()[FLAGS] & TAGGED);
-        empty.0.bytes_mut()[ROWS + 1] = self.0.header()[ROWS + 1] & VERBATIM;
+        empty.0.bytes_mut()[ROWS + 1] = self.0.header()[ROWS + 1] & MODES;
         empty
     }
 
     /// Moves the rows that `moves` chooses to a new leaf, in their order.
     pub fn extract(&mut self, mut moves: impl FnMut(usize, Row<'_>) -> bool) -> Leaf {
         let (mut kept, mut moved) = (Builder::like(self), Builder::like(self));
-        for (index, (row, number)) in self.iter().zip(self.numbers().iter()).enumerate() {
-            if moves(index, row) { &mut moved } else { &mut kept }.copy(row, number);
+        let sides: SmallVec<bool, 128> = self.iter().map(|row| moves(row.index(), row)).collect();
+        let mut start = 0;
+        for run in sides.chunk_by(bool::eq) {
+            if run[0] { &mut moved } else { &mut kept }.copy(self, start..start + run.len());
+            start += run.len();
         }
         let (kept, moved) = (kept.build_part(self), moved.build_part(self));
         self.give_way_to(kept);
@@ -192,10 +200,11 @@ impl Leaf {
     /// Moves all rows of `other` to the end, unless the result would take more than both leaves and `allowance` together.
     pub fn try_append(&mut self, other: &mut Leaf, allowance: usize) -> bool {
         let mut all = Builder::like(self);
-        self.iter().zip(self.numbers().iter()).for_each(|(row, number)| all.copy(row, number));
-        let same = self.templates() == other.templates();
-        for (row, number) in other.iter().zip(other.numbers().iter()) {
-            if same { all.copy(row, number) } else { all.translate(row, number) }
+        all.copy(self, 0..self.len());
+        if self.templates() == other.templates() {
+            all.copy(other, 0..other.len());
+        } else {
+            other.iter().for_each(|row| all.translate(row));
         }
         let long = self.long_bytes() + other.long_bytes();
         let size = all.size() + 8 * usize::from(long > 0);

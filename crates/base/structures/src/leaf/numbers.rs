@@ -89,6 +89,14 @@ fn read(bytes: &[u8], end: usize, width: usize) -> u64 {
     bytes[..end].last_chunk().map_or(0, |word| u64::from_le_bytes(*word).unbounded_shr(64 - 8 * width as u32))
 }
 
+/// Writes the code of `width` bytes that ends at `end`, in the same way.
+#[inline(always)]
+pub(super) fn write_code(bytes: &mut [u8], end: usize, width: usize, code: u64) {
+    if let Some(word) = bytes[..end].last_chunk_mut().filter(|_| width > 0) {
+        *word = (u64::from_le_bytes(*word) & most(8 - width) | code << (64 - 8 * width)).to_le_bytes();
+    }
+}
+
 /// The numbers of a leaf's rows.
 #[derive(Clone, Copy)]
 pub struct Numbers<'a> {

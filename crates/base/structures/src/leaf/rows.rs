@@ -13,7 +13,7 @@ pub struct Row<'a> {
     leaf: &'a Leaf,
     index: usize,
     templates: Templates<'a>,
-    pub(super) body: &'a [u8],
+    body: &'a [u8],
 }
 
 impl<'a> Row<'a> {
@@ -68,6 +68,11 @@ impl<'a> Items<'a> {
     }
 
     #[inline(always)]
+    fn pass(&mut self) -> Option<()> {
+        (!self.rest.is_empty()).then(|| self.rest = codec::skip(self.rest))
+    }
+
+    #[inline(always)]
     fn take_first(&mut self) -> Item<'a> {
         let item;
         (item, self.rest) = match self.rest[0] {
@@ -91,6 +96,17 @@ impl<'a> Iterator for Items<'a> {
     #[inline]
     fn next(&mut self) -> Option<Item<'a>> {
         (!self.rest.is_empty()).then(|| self.take_first())
+    }
+
+    #[inline]
+    fn nth(&mut self, n: usize) -> Option<Item<'a>> {
+        (0..n).try_for_each(|_| self.pass())?;
+        self.next()
+    }
+
+    #[inline]
+    fn count(mut self) -> usize {
+        std::iter::from_fn(|| self.pass()).count()
     }
 }
 

@@ -21,6 +21,7 @@ pub(super) struct Storage(Block);
 // SAFETY: a leaf is transparent over a block, whose alignment is 8.
 unsafe impl crate::dual::Handle for Leaf {}
 
+#[inline]
 fn checked_size(len: usize) -> [u8; SIZE] {
     u16::try_from(SIZE + len).ok().filter(|_| len >= HEADER).expect("a leaf has a header, and room").to_le_bytes()
 }
@@ -62,8 +63,8 @@ impl Storage {
         unsafe { &mut self.0.bytes_mut(self.size())[SIZE..] }
     }
 
-    #[inline]
-    fn resize(&mut self, len: usize) {
+    #[inline(always)]
+    pub(super) fn resize(&mut self, len: usize) {
         let size = checked_size(len);
         // SAFETY: as in `bytes`.
         unsafe { self.0.resize(self.size(), SIZE + len) };
@@ -71,40 +72,17 @@ impl Storage {
         unsafe { self.0.bytes_mut(SIZE + len)[..SIZE].copy_from_slice(&size) };
     }
 
-    /// Inserts bytes at ascending offsets.
-    #[inline(always)]
-    pub(super) fn insert<const N: usize>(&mut self, parts: [(usize, &[u8]); N]) {
-        let (mut end, mut distance) = (self.bytes().len(), parts.iter().map(|(_, part)| part.len()).sum::<usize>());
-        self.resize(end + distance);
-        let bytes = self.bytes_mut();
-        for (at, part) in parts.into_iter().rev().filter(|(_, part)| !part.is_empty()) {
-            bytes.copy_within(at..end, at + distance);
-            distance -= part.len();
-            bytes[at + distance..][..part.len()].copy_from_slice(part);
-            end = at;
-        }
-    }
-
-    /// Removes ascending ranges.
-    #[inline(always)]
-    pub(super) fn remove<const N: usize>(&mut self, ranges: [Range<usize>; N]) {
-        let (bytes, mut to) = (self.bytes_mut(), ranges[0].start);
-        for (index, range) in ranges.iter().enumerate() {
-            let kept = range.end..ranges.get(index + 1).map_or(bytes.len(), |next| next.start);
-            bytes.copy_within(kept.clone(), to);
-            to += kept.len();
-        }
-        self.resize(to);
-    }
-
+    /// Replaces a range by any number of bytes.
     pub(super) fn splice(&mut self, range: Range<usize>, new: &[u8]) {
-        let (common, end) = (range.len().min(new.len()), range.start + new.len());
-        self.bytes_mut()[range.start..][..common].copy_from_slice(&new[..common]);
+        let (len, end) = (self.bytes().len(), range.start + new.len());
         if end > range.end {
-            self.insert([(range.end, &new[common..])]);
+            self.resize(len + end - range.end);
+            self.bytes_mut().copy_within(range.end..len, end);
         } else if end < range.end {
-            self.remove(std::array::from_fn::<_, 1, _>(|_| end..range.end));
+            self.bytes_mut().copy_within(range.end..len, end);
+            self.resize(len + end - range.end);
         }
+        self.bytes_mut()[range.start..end].copy_from_slice(new);
     }
 
     #[inline]

@@ -59,8 +59,9 @@ proptest! {
                     model[index].2.splice(keep.., row.2.drain(keep..));
                 }
                 3 => {
-                    leaf.set_number(index, row.1);
-                    model[index].1 = row.1;
+                    let (to, (tag, _, texts)) = ((at >> 32) % model.len(), model.remove(index));
+                    leaf.move_row(index, to, row.1);
+                    model.insert(to, (tag, row.1, texts));
                 }
                 4 => {
                     let moves = |index: usize| at >> (index % 64) & 1 == 1;
@@ -102,11 +103,14 @@ proptest! {
 fn a_verbatim_leaf_and_its_parts_lend_their_texts() {
     let mut leaf = Leaf::new();
     leaf.keep_verbatim();
+    leaf.set_flag(true);
     leaf.insert(0, 0, 0, &[b"12345".into()]);
     let mut part = leaf.extract(|_, _| true);
     part.insert(1, 0, 0, &[b"user:12345".into()]);
     assert!(part.iter().all(|row| matches!(row.key(), Item::Bytes(_))));
-    assert!(leaf.try_append(&mut part, 0) && leaf.is_verbatim() && part.is_verbatim() && leaf.len() == 2);
+    assert!(
+        leaf.try_append(&mut part, 0) && leaf.is_verbatim() && part.is_verbatim() && leaf.flag() && leaf.len() == 2
+    );
 }
 
 #[test]
