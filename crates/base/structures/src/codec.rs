@@ -71,33 +71,23 @@ impl<'a> Packed<'a> {
         self.template.len().saturating_sub(1) + id::text_len(self.id)
     }
 
-    /// The text, on the stack.
+    /// The text, on the stack. [`Packed::text_in`] saves a copy.
     #[inline]
     pub fn text(&self) -> Text {
-        let mut text = Text { bytes: [0; _], len: 0 };
-        text.len = self.write(&mut text.bytes) as u8;
+        let mut text = Text::default();
+        self.text_in(&mut text);
         text
     }
 
-    fn write(&self, out: &mut [u8; MAX_TEXT + 7]) -> usize {
-        let (prefix, suffix) = affixes(self.template);
-        // Most prefixes are short, and two moves cost less than a call.
-        match (prefix.len(), prefix.first_chunk::<4>(), prefix.last_chunk::<4>()) {
-            (0, ..) => {}
-            (len @ ..=8, Some(first), Some(last)) => {
-                out[..4].copy_from_slice(first);
-                out[len - 4..len].copy_from_slice(last);
-            }
-            (len, ..) => out[..len].copy_from_slice(prefix),
-        }
-        let end = prefix.len() + id::write(self.id, &mut out[prefix.len()..]);
-        if !suffix.is_empty() {
-            out[end..end + suffix.len()].copy_from_slice(suffix);
-        }
-        end + suffix.len()
+    /// Writes the text to `buffer`.
+    #[inline(always)]
+    pub fn text_in<'b>(&self, buffer: &'b mut Text) -> &'b [u8] {
+        buffer.len = write(self.template, self.id, &mut buffer.bytes) as u8;
+        buffer
     }
 
     /// Whether this is `text`.
+    #[inline(always)]
     pub(crate) fn is(&self, text: &[u8]) -> bool {
         let (prefix, suffix) = affixes(self.template);
         let Some((start, rest)) = text.split_at_checked(prefix.len()) else { return false };
@@ -112,6 +102,25 @@ impl std::fmt::Debug for Packed<'_> {
     }
 }
 
+/// Writes the text of an item, and returns its length.
+fn write(template: &[u8], id: &[u8], out: &mut [u8; MAX_TEXT + 7]) -> usize {
+    let (prefix, suffix) = affixes(template);
+    // Most prefixes are short, and two moves cost less than a call.
+    match (prefix.len(), prefix.first_chunk::<4>(), prefix.last_chunk::<4>()) {
+        (0, ..) => {}
+        (len @ ..=8, Some(first), Some(last)) => {
+            out[..4].copy_from_slice(first);
+            out[len - 4..len].copy_from_slice(last);
+        }
+        (len, ..) => out[..len].copy_from_slice(prefix),
+    }
+    let end = prefix.len() + id::write(id, &mut out[prefix.len()..]);
+    if !suffix.is_empty() {
+        out[end..end + suffix.len()].copy_from_slice(suffix);
+    }
+    end + suffix.len()
+}
+
 /// The prefix and the suffix of a template.
 #[inline]
 fn affixes(template: &[u8]) -> (&[u8], &[u8]) {
@@ -124,6 +133,24 @@ pub struct Text {
     /// A number is written as a whole word.
     bytes: [u8; MAX_TEXT + 7],
     len: u8,
+}
+
+impl Default for Text {
+    #[inline]
+    fn default() -> Self {
+        Self { bytes: [0; _], len: 0 }
+    }
+}
+
+impl Text {
+    /// Becomes the text of an integer.
+    #[inline]
+    pub(crate) fn write_integer(&mut self, value: i64) -> &[u8] {
+        let sign = usize::from(value < 0);
+        self.bytes[0] = b'-';
+        self.len = (sign + words::write_decimal(value.unsigned_abs(), &mut self.bytes[sign..])) as u8;
+        self
+    }
 }
 
 impl Deref for Text {
@@ -150,7 +177,7 @@ pub(crate) struct Parts<'a> {
 
 impl<'a> Parts<'a> {
     /// `None` for a text that stays plain.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn of(item: Item<'a>) -> Option<Self> {
         match item.canonical() {
             Item::Int(value) => Some(Self { prefix: &[], suffix: &[], id: Id::integer(value) }),
@@ -179,7 +206,7 @@ impl<'a> Parts<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn has_template(&self, template: &[u8]) -> bool {
         let (prefix, suffix) = affixes(template);
         are_same(prefix, self.prefix) && are_same(suffix, self.suffix)

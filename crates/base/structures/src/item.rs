@@ -90,12 +90,27 @@ impl<'a> Item<'a> {
     }
 
     /// Lends the bytes to `f`.
-    #[inline]
+    #[inline(always)]
     pub fn with_bytes<R>(&self, f: impl FnOnce(&[u8]) -> R) -> R {
-        match *self {
-            Self::Int(value) => f(&number::int(value)),
-            Self::Bytes(bytes) => f(bytes),
-            Self::Packed(packed) => f(&packed.text()),
+        let mut buffer;
+        f(if let Self::Bytes(bytes) = *self {
+            bytes
+        } else {
+            buffer = codec::Text::default();
+            self.text_in(&mut buffer)
+        })
+    }
+
+    /// The bytes, in `buffer` unless they are stored.
+    #[inline(always)]
+    pub fn text_in<'b>(self, buffer: &'b mut codec::Text) -> &'b [u8]
+    where
+        'a: 'b,
+    {
+        match self {
+            Self::Int(value) => buffer.write_integer(value),
+            Self::Bytes(bytes) => bytes,
+            Self::Packed(packed) => packed.text_in(buffer),
         }
     }
 
@@ -137,7 +152,7 @@ impl PartialEq for Item<'_> {
 impl Eq for Item<'_> {}
 
 impl PartialEq<[u8]> for Item<'_> {
-    #[inline]
+    #[inline(always)]
     fn eq(&self, other: &[u8]) -> bool {
         match *self {
             Self::Int(value) => number::parse_i64(other) == Some(value),

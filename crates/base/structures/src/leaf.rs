@@ -223,7 +223,7 @@ impl Leaf {
     }
 
     /// These rows, which exist.
-    #[inline]
+    #[inline(always)]
     pub fn rows(&self, range: Range<usize>) -> Rows<'_> {
         Rows::of(self, range)
     }
@@ -403,11 +403,12 @@ impl Leaf {
     }
 
     /// How a number is stored. If it does not fit, the column is rewritten first, and loses the number of row `replaced`.
-    #[inline]
+    #[inline(always)]
     fn code_of(&mut self, number: u64, replaced: Option<usize>) -> u64 {
         self.numbers().column().and_then(|column| column.code(number)).unwrap_or_else(|| self.refit(number, replaced))
     }
 
+    #[inline(never)]
     fn refit(&mut self, number: u64, replaced: Option<usize>) -> u64 {
         let mut numbers: SmallVec<u64, 64> = self.numbers().iter().collect();
         if let Some(index) = replaced {

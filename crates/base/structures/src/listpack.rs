@@ -51,7 +51,7 @@ const COUNT_UNKNOWN: u16 = u16::MAX;
 /// What stands before a text of more than 4,095 bytes.
 const LONG_HEAD: usize = 5;
 /// A listpack with an entry that not all readers understand has more bytes.
-const ALWAYS_PORTABLE: usize = 16_383;
+pub const ALWAYS_PORTABLE: usize = 16_383;
 
 /// No listpack grows beyond this, so that its total always fits the header.
 pub const MAX_BYTES: usize = 1 << 30;

@@ -20,8 +20,8 @@ pub const fn size_class(bytes: usize) -> usize {
     if bytes <= 8 {
         return 8;
     }
-    let step = (1usize << (bytes - 1).ilog2()) / 4;
-    ((bytes - 1) | (step - 1) | (QUANTUM - 1)) + 1
+    let last = bytes - 1;
+    (last | usize::MAX >> 3 >> last.leading_zeros() | (QUANTUM - 1)) + 1
 }
 
 /// The bytes of a number without its leading zeros.

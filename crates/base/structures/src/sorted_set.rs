@@ -37,11 +37,12 @@ use std::ops::{Bound, Range};
 use smallvec::SmallVec;
 
 pub use self::elements::Elements;
-use self::index::Index;
-use self::order::{Cut, key_of, score_of, short_hash};
+use self::index::{Index, short_hash};
+use self::order::{Cut, key_of, score_of};
 pub use self::small::SmallSortedSet;
 use self::snapshot::Snapshots;
 use self::tree::{LeafId, Side, Tree};
+use crate::codec::Text;
 use crate::defrag::Defrag;
 use crate::footprint::Footprint;
 use crate::hash::hash;
@@ -141,12 +142,14 @@ impl SortedSet {
 
     #[inline(always)]
     fn find(&self, hash: u32, member: &[u8]) -> Option<Place> {
-        self.index.leaves_of(hash).find_map(|id| {
+        for id in self.index.leaves_of(hash) {
             let leaf = self.tree.leaf(id);
             leaf.prefetch();
-            let (row, found) = leaf.find(hash as u8, member)?;
-            Some(Place { leaf: id, row, score: score_of(found.number()) })
-        })
+            if let Some((row, found)) = leaf.find(hash as u8, member) {
+                return Some(Place { leaf: id, row, score: score_of(found.number()) });
+            }
+        }
+        None
     }
 
     /// The score of a member. O(1).
@@ -181,7 +184,7 @@ impl SortedSet {
         match (choose(place.as_ref().map(|place| place.score)), place) {
             (Some(score), None) => {
                 let (id, row, has_grown) = self.insert_row(hash, member, score);
-                self.index.insert(hash, id, self.tree.leaves());
+                self.index.insert(hash, id);
                 self.split_if_full(id, row, has_grown);
                 Change::Added
             }
@@ -203,7 +206,7 @@ impl SortedSet {
         self.edit(from.leaf, |leaf| leaf.remove(from.row..from.row + 1));
         let (id, row, has_grown) = self.insert_row(hash, member, score);
         if id != from.leaf {
-            self.index.retarget(hash, from.leaf, id, self.tree.leaves());
+            self.index.retarget(hash, from.leaf, id);
             self.split_if_full(id, row, has_grown);
             self.merge_if_sparse(from.leaf, 1);
         }
@@ -224,7 +227,7 @@ impl SortedSet {
     pub fn remove(&mut self, member: &[u8]) -> Option<f64> {
         let hash = short_hash(hash(member));
         let Place { leaf: id, row, score } = self.find(hash, member)?;
-        self.index.remove(hash, id, self.tree.leaves());
+        self.index.remove(hash, id);
         self.edit(id, |leaf| leaf.remove(row..row + 1));
         self.merge_if_sparse(id, 1);
         Some(score)
@@ -238,7 +241,7 @@ impl SortedSet {
             let leaf = self.tree.leaf(id);
             let rows = first..leaf.len().min(first + left);
             for hash in self.hashes(id, rows.clone(), |text, row| f(text, score_of(row.number()))) {
-                self.index.remove(hash, id, self.tree.leaves());
+                self.index.remove(hash, id);
             }
             self.edit(id, |leaf| leaf.remove(rows.clone()));
             self.merge_if_sparse(id, rows.len());
@@ -249,21 +252,21 @@ impl SortedSet {
     /// The hashes of some rows, whose slots are requested meanwhile.
     #[inline]
     fn hashes(&self, id: LeafId, rows: Range<usize>, mut f: impl FnMut(&[u8], Row<'_>)) -> SmallVec<u32, ROWS> {
-        let hash_of = |row: Row<'_>| {
-            row.key().with_bytes(|text| {
-                let hash = short_hash(hash(text));
-                self.index.prefetch(hash);
-                f(text, row);
-                hash
-            })
-        };
-        self.tree.leaf(id).rows(rows).map(hash_of).collect()
+        let (mut hashes, mut buffer) = (SmallVec::new(), Text::default());
+        for row in self.tree.leaf(id).rows(rows) {
+            let text = row.key().text_in(&mut buffer);
+            let hash = short_hash(hash(text));
+            self.index.prefetch(hash);
+            hashes.push(hash);
+            f(text, row);
+        }
+        hashes
     }
 
     /// Updates the index for rows that are now in leaf `to`.
     fn retarget(&mut self, from: LeafId, to: LeafId, rows: Range<usize>) {
         for hash in self.hashes(to, rows, |_, _| ()) {
-            self.index.retarget(hash, from, to, self.tree.leaves());
+            self.index.retarget(hash, from, to);
         }
     }
 
@@ -294,6 +297,7 @@ impl SortedSet {
     fn split(&mut self, id: LeafId, side: Side, rows: Range<usize>) {
         let moved = self.tree.edit(id, |leaf| leaf.extract(|row, _| rows.contains(&row)));
         let new = self.tree.attach(id, side, moved);
+        self.index.set_leaves(new + 1);
         self.retarget(id, new, 0..rows.len());
     }
 
@@ -314,8 +318,7 @@ impl SortedSet {
         // A quarter stays free, so that the next insertion does not split the leaf again.
         let both =
             |measure: fn(&Leaf) -> usize| (measure(self.tree.leaf(left)) + measure(self.tree.leaf(right))) * 4 / 3;
-        let widens_index = left > right && !self.index.takes_anywhere(left);
-        if widens_index || is_overfull(both(Leaf::len), both(Leaf::size), both(Leaf::footprint)) {
+        if is_overfull(both(Leaf::len), both(Leaf::size), both(Leaf::footprint)) {
             return false;
         }
         self.hand_over(left);
@@ -340,6 +343,7 @@ impl SortedSet {
             self.snapshots.follow(last, || Some(id));
             self.retarget(last, id, 0..self.tree.leaf(id).len());
         }
+        self.index.set_leaves(last);
     }
 
     /// The rank of a member, from 0 for the lowest. O(log n).
@@ -421,7 +425,7 @@ impl SortedSet {
     #[doc(hidden)]
     pub fn check(&self) {
         self.tree.check();
-        self.index.check(self.len());
+        self.index.check(self.len(), self.tree.leaves());
         for (rank, (member, score)) in self.iter().enumerate() {
             let member = member.text();
             assert_eq!(self.rank(&member), Some(rank));

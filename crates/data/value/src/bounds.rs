@@ -35,14 +35,6 @@ impl ScoreBound {
     pub(crate) fn as_std(self) -> Bound<f64> {
         if self.exclusive { Bound::Excluded(self.value) } else { Bound::Included(self.value) }
     }
-
-    pub(crate) fn is_before(self, score: f64) -> bool {
-        if self.exclusive { score > self.value } else { score >= self.value }
-    }
-
-    pub(crate) fn is_behind(self, score: f64) -> bool {
-        if self.exclusive { score < self.value } else { score <= self.value }
-    }
 }
 
 /// An end of a range of members that all have the same score.

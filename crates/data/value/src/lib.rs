@@ -201,6 +201,7 @@ impl Value {
         match self {
             Self::Raw(string) => string.prefetch(),
             Self::Hash(hash) => hash.prefetch(),
+            Self::Zset(zset) => zset.prefetch(),
             _ => self.listpack().map_or((), |pack| pack.prefetch()),
         }
     }
@@ -219,7 +220,7 @@ impl Value {
                 _ => None,
             },
             Self::Hash(hash) => return hash.listpack(),
-            Self::Zset(zset) => zset.listpack(),
+            Self::Zset(zset) => return zset.listpack().map(std::borrow::Cow::Owned),
         };
         stored.map(std::borrow::Cow::Borrowed)
     }

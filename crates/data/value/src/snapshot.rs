@@ -33,7 +33,7 @@ impl Value {
         match self {
             Self::Set(set) => matches!(set.storage(), SetStorage::Table),
             Self::Hash(hash) => !hash.is_small(),
-            Self::Zset(zset) => zset.is_tree(),
+            Self::Zset(zset) => zset.is_skiplist(),
             _ => false,
         }
     }

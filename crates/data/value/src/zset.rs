@@ -1,19 +1,19 @@
-//! Sorted sets: a listpack of members and scores in turn while small, a tree when large.
+//! Sorted sets: the rows of one leaf while small, and a tree of leaves when large ([`structures::sorted_set`]).
 //!
-//! ```text
-//!   listpack:   member score member score …      in order of scores, then of members
-//!   skiplist:   structures::sorted_set           (the peer's name for the encoding; ours is a B+tree with counts)
-//! ```
+//! The encodings have Redis' names and limits. A `listpack` becomes a `skiplist` when a member is added beyond
+//! `zset-max-listpack-entries`, or one longer than `zset-max-listpack-value`; [`Zset::compact`] goes the other way. A real listpack
+//! is built only for files ([`Zset::listpack`]). If the limits allow more than a leaf holds, a tree still counts as a `listpack`.
 //!
-//! A listpack becomes a tree when a member is added beyond `zset-max-listpack-entries` or one longer than
-//! `zset-max-listpack-value`; [`Zset::compact`] goes the other way for results of ZUNIONSTORE and the like.
+//! As in Redis, a `listpack` stores -0 as 0.
 //!
 //! Everything is expressed in *ranks*: a range of scores or of members is first turned into the range of ranks that it
 //! covers ([`Zset::ranks_by_score`], [`Zset::ranks_by_lex`]); its length is the count; then [`Zset::range`] walks it from either end and
 //! [`Zset::remove_range`] removes it.
 //!
-//! Costs: score O(1), the rest O(log n) and what is walked; a listpack O(n) within its limits.
+//! Costs: score O(1), the rest O(log n) and what is walked; a leaf O(n) within its limits.
 
+#[cfg(test)]
+mod tests;
 mod tree;
 
 use std::ops::Range;
@@ -21,11 +21,12 @@ use std::ops::Range;
 use structures::defrag::Defrag;
 use structures::dual::{Dual, DualMut, DualRef};
 use structures::footprint::Footprint;
-use structures::listpack::{self, Listpack, Pos};
+use structures::hash::{self, State};
+use structures::listpack::{self, Listpack};
 use structures::number;
 use structures::packed::size_class;
-pub use structures::sorted_set::Change;
-use structures::sorted_set::{self, SortedSet};
+pub use structures::sorted_set::{Change, Elements};
+use structures::sorted_set::{SmallSortedSet, SortedSet};
 
 use self::tree::Tree;
 use crate::random::{Selection, below};
@@ -34,10 +35,8 @@ use crate::{Item, LexBound, Limits, ScoreBound};
 /// A set of members with scores; see the module's page.
 #[derive(Clone)]
 pub struct Zset {
-    repr: Repr,
+    repr: Dual<SmallSortedSet, Tree>,
 }
-
-type Repr = Dual<Listpack, Tree>;
 
 impl Default for Zset {
     fn default() -> Self {
@@ -51,76 +50,91 @@ impl std::fmt::Debug for Zset {
     }
 }
 
-/// The score that an element of a listpack is. Listpacks from outside are checked to have scores in these places.
-fn score_of(item: Item<'_>) -> f64 {
-    match item {
-        Item::Int(value) => value as f64,
-        _ => item.with_bytes(number::parse_f64).unwrap_or(0.0),
-    }
+/// Whether a `listpack` may have so many members, of at most `longest` bytes.
+fn fits(count: usize, longest: usize, limits: &Limits) -> bool {
+    // Beside its member, a pair takes at most this in a listpack.
+    const PAIR: usize = 48;
+    count <= limits.zset_listpack_entries
+        && longest <= limits.zset_listpack_value
+        && count.saturating_mul(longest + PAIR) < listpack::MAX_BYTES
 }
 
-/// The bytes that a score is stored as; a listpack makes an integer of it where it is one.
-fn text_of(score: f64) -> number::Text {
-    // The sign of a zero is lost, as in the peer.
-    if score == 0.0 { number::int(0) } else { number::double(score) }
-}
-
-fn find_packed(pack: &Listpack, member: &[u8]) -> Option<(Pos, f64)> {
-    let pos = pack.first().and_then(|first| pack.find(first, member, 1))?;
-    Some((pos, score_of(pack.get(pack.next(pos)?))))
-}
-
-fn pairs(pack: &Listpack) -> impl Iterator<Item = (Pos, Item<'_>, f64)> {
-    let mut items = pack.iter();
-    std::iter::from_fn(move || {
-        let (pos, member) = items.next_entry()?;
-        Some((pos, member, score_of(items.next()?)))
-    })
-}
-
-fn insert_packed(pack: &mut Listpack, member: &[u8], score: f64) {
-    let behind = pairs(pack)
-        .find(|(_, other, other_score)| *other_score > score || (*other_score == score && &*other.text() > member))
-        .map(|(pos, ..)| pos);
-    let text = text_of(score);
-    match behind {
-        Some(pos) => {
-            let pos = pack.insert_before(pos, text.as_bytes());
-            pack.insert_before(pos, member);
-        }
-        None => {
-            pack.push_back(member);
-            pack.push_back(text.as_bytes());
-        }
-    }
+/// Turns -0 into 0.
+fn unsigned_zero(score: f64) -> f64 {
+    score + 0.0
 }
 
 impl Zset {
     /// An empty sorted set.
     pub fn new() -> Self {
-        Self { repr: Repr::small(Listpack::new()) }
+        Self { repr: Dual::small(SmallSortedSet::default()) }
     }
 
-    /// A sorted set over a listpack that was read from a file, if it has pairs of different members and scores in order. O(n).
-    pub fn from_listpack(pack: Listpack) -> Option<Self> {
-        let scores_are_good = pack.iter().skip(1).step_by(2).all(|score| match score {
-            Item::Int(_) => true,
-            _ => score.with_bytes(number::parse_f64).is_some(),
-        });
-        let good = pack.len().is_multiple_of(2)
-            && scores_are_good
-            && crate::all_differ(pack.iter().step_by(2))
-            && pairs(&pack)
-                .zip(pairs(&pack).skip(1))
-                .all(|((_, a, x), (_, b, y))| x < y || (x == y && a.text()[..] < b.text()[..]));
-        good.then_some(Self { repr: Repr::small(pack) })
+    /// A `listpack` of elements that are in order.
+    fn listed<'a>(elements: impl Iterator<Item = (Item<'a>, f64)> + Clone) -> Self {
+        match SmallSortedSet::from_ordered(elements.clone()) {
+            Some(small) => Self { repr: Dual::small(small) },
+            None => {
+                let longest = elements.clone().map(|(member, _)| member.len()).max();
+                Self::of_tree(SortedSet::from_ordered(elements), longest)
+            }
+        }
+    }
+
+    fn of_tree(set: SortedSet, listed: Option<usize>) -> Self {
+        Self { repr: Dual::big(Box::new(Tree { set, listed, log: Default::default() })) }
+    }
+
+    /// The sorted set of a listpack that was read from a file, if it has pairs of different members and scores in order. O(n).
+    pub fn from_listpack(pack: &Listpack, limits: &Limits) -> Option<Self> {
+        let (mut items, mut elements) = (pack.iter(), Vec::<(Item<'_>, f64)>::with_capacity(pack.len() / 2));
+        let mut longest = 0;
+        while let Some(member) = items.next() {
+            let score = match items.next()? {
+                Item::Int(value) => value as f64,
+                text => text.with_bytes(number::parse_f64)?,
+            };
+            if elements.last().is_some_and(|&(last, before)| before > score || before == score && last >= member) {
+                return None;
+            }
+            longest = longest.max(member.len());
+            elements.push((member, score));
+        }
+        let mut hashes: Vec<u64> = elements.iter().map(|(member, _)| member.with_bytes(hash::hash)).collect();
+        hashes.sort_unstable();
+        if !hashes.is_sorted_by(|a, b| a < b) && !crate::all_differ(pack.iter().step_by(2)) {
+            return None;
+        }
+        Some(if fits(elements.len(), longest, limits) {
+            Self::listed(elements.iter().copied())
+        } else {
+            Self::of_tree(SortedSet::from_ordered(elements.into_iter()), None)
+        })
+    }
+
+    /// A set of these members, which differ and stand in order, in the encoding that the limits give it.
+    pub fn from_ordered<M: AsRef<[u8]>>(members: &[(M, f64)], limits: &Limits) -> Zset {
+        Self::from_elements(members.iter().map(|(member, score)| (Item::Bytes(member.as_ref()), *score)), limits)
+    }
+
+    /// The same for the elements of an iterator.
+    pub fn from_elements<'a>(
+        elements: impl ExactSizeIterator<Item = (Item<'a>, f64)> + Clone,
+        limits: &Limits,
+    ) -> Zset {
+        if all_fit(elements.clone(), limits) {
+            Self::listed(elements.map(|(member, score)| (member, unsigned_zero(score))))
+        } else {
+            Self::of_tree(SortedSet::from_ordered(elements), None)
+        }
     }
 
     /// The count of members.
+    #[inline]
     pub fn len(&self) -> usize {
         match self.repr.get() {
-            DualRef::Small(pack) => pack.len() / 2,
-            DualRef::Big(sorted) => sorted.set.len(),
+            DualRef::Small(small) => small.len(),
+            DualRef::Big(tree) => tree.set.len(),
         }
     }
 
@@ -129,84 +143,44 @@ impl Zset {
         self.len() == 0
     }
 
+    /// Whether its encoding is `skiplist`.
+    #[inline]
+    pub fn is_skiplist(&self) -> bool {
+        matches!(self.repr.get(), DualRef::Big(Tree { listed: None, .. }))
+    }
+
     /// `listpack` or `skiplist`.
     pub fn encoding(&self) -> &'static str {
-        match self.repr.get() {
-            DualRef::Small(_) => "listpack",
-            DualRef::Big(_) => "skiplist",
-        }
+        if self.is_skiplist() { "skiplist" } else { "listpack" }
     }
 
     // --- conversions
 
-    /// Converts to a tree at once if `count` members to come, the longest of `longest` bytes, would not fit a listpack, as ZADD
+    /// Becomes a `skiplist` at once if `count` members to come, the longest of `longest` bytes, would not fit a `listpack`, as ZADD
     /// does.
+    #[inline]
     pub fn prepare(&mut self, count: usize, longest: usize, limits: &Limits) {
-        if matches!(self.repr.get(), DualRef::Small(_))
-            && (count > limits.zset_listpack_entries || longest > limits.zset_listpack_value)
-        {
-            self.become_table();
+        if count > limits.zset_listpack_entries || longest > limits.zset_listpack_value {
+            self.make_tree().listed = None;
         }
     }
 
-    /// A set of these members, which differ and stand in order, in the encoding that the limits give it.
-    pub fn from_ordered<M: AsRef<[u8]>>(members: &[(M, f64)], limits: &Limits) -> Zset {
-        let mut pack = Listpack::new();
-        let fits = members.len() <= limits.zset_listpack_entries
-            && members.iter().all(|(member, score)| {
-                let member = member.as_ref();
-                let fits = member.len() <= limits.zset_listpack_value && crate::has_room(&pack, member.len());
-                if fits {
-                    pack.push_back(member);
-                    pack.push_back(text_of(*score).as_bytes());
-                }
-                fits
-            });
-        if fits {
-            return Zset { repr: Repr::small(pack) };
-        }
-        let set = SortedSet::from_ordered(members.iter().map(|(member, score)| (Item::Bytes(member.as_ref()), *score)));
-        Zset { repr: Repr::big(Box::new(set.into())) }
-    }
-
-    fn become_table(&mut self) -> &mut Tree {
-        if let DualRef::Small(pack) = self.repr.get() {
-            let set = SortedSet::from_ordered(pairs(pack).map(|(_, member, score)| (member, score)));
-            self.repr = Repr::big(Box::new(set.into()));
+    /// Makes a leaf a tree, which is still a `listpack`.
+    fn make_tree(&mut self) -> &mut Tree {
+        if let DualRef::Small(_) = self.repr.get() {
+            let longest = self.iter().map(|(member, _)| member.len()).max().unwrap_or(0);
+            *self = Self::of_tree(SortedSet::from_ordered(self.iter()), Some(longest));
         }
         match self.repr.get_mut() {
-            DualMut::Big(sorted) => sorted,
+            DualMut::Big(tree) => tree,
             DualMut::Small(_) => unreachable!("the set was converted right above"),
         }
     }
 
-    /// Makes a tree a listpack if that is within the limits. For the results of ZUNIONSTORE and the like. O(n).
+    /// Makes a `skiplist` a `listpack` if that is within the limits. O(n) if it is.
     pub fn compact(&mut self, limits: &Limits) {
-        let DualRef::Big(sorted) = self.repr.get() else { return };
-        if sorted.set.len() > limits.zset_listpack_entries
-            || sorted.set.iter().any(|(member, _)| member.len() > limits.zset_listpack_value)
-        {
-            return;
-        }
-        let mut pack = Listpack::new();
-        for (member, score) in sorted.set.iter() {
-            pack.push_back(member);
-            pack.push_back(text_of(score).as_bytes());
-        }
-        self.repr = Repr::small(pack);
-    }
-
-    /// Brings a sorted set that was read from a file into an encoding within the limits.
-    pub fn settle(&mut self, limits: &Limits) {
-        match self.repr.get() {
-            DualRef::Small(pack) => {
-                if pack.len() / 2 > limits.zset_listpack_entries
-                    || pack.iter().step_by(2).any(|member| member.len() > limits.zset_listpack_value)
-                {
-                    self.become_table();
-                }
-            }
-            DualRef::Big(_) => self.compact(limits),
+        if self.is_skiplist() && all_fit(self.iter(), limits) {
+            *self = Self::from_elements(self.iter(), limits);
         }
     }
 
@@ -215,8 +189,8 @@ impl Zset {
     /// The score of `member`.
     pub fn score(&self, member: &[u8]) -> Option<f64> {
         match self.repr.get() {
-            DualRef::Small(pack) => find_packed(pack, member).map(|(_, score)| score),
-            DualRef::Big(sorted) => sorted.set.score(member),
+            DualRef::Small(small) => small.find(member).map(|(_, score)| score),
+            DualRef::Big(tree) => tree.set.score(member),
         }
     }
 
@@ -225,14 +199,21 @@ impl Zset {
     pub fn score_hashed(&self, hash: u64, member: &[u8]) -> Option<f64> {
         match self.repr.get() {
             DualRef::Small(_) => self.score(member),
-            DualRef::Big(sorted) => sorted.set.score_hashed(hash, member),
+            DualRef::Big(tree) => tree.set.score_hashed(hash, member),
         }
     }
 
     /// Asks for the memory in which members with these hashes will be looked for.
     pub fn fetch(&self, hashes: &[u64]) {
-        if let DualRef::Big(sorted) = self.repr.get() {
-            sorted.set.prefetch_all(hashes);
+        if let DualRef::Big(tree) = self.repr.get() {
+            tree.set.prefetch_all(hashes);
+        }
+    }
+
+    /// Requests the start of a small set for the CPU cache.
+    pub(crate) fn prefetch(&self) {
+        if let DualRef::Small(small) = self.repr.get() {
+            small.prefetch();
         }
     }
 
@@ -248,51 +229,52 @@ impl Zset {
         limits: &Limits,
         choose: impl FnOnce(Option<f64>) -> Option<f64>,
     ) -> Change {
-        if let DualMut::Big(sorted) = self.repr.get_mut() {
-            return sorted.update(member, choose);
-        }
-        let Some(score) = choose(self.score(member)) else { return Change::Same };
-        assert!(!score.is_nan(), "a score is a number");
-        if let DualMut::Small(pack) = self.repr.get_mut() {
-            if let Some((pos, old)) = find_packed(pack, member) {
-                if old == score {
-                    return Change::Same;
-                }
-                pack.remove_from(pos, 2);
-                insert_packed(pack, member, score);
-                return Change::Updated { old };
+        let count = self.len() + 1;
+        match self.repr.get_mut() {
+            DualMut::Big(tree) if tree.listed.is_none() => tree.update(member, choose),
+            DualMut::Small(small) if small.has_room() && fits(count, member.len(), limits) => {
+                small.update(member, |present| choose(present).map(unsigned_zero))
             }
-            if pack.len() / 2 < limits.zset_listpack_entries
-                && member.len() <= limits.zset_listpack_value
-                && crate::has_room(pack, member.len())
-            {
-                insert_packed(pack, member, score);
-                return Change::Added;
+            _ => {
+                let present = self.score(member);
+                choose(present).map_or(Change::Same, |score| self.set_at_limit(member, present, score, limits))
             }
         }
-        self.become_table().update(member, |_| Some(score))
+    }
+
+    /// Gives a score to a member of a `listpack` that is at a limit, or too large for a leaf.
+    fn set_at_limit(&mut self, member: &[u8], present: Option<f64>, score: f64, limits: &Limits) -> Change {
+        if let (DualMut::Small(small), Some(_)) = (self.repr.get_mut(), present)
+            && small.has_room()
+        {
+            return small.update(member, |_| Some(unsigned_zero(score)));
+        }
+        let tree = self.make_tree();
+        if present.is_none() {
+            let (count, longest) = (tree.set.len() + 1, tree.listed.map(|longest| longest.max(member.len())));
+            tree.listed = longest.filter(|&longest| fits(count, longest, limits));
+        }
+        let score = if tree.listed.is_some() { unsigned_zero(score) } else { score };
+        tree.update(member, |_| Some(score))
     }
 
     /// Removes a member and answers its score.
     pub fn remove(&mut self, member: &[u8]) -> Option<f64> {
         match self.repr.get_mut() {
-            DualMut::Small(pack) => {
-                let (pos, score) = find_packed(pack, member)?;
-                pack.remove_from(pos, 2);
+            DualMut::Small(small) => {
+                let (rank, score) = small.find(member)?;
+                small.remove(rank..rank + 1);
                 Some(score)
             }
-            DualMut::Big(sorted) => sorted.remove(member),
+            DualMut::Big(tree) => tree.remove(member),
         }
     }
 
     /// The rank of a member, from 0 for the lowest.
     pub fn rank(&self, member: &[u8]) -> Option<usize> {
         match self.repr.get() {
-            DualRef::Small(pack) => {
-                let (pos, _) = find_packed(pack, member)?;
-                pairs(pack).position(|(other, ..)| other == pos)
-            }
-            DualRef::Big(sorted) => sorted.set.rank(member),
+            DualRef::Small(small) => small.find(member).map(|(rank, _)| rank),
+            DualRef::Big(tree) => tree.set.rank(member),
         }
     }
 
@@ -301,10 +283,8 @@ impl Zset {
     /// The ranks of the members with scores from `min` to `max`.
     pub fn ranks_by_score(&self, min: ScoreBound, max: ScoreBound) -> Range<usize> {
         match self.repr.get() {
-            DualRef::Small(pack) => {
-                ranks_packed(pack, |_, score| min.is_before(score), |_, score| max.is_behind(score))
-            }
-            DualRef::Big(sorted) => sorted.set.ranks_by_score(min.as_std(), max.as_std()),
+            DualRef::Small(small) => small.ranks_by_score(min.as_std(), max.as_std()),
+            DualRef::Big(tree) => tree.set.ranks_by_score(min.as_std(), max.as_std()),
         }
     }
 
@@ -312,20 +292,23 @@ impl Zset {
     pub fn ranks_by_lex(&self, min: LexBound<'_>, max: LexBound<'_>) -> Range<usize> {
         let (Some(from), Some(to)) = (min.as_min(), max.as_max()) else { return 0..0 };
         match self.repr.get() {
-            DualRef::Small(pack) => {
-                ranks_packed(pack, |member, _| min.is_before(&member.text()), |member, _| max.is_behind(&member.text()))
+            DualRef::Big(Tree { set, listed: None, .. }) => set.ranks_by_lex(from, to),
+            DualRef::Small(small) if small.has_one_score() => small.ranks_by_lex(from, to),
+            // From the first member that is not below the range to the next one above it, as in a listpack of Redis.
+            _ => {
+                let start = self.iter().take_while(|(member, _)| !member.with_bytes(|it| min.is_before(it))).count();
+                let rest = self.range(start..self.len());
+                start..start + rest.take_while(|(member, _)| member.with_bytes(|it| max.is_behind(it))).count()
             }
-            DualRef::Big(sorted) => sorted.set.ranks_by_lex(from, to),
         }
     }
 
     /// The members of these ranks, as far as they exist, from either end.
+    #[inline]
     pub fn range(&self, ranks: Range<usize>) -> Elements<'_> {
-        Elements {
-            walk: match self.repr.get() {
-                DualRef::Small(pack) => Walk::Packed(pack.range(ranks.start * 2..ranks.end.min(self.len()) * 2)),
-                DualRef::Big(sorted) => Walk::Table(sorted.set.range(ranks)),
-            },
+        match self.repr.get() {
+            DualRef::Small(small) => small.range(ranks),
+            DualRef::Big(tree) => tree.set.range(ranks),
         }
     }
 
@@ -336,23 +319,16 @@ impl Zset {
 
     /// Removes the members of these ranks, in order, each shown to `f`; answers how many.
     pub fn remove_range(&mut self, ranks: Range<usize>, mut f: impl FnMut(Item<'_>, f64)) -> usize {
-        let before = self.len();
+        let ranks = ranks.start..ranks.end.min(self.len());
         match self.repr.get_mut() {
-            DualMut::Small(pack) => {
-                let end = ranks.end.min(before);
-                if ranks.start < end {
-                    let mut items = pack.range(2 * ranks.start..2 * end);
-                    while let (Some(member), Some(score)) = (items.next(), items.next()) {
-                        f(member, score_of(score));
-                    }
-                    pack.remove_range(2 * ranks.start, 2 * (end - ranks.start));
-                }
+            _ if ranks.is_empty() => {}
+            DualMut::Small(small) => {
+                small.range(ranks.clone()).for_each(|(member, score)| f(member, score));
+                small.remove(ranks.clone());
             }
-            DualMut::Big(sorted) => {
-                sorted.remove_range(ranks, |member, score| f(Item::Bytes(member), score));
-            }
+            DualMut::Big(tree) => tree.remove_range(ranks.clone(), |member, score| f(Item::Bytes(member), score)),
         }
-        before - self.len()
+        ranks.len()
     }
 
     /// Lends the lowest member to `f` and removes it.
@@ -374,34 +350,32 @@ impl Zset {
 
     // --- many, in no order
 
-    /// Shows members to `f` and answers the next cursor, as ZSCAN does: a table about `count` of them, a listpack all at once
-    /// with cursor 0.
+    /// Shows members to `f` and answers the next cursor, as ZSCAN does: a `skiplist` about `count` of them, a `listpack` all at
+    /// once with cursor 0.
     pub fn scan(&self, cursor: u64, count: usize, mut f: impl FnMut(Item<'_>, f64)) -> u64 {
-        match self.repr.get() {
-            DualRef::Small(_) => {
-                self.iter().for_each(|(member, score)| f(member, score));
-                0
-            }
-            DualRef::Big(sorted) => sorted.set.scan(cursor, count, f),
+        if let DualRef::Big(Tree { set, listed: None, .. }) = self.repr.get() {
+            return set.scan(cursor, count, f);
         }
+        self.iter().for_each(|(member, score)| f(member, score));
+        0
     }
 
     /// A member, every one with the same probability.
     pub fn random(&self, rng: &mut dyn FnMut() -> u64) -> Option<(Item<'_>, f64)> {
-        if self.is_empty() {
-            return None;
+        let rank = (!self.is_empty()).then(|| below(rng, self.len()))?;
+        match self.repr.get() {
+            DualRef::Small(small) => small.range(rank..rank + 1).next(),
+            DualRef::Big(tree) => Some(tree.set.get(rank)),
         }
-        let rank = below(rng, self.len());
-        self.range(rank..rank + 1).next()
     }
 
     /// Shows `count` different members chosen at random, all if there are fewer, in no particular order.
     pub fn sample<'a>(&'a self, count: usize, rng: &mut dyn FnMut() -> u64, mut f: impl FnMut(Item<'a>, f64)) {
         match self.repr.get() {
-            DualRef::Big(sorted) if count.saturating_mul(3) < self.len() && self.is_tree() => {
-                let mut seen = structures::hash::Set::with_capacity_and_hasher(count, structures::hash::State);
-                let ranks = std::iter::repeat_with(|| below(rng, self.len())).filter(|rank| seen.insert(*rank));
-                ranks.take(count).map(|rank| sorted.set.get(rank)).for_each(|(member, score)| f(member, score));
+            DualRef::Big(Tree { set, listed: None, .. }) if count.saturating_mul(3) < set.len() => {
+                let mut seen = hash::Set::with_capacity_and_hasher(count, State);
+                let ranks = std::iter::repeat_with(|| below(rng, set.len())).filter(|rank| seen.insert(*rank));
+                ranks.take(count).map(|rank| set.get(rank)).for_each(|(member, score)| f(member, score));
             }
             _ => {
                 let mut selection = Selection::new(self.len(), count);
@@ -410,107 +384,66 @@ impl Zset {
         }
     }
 
-    /// Whether its encoding is `skiplist`.
-    pub fn is_tree(&self) -> bool {
-        matches!(self.repr.get(), DualRef::Big(_))
-    }
-
     // --- for codecs, snapshots and statistics
 
-    /// The listpack, unless the set is a tree; see [`Zset::iter`].
-    pub fn listpack(&self) -> Option<&Listpack> {
-        match self.repr.get() {
-            DualRef::Small(pack) => Some(pack),
-            DualRef::Big(_) => None,
-        }
+    /// The listpack that Redis would store, unless the set is a `skiplist`. O(n).
+    pub fn listpack(&self) -> Option<Listpack> {
+        (!self.is_skiplist()).then(|| {
+            let mut writer = listpack::Writer::default();
+            self.iter().for_each(|(member, score)| {
+                member.with_bytes(|text| writer.push(text));
+                // Below 2^53 a whole number is printed as an integer.
+                let whole = score as i64;
+                if whole.unsigned_abs() < 1 << 53 && (whole as f64).to_bits() == score.to_bits() {
+                    writer.push(whole);
+                } else {
+                    writer.push(number::double(score).as_bytes());
+                }
+            });
+            writer.into_listpack()
+        })
+    }
+
+    /// Whether it has a [listpack](Zset::listpack), and every reader understands that.
+    pub fn has_portable_listpack(&self) -> bool {
+        // Only long members are disputed, and they count in full.
+        !self.is_skiplist()
+            && (self.memory() < listpack::ALWAYS_PORTABLE / 2 || self.listpack().is_some_and(|pack| pack.is_portable()))
     }
 
     /// The bytes allocated. O(1).
     #[inline]
     pub fn memory(&self) -> usize {
         match self.repr.get() {
-            DualRef::Small(pack) => pack.memory(),
-            DualRef::Big(sorted) => size_class(size_of::<Tree>()) + sorted.set.footprint(),
+            DualRef::Small(small) => small.footprint(),
+            DualRef::Big(tree) => size_class(size_of::<Tree>()) + tree.set.footprint(),
         }
     }
 
-    /// The allocations to free, roughly: what decides about lazy freeing.
+    /// The work of freeing or writing it, roughly: what decides about lazy freeing.
     pub fn free_effort(&self) -> usize {
-        match self.repr.get() {
-            DualRef::Small(_) => 1,
-            DualRef::Big(sorted) => sorted.set.len(),
-        }
+        if self.is_skiplist() { self.len() } else { 1 }
     }
 
+    /// The tree of a `skiplist`, which snapshots walk in place and scripts roll back by its log.
     pub(crate) fn tree(&mut self) -> Option<&mut Tree> {
         match self.repr.get_mut() {
-            DualMut::Small(_) => None,
-            DualMut::Big(sorted) => Some(sorted),
+            DualMut::Big(tree) if tree.listed.is_none() => Some(tree),
+            _ => None,
         }
     }
-}
 
-/// The ranks from the first pair that `begins` a range up to the first behind it that is not `within` it.
-fn ranks_packed(
-    pack: &Listpack,
-    begins: impl Fn(Item<'_>, f64) -> bool,
-    within: impl Fn(Item<'_>, f64) -> bool,
-) -> Range<usize> {
-    let mut start = 0;
-    let mut items = pairs(pack).skip_while(|(_, member, score)| {
-        let before = !begins(*member, *score);
-        start += usize::from(before);
-        before
-    });
-    let count = items.by_ref().take_while(|(_, member, score)| within(*member, *score)).count();
-    drop(items);
-    start..start + count
-}
-
-/// Members with their scores in order, from either end.
-pub struct Elements<'a> {
-    walk: Walk<'a>,
-}
-
-enum Walk<'a> {
-    Packed(listpack::Iter<'a>),
-    Table(sorted_set::Elements<'a>),
-}
-
-impl<'a> Iterator for Elements<'a> {
-    type Item = (Item<'a>, f64);
-
-    #[inline]
-    fn next(&mut self) -> Option<Self::Item> {
-        match &mut self.walk {
-            Walk::Packed(items) => Some((items.next()?, score_of(items.next()?))),
-            Walk::Table(elements) => elements.next(),
-        }
-    }
-}
-
-impl DoubleEndedIterator for Elements<'_> {
-    fn next_back(&mut self) -> Option<Self::Item> {
-        match &mut self.walk {
-            Walk::Packed(items) => {
-                let score = score_of(items.next_back()?);
-                Some((items.next_back()?, score))
-            }
-            Walk::Table(elements) => elements.next_back(),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests;
-
-impl Zset {
     /// Presents its allocations for defragmentation.
     pub(crate) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
         self.repr.defrag(defrag);
         match self.repr.get_mut() {
             DualMut::Small(small) => small.defrag(defrag),
-            DualMut::Big(sorted) => sorted.set.defrag(defrag),
+            DualMut::Big(tree) => tree.set.defrag(defrag),
         }
     }
+}
+
+fn all_fit<'a>(mut elements: impl ExactSizeIterator<Item = (Item<'a>, f64)>, limits: &Limits) -> bool {
+    let count = elements.len();
+    elements.all(|(member, _)| fits(count, member.len(), limits))
 }

@@ -286,6 +286,16 @@ fn write_nibbles(id: &[u8], out: &mut [u8]) -> usize {
 /// Whether `text` is the text of the ID.
 #[inline(always)]
 pub(super) fn is(id: &[u8], text: &[u8]) -> bool {
+    match integer(id) {
+        Some(value @ ..100_000_000) => {
+            let (word, len) = words::to_decimal(value as u64);
+            len == text.len() && word == read_uint(text)
+        }
+        _ => is_long(id, text),
+    }
+}
+
+fn is_long(id: &[u8], text: &[u8]) -> bool {
     let mut own = [0; MAX_HEX];
     let len = write(id, &mut own);
     words::are_same(&own[..len], text)

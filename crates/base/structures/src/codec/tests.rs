@@ -35,6 +35,7 @@ fn check(text: &[u8], other: &[u8]) {
     bytes.push(7);
     let (item, rest) = split(&bytes);
     assert_eq!((&*item.text(), item.len(), rest, skip(&bytes)), (text, text.len(), &[7][..], &[7][..]));
+    item.with_bytes(|bytes| assert_eq!(bytes, text));
     assert_eq!(matches!(item, Item::Int(_)), number::parse_i64(text).is_some());
     assert_eq!(encoded(item)[..], bytes[..bytes.len() - 1]);
     for probe in [text, other, &text[..text.len().saturating_sub(1)], &[text, b"0"].concat()] {

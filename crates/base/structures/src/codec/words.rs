@@ -62,21 +62,20 @@ pub(super) fn to_decimal(number: u64) -> (u64, usize) {
 }
 
 /// Writes a number and returns its length. It overwrites at least eight bytes.
-#[inline]
+#[inline(always)]
 pub(super) fn write_decimal(number: u64, out: &mut [u8]) -> usize {
-    const WORD: u64 = 100_000_000;
-    let (first, more) = match number {
-        ..WORD => (number, 0),
-        WORD..10_000_000_000_000_000 => (number / WORD, 1),
-        _ => (number / WORD / WORD, 2),
-    };
-    let (word, mut len) = to_decimal(first);
-    out[..8].copy_from_slice(&word.to_le_bytes());
-    for part in [number / WORD, number].into_iter().skip(2 - more) {
-        out[len..len + 8].copy_from_slice(&(spread(part % WORD) | (0x30 * ONES)).to_le_bytes());
-        len += 8;
+    if number >= 100_000_000 {
+        return write_long_decimal(number, out);
     }
+    let (word, len) = to_decimal(number);
+    out[..8].copy_from_slice(&word.to_le_bytes());
     len
+}
+
+fn write_long_decimal(number: u64, out: &mut [u8]) -> usize {
+    let len = write_decimal(number / 100_000_000, out);
+    out[len..len + 8].copy_from_slice(&(spread(number % 100_000_000) | (0x30 * ONES)).to_le_bytes());
+    len + 8
 }
 
 /// Whether two short texts are equal, without the call that a slice makes for that.

@@ -45,7 +45,7 @@ impl Column {
     }
 
     /// `None` if the number does not fit.
-    #[inline]
+    #[inline(always)]
     pub(super) fn code(&self, number: u64) -> Option<u64> {
         let code = (number >> self.shift).checked_sub(self.base)?;
         (number.trailing_zeros() >= self.shift.into() && code <= most(self.width)).then_some(code)
@@ -136,14 +136,26 @@ impl<'a> Numbers<'a> {
         (0..self.rows).map(move |index| self.get(index))
     }
 
-    /// The first row for which `before` is false, if it is true for all rows before that one and for none after.
-    #[inline]
-    pub fn partition_point(&self, mut before: impl FnMut(u64) -> bool) -> usize {
-        let (mut low, mut high) = (0, self.rows);
-        while low < high {
-            let middle = low.midpoint(high);
-            if before(self.get(middle)) { low = middle + 1 } else { high = middle }
+    /// The rows whose number is below `number`, if they precede all others.
+    #[inline(always)]
+    pub fn count_below(&self, number: u64) -> usize {
+        let Column { base, shift, width } = self.column;
+        let Some(highest) = number.checked_sub(1).and_then(|below| (below >> shift).checked_sub(base)) else {
+            return 0;
+        };
+        if highest >= most(width) || self.rows == 0 {
+            return self.rows;
         }
-        low
+        // Each code is compared where it lies, at the top of a word.
+        let limit = highest << (64 - 8 * width) | most(8 - width);
+        let words = self.bytes[self.start + width - 8..].array_windows::<8>();
+        let is_below =
+            |row: usize| words.clone().nth(row * width).is_some_and(|word| u64::from_le_bytes(*word) <= limit);
+        let (mut low, mut len) = (0, self.rows);
+        while len > 1 {
+            low += if is_below(low + len / 2) { len / 2 } else { 0 };
+            len -= len / 2;
+        }
+        low + usize::from(is_below(low))
     }
 }

@@ -122,7 +122,7 @@ pub struct Rows<'a> {
 }
 
 impl<'a> Rows<'a> {
-    #[inline]
+    #[inline(always)]
     pub(super) fn of(leaf: &'a Leaf, rows: Range<usize>) -> Self {
         let bytes = leaf.0.bytes();
         let bodies = &bytes[if rows == (0..leaf.len()) { leaf.all_bodies() } else { leaf.bodies(rows.clone()) }];

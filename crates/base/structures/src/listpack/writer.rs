@@ -41,7 +41,7 @@ impl Writer {
     }
 
     /// The same as a listpack.
-    pub(crate) fn into_listpack(mut self) -> super::Listpack {
+    pub fn into_listpack(mut self) -> super::Listpack {
         super::Listpack { block: crate::block::Block::copy_of(self.finish()) }
     }
 }

@@ -8,13 +8,14 @@ use crate::item::Item;
 use crate::leaf::{Leaf, Numbers, Row, Rows};
 
 /// Rows of one leaf.
+#[derive(Clone)]
 struct Run<'a> {
     rows: Rows<'a>,
     numbers: Numbers<'a>,
 }
 
 impl<'a> Run<'a> {
-    #[inline]
+    #[inline(always)]
     fn new(leaf: &'a Leaf, rows: Range<usize>) -> Self {
         Run { rows: leaf.rows(rows), numbers: leaf.numbers() }
     }
@@ -26,6 +27,7 @@ impl<'a> Run<'a> {
 }
 
 /// Members with their scores in order, from either end.
+#[derive(Clone)]
 pub struct Elements<'a> {
     tree: Option<&'a Tree>,
     /// The ranks that are still to come.
@@ -41,7 +43,7 @@ impl<'a> Elements<'a> {
         Elements { tree: Some(tree), ranks: ranks.start..ranks.end.min(tree.len()), run: None, is_at_back: false }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn of_leaf(leaf: &'a Leaf, rows: Range<usize>) -> Self {
         let end = rows.end.min(leaf.len());
         let ranks = rows.start.min(end)..end;
@@ -57,6 +59,21 @@ impl<'a> Elements<'a> {
             self.load(tree, back);
         }
         self.run.as_mut()
+    }
+
+    /// Takes all that is left of the run at one end.
+    #[inline(always)]
+    fn take_run(&mut self, back: bool) -> Option<Run<'a>> {
+        if self.ranks.is_empty() {
+            return None;
+        }
+        let len = self.run(back)?.rows.len();
+        if back {
+            self.ranks.end -= len
+        } else {
+            self.ranks.start += len
+        }
+        self.run.take()
     }
 
     fn load(&mut self, tree: &'a Tree, back: bool) {
@@ -83,6 +100,16 @@ impl<'a> Iterator for Elements<'a> {
     }
 
     #[inline]
+    fn fold<B, F: FnMut(B, Self::Item) -> B>(mut self, mut sum: B, mut f: F) -> B {
+        while let Some(mut run) = self.take_run(false) {
+            while let Some(row) = run.rows.next() {
+                sum = f(sum, run.element(row));
+            }
+        }
+        sum
+    }
+
+    #[inline]
     fn size_hint(&self) -> (usize, Option<usize>) {
         self.ranks.size_hint()
     }
@@ -98,6 +125,16 @@ impl DoubleEndedIterator for Elements<'_> {
         let element = run.rows.next_back().map(|row| run.element(row));
         self.ranks.end -= 1;
         element
+    }
+
+    #[inline]
+    fn rfold<B, F: FnMut(B, Self::Item) -> B>(mut self, mut sum: B, mut f: F) -> B {
+        while let Some(mut run) = self.take_run(true) {
+            while let Some(row) = run.rows.next_back() {
+                sum = f(sum, run.element(row));
+            }
+        }
+        sum
     }
 }
 

@@ -4,31 +4,34 @@
 //! table with linear probing, in hash order, with the size that its own slots need.
 //!
 //! ```text
-//!   a slot:  │ the hash without the bits of its segment │ leaf number │     5 bytes; all ones if it is empty
+//!   a slot:  │ the hash without the bits of its segment │ leaf number │     40 bits; all ones if it is empty
 //! ```
 //!
-//! When a set doubles, a slot needs one bit less for the hash and one more for the leaf. So no resize reads a member. A segment
-//! gets wider slots only if leaves have fewer than four rows on average.
+//! When a set doubles, a slot needs one bit less for the hash and one more for the leaf. So no resize reads a member.
 //!
 //! Invariants:
 //! 1. A slot is at or after its home, without an empty one in between. The last slot is empty, so nothing wraps around.
-//! 2. Members with the same hash in the same leaf have equal slots, one each.
+//! 2. There is a segment for every [`LEAVES`] leaves, so that any leaf's number fits any slot.
+//! 3. Members with the same hash in the same leaf have equal slots, one each.
+//! 4. The low byte of a hash is not 0xff, so that no slot looks empty.
 
 use smallvec::SmallVec;
 
-use super::slab::Slab;
+use super::slab::{Slab, bytes_of};
 use super::tree::LeafId;
 use crate::defrag::Defrag;
 use crate::footprint::Footprint;
-use crate::packed::size_class;
 
 /// A segment splits when the average is above this, and two merge when it is below a third of it.
 const SEGMENT: usize = 512;
-const NARROW: usize = 5;
-/// Lets the last slot be read as a word.
-const PADDING: usize = 8 - NARROW;
+const LEAVES: u32 = 128;
 
-type Slots = [(u32, LeafId)];
+/// The part of a hash that the index has. Its low byte is the tag of the row.
+#[inline]
+pub(super) fn short_hash(hash: u64) -> u32 {
+    let hash = (hash >> 32) as u32;
+    hash - u32::from(hash as u8 == 0xff)
+}
 
 /// The hashes of a segment, as a node of a binary tree: a one, followed by their common top bits.
 type Prefix = u64;
@@ -39,200 +42,150 @@ fn number_of(prefix: Prefix) -> u32 {
     (prefix >> (prefix.trailing_zeros() + 1)) as u32
 }
 
+#[derive(Clone, Copy, PartialEq)]
+#[repr(C, packed)]
+struct Slot {
+    /// The hash, shifted left by the segment's depth, and below it the leaf's number without its low byte.
+    high: u32,
+    low: u8,
+}
+
+impl Slot {
+    const EMPTY: Slot = Slot { high: u32::MAX, low: u8::MAX };
+
+    #[inline(always)]
+    fn new(hash: u32, id: LeafId, depth: u32) -> Slot {
+        Slot { high: hash << depth | id >> 8, low: id as u8 }
+    }
+
+    #[inline(always)]
+    fn is_empty(&self) -> bool {
+        self.high == u32::MAX
+    }
+
+    #[inline(always)]
+    fn id(&self, depth: u32) -> LeafId {
+        (self.high & !(u32::MAX << depth)) << 8 | u32::from(self.low)
+    }
+}
+
 #[derive(Clone)]
 struct Segment {
-    bytes: Box<[u8]>,
+    slots: Box<[Slot]>,
     len: u32,
     homes: u32,
-    depth: u8,
-    width: u8,
+    depth: u32,
+    /// The lowest hash.
+    start: u32,
 }
 
-/// The width of slots that have room for any number of a leaf.
-fn width_for(depth: u32, leaves: u32) -> usize {
-    ((32 - depth + leaves.bit_width()).div_ceil(8) as usize).max(NARROW)
-}
-
-/// The bytes of a segment that can take one more slot.
-fn bytes_for(len: usize, width: usize) -> usize {
-    size_class((len + len / 6 + 3) * width + PADDING)
+/// The slots of a segment that can take one more.
+fn capacity_for(len: usize) -> usize {
+    bytes_of::<Slot>(len + len / 6 + 3) / size_of::<Slot>()
 }
 
 impl Segment {
-    /// A segment of slots that are in hash order.
-    fn new(depth: u32, slots: &Slots, leaves: u32) -> Segment {
-        let width = width_for(depth, leaves);
-        let bytes = vec![u8::MAX; bytes_for(slots.len(), width)].into();
-        let mut segment = Segment { bytes, len: slots.len() as u32, homes: 0, depth: depth as u8, width: width as u8 };
+    /// A segment of `len` slots that are in hash order.
+    #[inline(always)]
+    fn new(prefix: Prefix, len: usize, slots: impl Iterator<Item = Slot> + Clone) -> Segment {
+        let (capacity, depth) = (capacity_for(len), prefix.ilog2());
         // The last homes need room after them. If the hashes crowd there, the homes move closer together.
-        let spare = segment.capacity() - slots.len();
-        let (limit, mut homes) =
-            (segment.capacity() - 1 - (spare / 16).min(4), segment.capacity() - 1 - (spare / 4).min(12));
-        while {
-            segment.homes = homes as u32;
-            !segment.fill(slots, limit * width)
-        } {
-            segment.bytes.fill(u8::MAX);
-            homes = homes.saturating_sub(8);
-        }
-        segment
-    }
-
-    /// False if the slots do not end before the offset `limit`.
-    fn fill(&mut self, slots: &Slots, limit: usize) -> bool {
-        let (format, mut at) = (self.format(), 0);
-        let bytes = &mut self.bytes[..];
-        for &(hash, id) in slots {
-            at = at.max(format.home(hash));
-            if at >= limit {
-                return false;
+        let spare = capacity - len;
+        let (limit, homes) = (capacity - 1 - (spare / 16).min(4), (capacity - 1 - (spare / 4).min(16)) as u32);
+        let start = (prefix << (32 - depth)) as u32;
+        let mut segment = Segment { slots: Box::default(), len: len as u32, homes, depth, start };
+        loop {
+            let (mut all, mut at) = (vec![Slot::EMPTY; capacity], 0);
+            let usable = &mut all[..limit];
+            let fits = slots.clone().all(|slot| {
+                at = at.max(segment.home(slot)) + 1;
+                usable.get_mut(at - 1).map(|place| *place = slot).is_some()
+            });
+            if fits {
+                return Segment { slots: all.into(), ..segment };
             }
-            bytes[at..at + 8].copy_from_slice(&(format.slot(hash, id) | !format.empty).to_le_bytes());
-            at += format.width;
+            segment.homes = segment.homes.saturating_sub(8);
         }
-        true
     }
 
-    #[inline]
-    fn capacity(&self) -> usize {
-        (self.bytes.len() - PADDING) / usize::from(self.width)
+    fn prefix(&self) -> Prefix {
+        (1 << 32 | u64::from(self.start)) >> (32 - self.depth)
     }
 
-    #[inline(always)]
-    fn format(&self) -> Format {
-        let (width, depth) = (usize::from(self.width), u32::from(self.depth));
-        let (empty, id_bits) = (u64::MAX >> (64 - 8 * width), 8 * width as u32 + depth - 32);
-        Format { width, depth, empty, id_bits, homes: self.homes.into() }
+    fn bytes(&self) -> usize {
+        bytes_of::<Slot>(self.slots.len())
     }
 
     #[inline(always)]
-    fn word(&self, at: usize) -> u64 {
-        u64::from_le_bytes(self.bytes[at..at + 8].try_into().expect("eight bytes"))
+    fn home(&self, slot: Slot) -> usize {
+        ((u64::from(slot.high & u32::MAX << self.depth) * u64::from(self.homes)) >> 32) as usize
     }
 
     #[inline(always)]
-    fn write(&mut self, format: Format, at: usize, slot: u64) {
-        let word = self.word(at) & !format.empty | slot;
-        self.bytes[at..at + 8].copy_from_slice(&word.to_le_bytes());
+    fn hash(&self, slot: &Slot) -> u32 {
+        self.start | slot.high >> self.depth
     }
 
-    /// The offset of the first slot from the home on that is not below `hash`.
+    /// The place of the first slot from the home on that is not below `hash`.
     #[inline(always)]
-    fn seek(&self, format: Format, hash: u32) -> usize {
-        let (mut at, lowest) = (format.home(hash), format.slot(hash, 0));
-        while self.word(at) & format.empty < lowest {
-            at += format.width;
-        }
-        at
+    fn seek(&self, hash: u32) -> usize {
+        let lowest = Slot::new(hash, 0, self.depth);
+        let home = self.home(lowest);
+        home + self.slots[home..].iter().take_while(|slot| slot.high < lowest.high).count()
     }
 
-    /// The offset of a slot that exists.
+    /// The place of a slot that exists.
     #[inline(always)]
-    fn find(&self, format: Format, hash: u32, id: LeafId) -> usize {
-        let (mut at, slot) = (format.home(hash), format.slot(hash, id));
-        while self.word(at) & format.empty != slot {
-            at += format.width;
-        }
-        at
+    fn find(&self, hash: u32, id: LeafId) -> usize {
+        let wanted = Slot::new(hash, id, self.depth);
+        let home = self.home(wanted);
+        home + self.slots[home..].iter().position(|slot| *slot == wanted).expect("each row has a slot")
     }
 
-    /// False if the segment must be rebuilt first.
+    #[inline(always)]
+    fn used(&self) -> impl Iterator<Item = Slot> + Clone {
+        self.slots.iter().filter(|slot| !slot.is_empty()).copied()
+    }
+
+    /// Its slots in the form of another depth.
+    fn at_depth(&self, depth: u32) -> impl Iterator<Item = Slot> + Clone {
+        self.used().map(move |slot| Slot::new(self.hash(&slot), slot.id(self.depth), depth))
+    }
+
+    /// With the size that its slots need, and an empty one at the end.
+    fn resized(&self) -> Segment {
+        Segment::new(self.prefix(), self.len as usize, self.used())
+    }
+
+    /// Returns whether the segment must be resized now.
     #[inline]
     fn insert(&mut self, hash: u32, id: LeafId) -> bool {
-        let format = self.format();
-        let at = self.seek(format, hash);
-        let mut end = at;
-        while self.word(end) & format.empty != format.empty {
-            end += format.width;
-        }
-        let is_full = (self.len as usize + 2) * format.width * 8 > (self.bytes.len() - PADDING) * 7;
-        if is_full || !format.takes(id) || end + 2 * format.width + PADDING > self.bytes.len() {
-            return false;
-        }
-        self.bytes.copy_within(at..end, at + format.width);
-        self.write(format, at, format.slot(hash, id));
+        let at = self.seek(hash);
+        let end = at + self.slots[at..].iter().take_while(|slot| !slot.is_empty()).count();
+        self.slots.copy_within(at..end, at + 1);
+        self.slots[at] = Slot::new(hash, id, self.depth);
         self.len += 1;
-        true
+        end + 1 == self.slots.len() || self.len as usize * 8 > self.slots.len() * 7
     }
 
     #[inline]
     fn remove(&mut self, hash: u32, id: LeafId) {
-        let format = self.format();
-        let at = self.find(format, hash, id);
-        let mut last = at;
-        while let next = self.word(last + format.width) & format.empty
-            && next != format.empty
-            && format.home(format.hash(next)) <= last
-        {
-            last += format.width;
-        }
-        self.bytes.copy_within(at + format.width..last + format.width, at);
-        self.write(format, last, format.empty);
+        let at = self.find(hash, id);
+        let is_displaced = |&(slot, before): &(&Slot, usize)| !slot.is_empty() && self.home(*slot) <= before;
+        let last = at + self.slots[at + 1..].iter().zip(at..).take_while(is_displaced).count();
+        self.slots.copy_within(at + 1..last + 1, at);
+        self.slots[last] = Slot::EMPTY;
         self.len -= 1;
     }
-
-    /// Appends all slots. `own` is any hash of this segment.
-    fn unpack(&self, own: u32, out: &mut Vec<(u32, LeafId)>) {
-        let (format, mut len) = (self.format(), out.len());
-        let top = own & !(u32::MAX >> format.depth);
-        // Empty slots are written too, and overwritten, which saves a branch that no processor predicts.
-        out.resize(len + self.len as usize + 1, (0, 0));
-        for at in (0..self.capacity()).map(|slot| slot * format.width) {
-            let slot = self.word(at) & format.empty;
-            out[len] = (top | format.hash(slot), format.id(slot));
-            len += usize::from(slot != format.empty);
-        }
-        out.truncate(len);
-    }
 }
 
-/// How a segment stores its slots.
-#[derive(Clone, Copy)]
-struct Format {
-    width: usize,
-    depth: u32,
-    empty: u64,
-    id_bits: u32,
-    homes: u64,
-}
-
-impl Format {
-    /// An offset.
-    #[inline(always)]
-    fn home(self, hash: u32) -> usize {
-        ((u64::from(hash << self.depth) * self.homes) >> 32) as usize * self.width
-    }
-
-    #[inline(always)]
-    fn slot(self, hash: u32, id: LeafId) -> u64 {
-        u64::from(hash) << self.id_bits & self.empty | u64::from(id)
-    }
-
-    /// Without the bits of the segment.
-    #[inline(always)]
-    fn hash(self, slot: u64) -> u32 {
-        (slot >> self.id_bits) as u32
-    }
-
-    #[inline(always)]
-    fn id(self, slot: u64) -> LeafId {
-        (slot & !(u64::MAX << self.id_bits)) as LeafId
-    }
-
-    /// The highest number would make a slot of all ones.
-    #[inline(always)]
-    fn takes(self, id: LeafId) -> bool {
-        (u64::from(id) + 1) >> self.id_bits == 0
-    }
-}
-
-/// Its methods that can rebuild a segment take the number of `leaves`.
 #[derive(Clone)]
 pub(super) struct Index {
     segments: Slab<Segment>,
     /// The length of `segments`.
     count: u32,
     len: usize,
+    leaves: u32,
     /// Of all segments.
     bytes: usize,
 }
@@ -246,25 +199,27 @@ impl Default for Index {
 impl Index {
     pub(super) fn from_slots(mut slots: Vec<(u32, LeafId)>, leaves: u32) -> Index {
         slots.sort_unstable_by_key(|(hash, _)| *hash);
-        let count = slots.len().div_ceil(SEGMENT).max(1) as u32;
+        let count = (slots.len().div_ceil(SEGMENT) as u32).max(leaves.div_ceil(LEAVES));
         let mut segments = (0..count).map(|number| {
             // The leaves of a binary tree with `count` of them are its nodes from `count` to `2 * count - 1`.
             let mut prefix = 2 * Prefix::from(number) + 1;
             while prefix < count.into() {
                 prefix *= 2;
             }
-            let before = |prefix| slots.partition_point(|&(hash, _)| (1 << 32 | u64::from(hash)) < prefix);
-            let shift = 32 - prefix.ilog2();
-            Segment::new(prefix.ilog2(), &slots[before(prefix << shift)..before((prefix + 1) << shift)], leaves)
+            let depth = prefix.ilog2();
+            let before =
+                |prefix| slots.partition_point(|&(hash, _)| (1 << 32 | u64::from(hash)) >> (32 - depth) < prefix);
+            let own = &slots[before(prefix)..before(prefix + 1)];
+            Segment::new(prefix, own.len(), own.iter().map(|&(hash, id)| Slot::new(hash, id, depth)))
         });
         let mut slab = Slab::of(segments.next().expect("there is at least one"));
         segments.for_each(|segment| _ = slab.push(segment));
-        Index { bytes: slab.iter().map(|segment| segment.bytes.len()).sum(), segments: slab, count, len: slots.len() }
+        Index { bytes: slab.iter().map(Segment::bytes).sum(), segments: slab, count, len: slots.len(), leaves }
     }
 
     #[inline(always)]
     fn number(&self, hash: u32) -> u32 {
-        let prefix = (1 << 32 | u64::from(hash)) >> (32 - self.count.bit_width());
+        let prefix = (1 << 32 | u64::from(hash)) >> (31 - (self.count | 1).ilog2());
         number_of(if prefix < 2 * Prefix::from(self.count) { prefix } else { prefix / 2 })
     }
 
@@ -272,104 +227,89 @@ impl Index {
     #[inline(always)]
     pub(super) fn leaves_of(&self, hash: u32) -> impl Iterator<Item = LeafId> {
         let segment = &self.segments[self.number(hash)];
-        let format = segment.format();
-        let (mut at, lowest) = (segment.seek(format, hash), format.slot(hash, 0));
-        std::iter::from_fn(move || {
-            let slot = segment.word(at) & format.empty;
-            at += format.width;
-            ((slot ^ lowest) >> format.id_bits == 0 && slot != format.empty).then(|| format.id(slot))
-        })
+        let slots = segment.slots[segment.seek(hash)..].iter();
+        slots.take_while(move |slot| segment.hash(slot) == hash).map(|slot| slot.id(segment.depth))
     }
 
     #[inline]
     pub(super) fn prefetch(&self, hash: u32) {
         let segment = &self.segments[self.number(hash)];
-        crate::prefetch::prefetch(segment.bytes.as_ptr().wrapping_add(segment.format().home(hash)));
+        let home = segment.home(Slot::new(hash, 0, segment.depth));
+        crate::prefetch::prefetch(segment.slots.as_ptr().wrapping_add(home).cast());
     }
 
-    /// Whether a leaf's number fits the slots of every segment.
-    pub(super) fn takes_anywhere(&self, id: LeafId) -> bool {
-        width_for(self.count.ilog2(), id + 1) == NARROW
+    /// To be called before a slot gets the number of a new leaf, and after the last slot has lost that of an old one.
+    pub(super) fn set_leaves(&mut self, leaves: u32) {
+        self.leaves = leaves;
+        if leaves > self.count * LEAVES {
+            self.split();
+        }
     }
 
-    pub(super) fn insert(&mut self, hash: u32, id: LeafId, leaves: u32) {
+    pub(super) fn insert(&mut self, hash: u32, id: LeafId) {
         let number = self.number(hash);
-        if !self.segments[number].insert(hash, id) {
-            self.rebuild(hash, Some(id), leaves);
+        if self.segments[number].insert(hash, id) {
+            self.resize(number);
         }
         self.len += 1;
         if self.len > self.count as usize * SEGMENT {
-            self.split(leaves);
+            self.split();
         }
     }
 
-    pub(super) fn remove(&mut self, hash: u32, id: LeafId, leaves: u32) {
+    pub(super) fn remove(&mut self, hash: u32, id: LeafId) {
         let number = self.number(hash);
         let segment = &mut self.segments[number];
         segment.remove(hash, id);
-        let (len, bytes) = (segment.len as usize, segment.bytes.len());
-        if len * NARROW * 2 < bytes && bytes_for(len, width_for(segment.depth.into(), leaves)) * 4 < bytes * 3 {
-            self.rebuild(hash, None, leaves);
+        let (len, capacity) = (segment.len as usize, segment.slots.len());
+        if len * 2 < capacity && capacity_for(len) * 4 < capacity * 3 {
+            self.resize(number);
         }
         self.len -= 1;
-        if self.len < (self.count as usize - 1) * (SEGMENT / 3) {
-            self.merge(leaves);
+        if self.len < (self.count as usize - 1) * (SEGMENT / 3) && self.leaves < (self.count - 1) * (LEAVES / 2) {
+            self.merge();
         }
     }
 
     /// Notes that a member has moved to another leaf.
-    pub(super) fn retarget(&mut self, hash: u32, from: LeafId, to: LeafId, leaves: u32) {
+    #[inline]
+    pub(super) fn retarget(&mut self, hash: u32, from: LeafId, to: LeafId) {
         let number = self.number(hash);
         let segment = &mut self.segments[number];
-        let format = segment.format();
-        if format.takes(to) {
-            segment.write(format, segment.find(format, hash, from), format.slot(hash, to));
-        } else {
-            segment.remove(hash, from);
-            self.rebuild(hash, Some(to), leaves);
-        }
+        segment.slots[segment.find(hash, from)] = Slot::new(hash, to, segment.depth);
     }
 
-    /// Resizes the segment of a hash, and adds a slot with that hash if there is a leaf.
-    fn rebuild(&mut self, hash: u32, added: Option<LeafId>, leaves: u32) {
-        let (number, mut slots) = (self.number(hash), Vec::new());
-        self.segments[number].unpack(hash, &mut slots);
-        if let Some(id) = added {
-            slots.insert(slots.partition_point(|(other, _)| *other < hash), (hash, id));
-        }
-        self.replace(number, Segment::new(self.segments[number].depth.into(), &slots, leaves));
+    #[inline(never)]
+    fn resize(&mut self, number: u32) {
+        self.replace(number, self.segments[number].resized());
     }
 
     fn replace(&mut self, number: u32, new: Segment) {
-        self.bytes += new.bytes.len();
-        self.bytes -= std::mem::replace(&mut self.segments[number], new).bytes.len();
+        self.bytes += new.bytes();
+        self.bytes -= std::mem::replace(&mut self.segments[number], new).bytes();
     }
 
-    fn split(&mut self, leaves: u32) {
-        let (prefix, mut slots) = (Prefix::from(self.count), Vec::new());
-        let depth = prefix.ilog2() + 1;
-        let middle = ((2 * prefix + 1) << (32 - depth)) as u32;
-        self.segments[number_of(prefix)].unpack(middle, &mut slots);
-        let (lower, upper) = slots.split_at(slots.partition_point(|(hash, _)| *hash < middle));
-        self.replace(number_of(prefix), Segment::new(depth, lower, leaves));
-        let upper = Segment::new(depth, upper, leaves);
-        self.bytes += upper.bytes.len();
+    #[inline(never)]
+    fn split(&mut self) {
+        let prefix = Prefix::from(self.count);
+        let old = &self.segments[number_of(prefix)];
+        let (below, slots) = (old.used().take_while(|slot| slot.high >> 31 == 0).count(), old.at_depth(old.depth + 1));
+        let upper = Segment::new(2 * prefix + 1, old.len as usize - below, slots.clone().skip(below));
+        self.replace(number_of(prefix), Segment::new(2 * prefix, below, slots.take(below)));
+        self.bytes += upper.bytes();
         self.count = self.segments.push(upper) + 1;
     }
 
     /// Reverts the last split, unless that would take more memory.
-    fn merge(&mut self, leaves: u32) {
-        let (last, mut slots) = (self.count - 1, Vec::new());
+    #[inline(never)]
+    fn merge(&mut self) {
+        let last = self.count - 1;
         let (number, depth) = (number_of(last.into()), last.ilog2());
         let (lower, upper) = (&self.segments[number], &self.segments[last]);
-        if bytes_for((lower.len + upper.len) as usize, width_for(depth, leaves))
-            <= lower.bytes.len() + upper.bytes.len()
-        {
-            let middle = ((2 * Prefix::from(last) + 1) << (31 - depth)) as u32;
-            lower.unpack(middle - 1, &mut slots);
-            upper.unpack(middle, &mut slots);
-            self.replace(number, Segment::new(depth, &slots, leaves));
-            self.bytes -= self.segments.swap_remove(last).bytes.len();
+        let len = (lower.len + upper.len) as usize;
+        if bytes_of::<Slot>(capacity_for(len)) <= lower.bytes() + upper.bytes() {
+            self.replace(number, Segment::new(last.into(), len, lower.at_depth(depth).chain(upper.at_depth(depth))));
+            self.bytes -= self.segments.swap_remove(last).bytes();
             self.count = last;
         }
     }
@@ -377,30 +317,26 @@ impl Index {
     /// Shows the distinct slots from a hash on, a few at a time, until there were `count`. Returns the next hash, or 0 at the end.
     ///
     /// A step is an aligned range of hashes with two to four slots on average, so a result has few significant bits.
-    pub(super) fn scan(&self, mut from: u32, count: usize, mut f: impl FnMut(&Slots)) -> u32 {
+    pub(super) fn scan(&self, mut from: u32, count: usize, mut f: impl FnMut(&[(u32, LeafId)])) -> u32 {
         let step = u32::MAX >> (self.len / 2).max(self.count as usize * 2).ilog2().min(31);
-        let (mut slots, mut shown) = (SmallVec::<(u32, LeafId), 32>::new(), 0);
+        let (mut found, mut shown) = (SmallVec::<(u32, LeafId), 32>::new(), 0);
         loop {
-            let (segment, last, start) = (&self.segments[self.number(from)], from | step, slots.len());
-            let format = segment.format();
-            let top = from & !(u32::MAX >> format.depth);
-            let mut at = segment.seek(format, from);
-            loop {
-                let slot = segment.word(at) & format.empty;
-                let found = (top | format.hash(slot), format.id(slot));
-                if if slot == format.empty { at >= format.home(last) } else { found.0 > last } {
-                    break;
+            let (segment, last, start) = (&self.segments[self.number(from)], from | step, found.len());
+            let (first, last_home) = (segment.seek(from), segment.home(Slot::new(last, 0, segment.depth)));
+            for (slot, at) in segment.slots[first..].iter().zip(first..) {
+                let pair = (segment.hash(slot), slot.id(segment.depth));
+                match slot.is_empty() {
+                    true if at >= last_home => break,
+                    false if pair.0 > last => break,
+                    false if !found[start..].contains(&pair) => found.push(pair),
+                    _ => {}
                 }
-                if slot != format.empty && !slots[start..].contains(&found) {
-                    slots.push(found);
-                }
-                at += format.width;
             }
-            (from, shown) = (last.wrapping_add(1), shown + slots.len() - start);
+            (from, shown) = (last.wrapping_add(1), shown + found.len() - start);
             let is_done = from == 0 || shown >= count;
-            if is_done || slots.len() >= 16 {
-                f(&slots);
-                slots.clear();
+            if is_done || found.len() >= 16 {
+                f(&found);
+                found.clear();
             }
             if is_done {
                 return from;
@@ -409,12 +345,13 @@ impl Index {
     }
 
     pub(super) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
-        self.segments.defrag(defrag, |segment, defrag| defrag.slice(&mut segment.bytes));
+        self.segments.defrag(defrag, |segment, defrag| defrag.slice(&mut segment.slots));
     }
 
-    pub(super) fn check(&self, len: usize) {
+    pub(super) fn check(&self, len: usize, leaves: u32) {
         let sum = |measure: fn(&Segment) -> usize| self.segments.iter().map(measure).sum::<usize>();
-        assert_eq!((self.len, sum(|it| it.len as usize), sum(|it| it.bytes.len())), (len, len, self.bytes));
+        assert_eq!((self.len, sum(|it| it.len as usize), sum(|it| it.used().count())), (len, len, len));
+        assert_eq!((self.bytes, self.leaves), (sum(Segment::bytes), leaves));
     }
 }
 
@@ -430,30 +367,32 @@ mod tests {
     use super::*;
     use crate::random::Random;
 
-    /// Real hashes rarely collide or crowd, and real sets rarely need wide slots.
+    /// Real hashes rarely collide or crowd, and real leaves rarely have so few rows.
     #[test]
     #[cfg_attr(miri, ignore = "slow")]
     fn equal_and_extreme_hashes_and_high_leaf_numbers_are_kept() {
         let (mut random, mut index, mut model, mut leaves) = (Random::new(1), Index::default(), Vec::new(), 1);
         for step in 0..12_000 {
-            leaves = if step == 4000 { 1 << 30 } else { leaves + u32::from(step % 8 == 0) };
+            leaves += u32::from(step % 8 == 0 || (3000..6000).contains(&step));
+            index.set_leaves(leaves);
             let (draw, id) = (random.draw(), leaves - 1 - random.draw() as u32 % leaves.min(3));
             let (at, before) = ((draw >> 8) as usize % model.len().max(1), index.footprint());
             if model.is_empty() || step < 6000 && draw % 4 < 2 {
                 let hash = (draw >> 32) as u32;
                 let hash = [0, u32::MAX, hash | 0xffff << 16].get(at % 50).copied().unwrap_or(hash);
-                index.insert(hash, id, leaves);
+                let hash = short_hash(u64::from(hash) << 32);
+                index.insert(hash, id);
                 model.push((hash, id));
             } else if draw % 4 == 2 || step < 6000 && step % 4 > 0 {
-                index.retarget(model[at].0, model[at].1, id, leaves);
+                index.retarget(model[at].0, model[at].1, id);
                 model[at].1 = id;
             } else {
                 let (hash, id) = model.swap_remove(at);
-                index.remove(hash, id, leaves);
+                index.remove(hash, id);
                 assert!(index.footprint() <= before);
             }
             if step % 1000 == 999 {
-                index.check(model.len());
+                index.check(model.len(), leaves);
                 assert!(model.iter().all(|&(hash, id)| index.leaves_of(hash).any(|found| found == id)));
                 let (mut all, mut wanted) = (Vec::<(u32, LeafId)>::new(), model.clone());
                 assert_eq!(index.scan(0, usize::MAX, |slots| all.extend(slots)), 0);
@@ -463,6 +402,5 @@ mod tests {
                 assert_eq!(all, wanted);
             }
         }
-        assert_eq!(index.count, 1);
     }
 }

@@ -21,12 +21,6 @@ pub(super) fn score_of(key: u64) -> f64 {
     if key < ZERO { -f64::from_bits(NEGATIVE_ZERO - key) } else { f64::from_bits(key - ZERO) }
 }
 
-/// The part of a hash that the index has. Its low byte is the tag of the row.
-#[inline]
-pub(super) fn short_hash(hash: u64) -> u32 {
-    (hash >> 32) as u32
-}
-
 /// A place in the order. Keys below `low` come before it, and keys from `low` to `high` if their member does.
 pub(super) struct Cut<'a> {
     low: u64,
@@ -50,10 +44,21 @@ impl<'a> Cut<'a> {
         Cut { low: if after { high + 1 } else { low }, high: 0, member: &[], after: false }
     }
 
-    /// Whether an element comes before it. The member is read only if the scores are equal.
+    /// How many of `len` elements come before it. Members are compared only if their scores are equal to its own.
     #[inline(always)]
-    pub(super) fn follows<'m>(&self, key: u64, member: impl FnOnce() -> &'m [u8]) -> bool {
-        if (self.low..=self.high).contains(&key) { self.follows_member(member()) } else { key < self.low }
+    pub(super) fn count(
+        &self,
+        len: usize,
+        keys_below: impl Fn(u64) -> usize,
+        key: impl Fn(usize) -> u64,
+        follows_member: impl FnMut(usize) -> bool,
+    ) -> usize {
+        let first = keys_below(self.low);
+        if first == len || key(first) > self.high {
+            return first;
+        }
+        let end = if key(len - 1) <= self.high { len } else { keys_below(self.high + 1) };
+        partition_point(first..end, follows_member)
     }
 
     #[inline]
@@ -64,18 +69,17 @@ impl<'a> Cut<'a> {
     /// The rows that come before it.
     pub(super) fn position(&self, leaf: &Leaf) -> usize {
         let numbers = leaf.numbers();
-        let first = numbers.partition_point(|key| key < self.low);
-        if first == leaf.len() || numbers.get(first) > self.high {
-            return first;
-        }
-        let end = numbers.partition_point(|key| key <= self.high);
-        partition_point(first..end, |row| leaf.row(row).key().with_bytes(|member| self.follows_member(member)))
+        let follows = |row| leaf.row(row).key().with_bytes(|member| self.follows_member(member));
+        self.count(leaf.len(), |key| numbers.count_below(key), |row| numbers.get(row), follows)
     }
 }
 
 /// The first of `range` for which `before` is false.
 #[inline]
-pub(super) fn partition_point(Range { mut start, mut end }: Range<usize>, before: impl Fn(usize) -> bool) -> usize {
+pub(super) fn partition_point(
+    Range { mut start, mut end }: Range<usize>,
+    mut before: impl FnMut(usize) -> bool,
+) -> usize {
     while start < end {
         let middle = start.midpoint(end);
         if before(middle) { start = middle + 1 } else { end = middle }

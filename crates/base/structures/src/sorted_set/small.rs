@@ -2,7 +2,8 @@
 
 use std::ops::{Bound, Range};
 
-use super::order::{self, Cut, key_of, score_of, short_hash};
+use super::index::short_hash;
+use super::order::{self, Cut, key_of, score_of};
 use super::{Change, Elements};
 use crate::defrag::Defrag;
 use crate::footprint::Footprint;
@@ -87,6 +88,18 @@ impl SmallSortedSet {
     /// The ranks of the elements with scores between two bounds.
     pub fn ranks_by_score(&self, min: Bound<f64>, max: Bound<f64>) -> Range<usize> {
         order::ranks_by_score(self.len(), min, max, |cut| cut.position(&self.0))
+    }
+
+    /// Whether it has members, and all have the same score.
+    pub fn has_one_score(&self) -> bool {
+        let score = |row| score_of(self.0.numbers().get(row));
+        !self.is_empty() && score(0) == score(self.len() - 1)
+    }
+
+    /// The ranks of the members between two bounds, if it [has one score](SmallSortedSet::has_one_score).
+    pub fn ranks_by_lex(&self, min: Bound<&[u8]>, max: Bound<&[u8]>) -> Range<usize> {
+        let score = score_of(self.0.numbers().get(0));
+        order::ranks(self.len(), min, max, |member, after| Cut::element(score, member, after).position(&self.0))
     }
 
     /// The elements of these ranks, as far as they exist, from either end.

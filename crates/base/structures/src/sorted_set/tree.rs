@@ -132,9 +132,13 @@ impl Tree {
     pub(super) fn descend(&self, cut: &Cut<'_>) -> LeafId {
         let mut node = &self.nodes[ROOT];
         loop {
-            let position = node.entries[1..].partition_point(|Entry { separator, .. }| {
-                cut.follows(separator.key, || separator.member.as_ref().map_or(&[], Blob::bytes))
-            });
+            let entries = &node.entries[1..];
+            let position = cut.count(
+                entries.len(),
+                |key| entries.partition_point(|entry| entry.separator.key < key),
+                |at| entries[at].separator.key,
+                |at| cut.follows_member(entries[at].separator.member.as_ref().map_or(&[], Blob::bytes)),
+            );
             let child = node.entries[position].child;
             if node.has_leaves {
                 return child;
@@ -201,7 +205,7 @@ impl Tree {
         result
     }
 
-    #[inline]
+    #[inline(always)]
     fn add_rows(&mut self, mut link: Link, rows: i32) {
         self.len = self.len.wrapping_add_signed(rows as isize);
         loop {

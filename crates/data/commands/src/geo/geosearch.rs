@@ -214,7 +214,7 @@ impl Query {
         match found.member {
             Item::Bytes(bytes) => reply.bulk(bytes),
             Item::Int(n) => reply.bulk_int(n),
-            Item::Packed(packed) => reply.bulk(&packed.text()),
+            Item::Packed(packed) => reply.bulk(packed.text_in(&mut Default::default())),
         }
         if self.with_distance {
             reply.bulk(distance_text(found.distance).as_bytes());

@@ -66,7 +66,7 @@ fn answer(reply: &mut Reply, item: Item<'_>) {
     match item {
         Item::Bytes(bytes) => reply.bulk(bytes),
         Item::Int(n) => reply.bulk_int(n),
-        Item::Packed(packed) => reply.bulk(&packed.text()),
+        Item::Packed(packed) => reply.bulk(packed.text_in(&mut Default::default())),
     }
 }
 

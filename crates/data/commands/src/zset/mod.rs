@@ -73,7 +73,7 @@ fn answer(reply: &mut Reply, member: Item<'_>) {
     match member {
         Item::Bytes(bytes) => reply.bulk(bytes),
         Item::Int(n) => reply.bulk_int(n),
-        Item::Packed(packed) => reply.bulk(&packed.text()),
+        Item::Packed(packed) => reply.bulk(packed.text_in(&mut Default::default())),
     }
 }
 

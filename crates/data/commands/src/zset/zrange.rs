@@ -133,8 +133,7 @@ pub(super) fn zrangestore(ctx: &mut Context<'_, '_>) -> Done {
     if let Some(zset) = ctx.space.read::<Zset>(&source)? {
         let ranks = query.ranks(zset);
         resolved = query.span.depends_on_encoding(zset).then(|| ends(&ranks));
-        let members: Vec<_> = zset.range(ranks).map(|(member, score)| (member.text(), score)).collect();
-        result = Zset::from_ordered(&members, limits);
+        result = Zset::from_elements(zset.range(ranks), limits);
     }
     store(ctx, &target, result, "zrangestore");
     if let Some([start, stop]) = resolved.filter(|_| ctx.effects.dirty > 0) {

@@ -270,7 +270,7 @@ impl Build {
             Self::Nodes { list, .. } => settled_list(List::from(std::mem::take(list)), limits),
             Self::Set { set, .. } => Value::Set(std::mem::take(set)),
             Self::Zset { zset, .. } => {
-                zset.settle(limits);
+                zset.compact(limits);
                 Value::Zset(std::mem::take(zset))
             }
             Self::Hash { hash, .. } => Value::Hash(std::mem::take(hash)),
@@ -433,9 +433,7 @@ fn settled_hash(pack: Listpack, limits: &Limits) -> Option<Value> {
 }
 
 fn settled_zset(pack: Listpack, limits: &Limits) -> Option<Value> {
-    let mut zset = Zset::from_listpack(pack)?;
-    zset.settle(limits);
-    Some(Value::Zset(zset))
+    Zset::from_listpack(&pack, limits).map(Value::Zset)
 }
 
 /// A listpack of fields, values and times.

@@ -5,7 +5,7 @@
 //! | string | `STRING` |
 //! | list: listpack, quicklist | `QUICKLIST_2`: nodes verbatim, a listpack as the only node |
 //! | set: intset, listpack, table | `SET_INTSET`, `SET_LISTPACK` verbatim, `SET` |
-//! | sorted set: listpack, tree | `ZSET_LISTPACK` verbatim, `ZSET_2` |
+//! | sorted set: listpack, tree | `ZSET_LISTPACK`, `ZSET_2` |
 //! | hash: listpack, table | `HASH_LISTPACK` verbatim, `HASH` |
 //! | stream | `STREAM_3`, for readers before Redis 7.2 `STREAM_2`; for Redis 8.6 and 8.8 `STREAM_4` and `STREAM_5` where it needs them |
 //! | array | `ARRAY` of Redis 8.8 |
@@ -106,9 +106,7 @@ impl Form {
             Payload::Int(_) | Payload::Bytes { .. } | Payload::Value(Value::Raw(_)) => Kind::STRING,
             Payload::Value(Value::List(_)) => Kind::QUICKLIST_2,
             Payload::Value(Value::Set(set)) => set_kind(set),
-            Payload::Value(Value::Zset(zset)) if zset.listpack().is_some_and(Listpack::is_portable) => {
-                Kind::ZSET_LISTPACK
-            }
+            Payload::Value(Value::Zset(zset)) if zset.has_portable_listpack() => Kind::ZSET_LISTPACK,
             Payload::Value(Value::Zset(_)) => Kind::ZSET_2,
             Payload::Value(Value::Hash(hash)) => match self.field_times(first_expiry(hash))? {
                 FieldTimes::None if hash.is_portable() => Kind::HASH_LISTPACK,

@@ -65,7 +65,7 @@ fn scores_are_stored_as_the_peer_stores_them() {
 
 #[test]
 fn listpacks_of_others_are_checked() {
-    let from = |items: &[&[u8]]| Zset::from_listpack(items.iter().copied().collect());
+    let from = |items: &[&[u8]]| Zset::from_listpack(&items.iter().copied().collect(), &Limits::default());
     assert!(from(&[b"b", b"1", b"a", b"2", b"c", b"2"]).is_some());
     assert!(from(&[b"b", b"1", b"c", b"2", b"a", b"2"]).is_none());
     assert!(from(&[b"b", b"2", b"c", b"1"]).is_none());
@@ -75,10 +75,38 @@ fn listpacks_of_others_are_checked() {
     assert!(from(&[b"b"]).is_none());
 }
 
+#[test]
+fn a_listpack_may_be_larger_than_a_leaf() {
+    let limits = Limits { zset_listpack_entries: 1500, ..Limits::default() };
+    let (mut zset, name) = (Zset::new(), |i: i32| format!("{i:x<60}-{:x<3}", i % 7).into_bytes());
+    (0..1500).for_each(|i| _ = zset.insert(&name(i), -f64::from(i % 9), &limits));
+    assert!(matches!(zset.repr.get(), DualRef::Big(_)) && zset.tree().is_none());
+    assert_eq!(zset.insert(&name(1), 2.5, &limits), Change::Updated { old: -1.0 });
+    assert_eq!((zset.encoding(), zset.score(&name(1494)).map(f64::to_bits)), ("listpack", Some(0)));
+    assert_eq!(zset.scan(0, 1, |_, _| ()), 0);
+    let loaded = Zset::from_listpack(&zset.listpack().unwrap(), &limits).unwrap();
+    assert_eq!((loaded.encoding(), elements(loaded.iter())), ("listpack", elements(zset.iter())));
+    zset.insert(b"one more", -0.0, &limits);
+    assert!(zset.is_skiplist() && zset.score(b"one more").unwrap().is_sign_negative());
+}
+
+#[test]
+fn a_rollback_restores_the_sign_of_a_zero() {
+    use structures::undo::Record;
+    let (mut zset, limits) = (Zset::new(), Limits { zset_listpack_entries: 0, ..Limits::default() });
+    zset.insert(b"a", -0.0, &limits);
+    zset.tree().unwrap().record(&Default::default());
+    zset.insert(b"a", 1.0, &limits);
+    zset.insert(b"a", 0.0, &limits);
+    zset.tree().unwrap().rollback();
+    assert!(zset.score(b"a").unwrap().is_sign_negative());
+}
+
 fn member() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
         4 => "[a-c]{0,2}".prop_map(String::into_bytes),
         3 => (-9i64..20).prop_map(|i| i.to_string().into_bytes()),
+        3 => "(user|job):[0-9]{1,3}".prop_map(String::into_bytes),
         1 => "[a-d]{60,70}".prop_map(String::into_bytes),
     ]
 }
@@ -177,6 +205,12 @@ proptest! {
             prop_assert!(chosen.iter().all(|pair| model.contains(pair)));
         }
         prop_assert_eq!(zset.random(&mut rng).is_some(), !model.is_empty());
+        if let Some(pack) = zset.listpack() {
+            let texts = model.iter().flat_map(|(member, score)| [member.clone(), number::double(score + 0.0).to_vec()]);
+            let wanted: Listpack = texts.collect::<Vec<_>>().iter().collect();
+            prop_assert_eq!(pack.as_bytes(), wanted.as_bytes());
+            prop_assert_eq!(&elements(Zset::from_listpack(&pack, &limits).unwrap().iter()), &model);
+        }
         prop_assert_eq!(elements(zset.clone().iter()), model);
     }
 

@@ -4,10 +4,12 @@ use structures::hash::Map;
 use structures::sorted_set::{Change, SortedSet};
 use structures::undo::{LogSlot, Meter, Record};
 
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(crate) struct Tree {
     /// Its members are changed only through the methods here.
     pub(crate) set: SortedSet,
+    /// While it counts as a `listpack`: the length of the longest member that it has had.
+    pub(super) listed: Option<usize>,
     pub(crate) log: LogSlot<Log>,
 }
 
@@ -21,12 +23,6 @@ fn note(log: &mut LogSlot<Log>, member: &[u8], score: Option<f64>) {
     if let Some(log) = log.as_mut().filter(|log| !log.scores.contains_key(member)) {
         log.meter.add(structures::hash::slot_bytes::<(Box<[u8]>, Option<f64>)>() + member.len());
         log.scores.insert(member.into(), score);
-    }
-}
-
-impl From<SortedSet> for Tree {
-    fn from(set: SortedSet) -> Self {
-        Self { set, log: LogSlot::default() }
     }
 }
 
