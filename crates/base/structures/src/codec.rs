@@ -103,6 +103,7 @@ impl std::fmt::Debug for Packed<'_> {
 }
 
 /// Writes the text of an item, and returns its length.
+#[inline]
 fn write(template: &[u8], id: &[u8], out: &mut [u8; MAX_TEXT + 7]) -> usize {
     let (prefix, suffix) = affixes(template);
     // Most prefixes are short, and two moves cost less than a call.

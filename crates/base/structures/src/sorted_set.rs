@@ -26,6 +26,7 @@
 
 mod elements;
 mod index;
+mod load;
 mod order;
 mod slab;
 mod small;
@@ -38,6 +39,7 @@ use smallvec::SmallVec;
 
 pub use self::elements::Elements;
 use self::index::{Index, short_hash};
+pub use self::load::Loader;
 use self::order::{Cut, key_of, score_of};
 pub use self::small::SmallSortedSet;
 use self::snapshot::Snapshots;
@@ -47,8 +49,7 @@ use crate::defrag::Defrag;
 use crate::footprint::Footprint;
 use crate::hash::hash;
 use crate::item::Item;
-use crate::leaf::{Builder, Leaf, Row};
-use crate::packed::size_class;
+use crate::leaf::{Leaf, Row};
 
 /// The most rows of a leaf.
 const ROWS: usize = 64;
@@ -96,36 +97,6 @@ impl SortedSet {
     /// No members.
     pub fn new() -> SortedSet {
         SortedSet::default()
-    }
-
-    /// A set of these members, which differ and are in order, with scores that are not NaN. O(n).
-    pub fn from_ordered<'a>(members: impl Iterator<Item = (Item<'a>, f64)>) -> SortedSet {
-        let (mut set, mut builder, mut members) = (SortedSet::new(), Builder::new(), members.peekable());
-        let mut slots = Vec::with_capacity(members.size_hint().0);
-        for id in 0.. {
-            let mut text_bytes = 0;
-            for (member, score) in &mut members {
-                let hash = member.with_bytes(|text| short_hash(hash(text)));
-                builder.push(hash as u8, key_of(score), &[member]);
-                slots.push((hash, id));
-                text_bytes += member.len();
-                let (rows, size) = (builder.len(), builder.size());
-                if is_overfull(rows + 1, size, text_bytes)
-                    || is_nearly_full(rows, size) && size_class(size) - size <= size / rows
-                {
-                    break;
-                }
-            }
-            match id {
-                0 => set.tree.edit(0, |leaf| *leaf = builder.finish()),
-                _ => _ = set.tree.attach(id - 1, Side::After, builder.finish()),
-            }
-            if members.peek().is_none() {
-                break;
-            }
-        }
-        set.index = Index::from_slots(slots, set.tree.leaves());
-        set
     }
 
     /// The number of members.

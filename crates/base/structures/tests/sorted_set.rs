@@ -7,7 +7,7 @@ use std::ops::Bound;
 use structures::defrag::{Cursor, Defrag, MoveAll};
 use structures::footprint::Footprint;
 use structures::item::Item;
-use structures::sorted_set::{Change, SortedSet};
+use structures::sorted_set::{Change, Loader, SortedSet};
 
 const MEMBERS: u16 = if cfg!(miri) { 150 } else { 3000 };
 
@@ -26,6 +26,7 @@ enum Step {
     Defrag(u8),
     /// By a clone or from the ordered elements, unless a snapshot runs.
     Rebuild(bool),
+    Load(u8),
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -41,6 +42,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => (0..2u8).prop_map(Step::Abandon),
         3 => many.prop_map(Step::Scan),
         1 => any::<u8>().prop_map(Step::Defrag),
+        1 => (1..=255u8).prop_map(Step::Load),
         2 => any::<bool>().prop_map(Step::Rebuild),
     ]
 }
@@ -129,6 +131,19 @@ impl World {
                 let mut defrag = Defrag::new(&MoveAll, self.defrag, budget.into());
                 self.set.defrag(&mut defrag);
                 self.defrag = defrag.cursor().unwrap_or_default();
+            }
+            Step::Load(piece) => {
+                // Descending pieces in another order, as a snapshot of a busy set has them.
+                let (mut loader, all) = (Loader::default(), Vec::from_iter(self.order.iter().rev()));
+                let pieces = || all.chunks(piece.into());
+                for (score, member) in pieces().step_by(2).chain(pieces().skip(1).step_by(2)).flatten() {
+                    assert!(loader.add(member, *score as f64));
+                }
+                let loaded = loader.finish();
+                assert!(plain(loaded.iter()).iter().eq(&self.order));
+                if self.snapshots == [None, None] {
+                    self.set = loaded;
+                }
             }
             Step::Rebuild(by_clone) => {
                 let mut copy = if by_clone { self.set.clone() } else { SortedSet::from_ordered(self.set.iter()) };
@@ -272,9 +287,10 @@ fn a_member_takes_little_memory_in_any_order_and_after_a_load() {
     let mut sets = [leaderboard(0..count), leaderboard((0..count).rev()), leaderboard(random.iter().copied())];
     for set in &mut sets {
         assert!(set.footprint() < 18 * set.len(), "{}", set.footprint());
-        let mut loaded = SortedSet::new();
+        let mut loader = Loader::default();
         set.begin_snapshot(0);
-        while set.walk_snapshot(0, 100, |member, score| _ = loaded.insert(member, score)) {}
+        while set.walk_snapshot(0, 100, |member, score| assert!(loader.add(member, score))) {}
+        let loaded = loader.finish();
         assert!(loaded.footprint() * 100 < set.footprint() * 105);
         set.end_snapshot(0);
         random[500..].iter().for_each(|number| _ = set.remove(format!("player:{number}").as_bytes()));
@@ -303,6 +319,16 @@ fn a_deep_tree_grows_and_shrinks() {
         }
     }
     assert!(set.footprint() < 2 * SortedSet::new().footprint());
+}
+
+#[test]
+fn a_loader_refuses_a_member_that_it_has() {
+    for (again, score) in [(0, -5.0), (99, -5.0), (99, 0.5), (0, 100.0), (99, 1.0)] {
+        let mut loader = Loader::default();
+        (0..100u8).for_each(|name| assert!(loader.add(&[name], f64::from(100 - name))));
+        assert!(!loader.add(&[again], score));
+        loader.finish().check();
+    }
 }
 
 #[test]

@@ -10,7 +10,7 @@
 //! | [`List`] | `listpack`, `quicklist` | |
 //! | [`Set`] | `intset`, `listpack`, `hashtable` | |
 //! | [`struct@Hash`] | `listpack`, `hashtable` | fields may expire in the latter |
-//! | [`Zset`] | `listpack`, `skiplist` | Redis' name; it is a B+tree |
+//! | [`Zset`] | `listpack`, `skiplist` | Redis' names; they are a leaf and a B+tree |
 //! | [`Stream`] | `stream` | blocks of entries |
 //! | [`VectorSet`] | `raw` | Redis' name; it is an HNSW graph |
 //! | [`Array`] | `sliced-array` | packed slices in order |

@@ -25,7 +25,7 @@ use structures::hash::{self, State};
 use structures::listpack::{self, Listpack};
 use structures::number;
 use structures::packed::size_class;
-pub use structures::sorted_set::{Change, Elements};
+pub use structures::sorted_set::{Change, Elements, Loader};
 use structures::sorted_set::{SmallSortedSet, SortedSet};
 
 use self::tree::Tree;
@@ -110,6 +110,13 @@ impl Zset {
         } else {
             Self::of_tree(SortedSet::from_ordered(elements.into_iter()), None)
         })
+    }
+
+    /// The members of a loader, in the encoding that the limits give them.
+    pub fn from_loader(loader: &mut Loader, limits: &Limits) -> Zset {
+        let mut zset = Self::of_tree(loader.finish(), None);
+        zset.compact(limits);
+        zset
     }
 
     /// A set of these members, which differ and stand in order, in the encoding that the limits give it.

@@ -91,6 +91,19 @@ impl Builder {
         self.span = self.span.with(number);
     }
 
+    /// Reverses the order of the rows.
+    pub fn reverse(&mut self) {
+        let (old, mut rest) = (self.bodies.clone(), &mut self.bodies[..]);
+        let mut end = old.len();
+        self.lengths.reverse();
+        for len in self.lengths.iter().map(|&len| usize::from(len)) {
+            rest.split_off_mut(..len).expect("the lengths are those of the rows").copy_from_slice(&old[end - len..end]);
+            end -= len;
+        }
+        self.tags.reverse();
+        self.numbers.reverse();
+    }
+
     /// The leaf. The builder is empty afterwards.
     pub fn finish(&mut self) -> Leaf {
         let leaf = self.build(self.long);

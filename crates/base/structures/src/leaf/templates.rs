@@ -53,14 +53,16 @@ impl Templates<'_> {
         0
     }
 
-    #[inline]
+    #[inline(always)]
     fn position(self, parts: &Parts<'_>, added: &mut SmallVec<u8, 256>) -> Option<usize> {
         let mut position = 0;
-        for template in self.chain(Templates(added)) {
-            if parts.has_template(template) {
-                return Some(position);
+        for templates in [self, Templates(added)] {
+            for template in templates {
+                if parts.has_template(template) {
+                    return Some(position);
+                }
+                position += 1;
             }
-            position += 1;
         }
         let fits = position < MOST && self.0.len() + added.len() + parts.template_size() <= usize::from(u8::MAX);
         fits.then(|| parts.write_template(added)).map(|()| position)

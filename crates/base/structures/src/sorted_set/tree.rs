@@ -246,8 +246,12 @@ impl Tree {
         &mut self.nodes[node].entries[position]
     }
 
-    /// Puts a leaf beside another, and returns its number. Neither is empty.
+    /// Puts a leaf beside another, or in the place of that of an empty set, and returns its number.
     pub(super) fn attach(&mut self, beside: LeafId, side: Side, leaf: Leaf) -> LeafId {
+        if self.len == 0 {
+            self.edit(beside, |empty| *empty = leaf);
+            return beside;
+        }
         let Slot { leaf: ref old, link, handed } = self.slots[beside];
         let separator =
             if side == Side::After { Separator::between(old, &leaf) } else { Separator::between(&leaf, old) };

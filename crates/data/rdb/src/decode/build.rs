@@ -13,7 +13,8 @@ use structures::intset::Intset;
 use structures::listpack::{self, Listpack};
 use structures::number;
 use structures::quicklist::Quicklist;
-use value::{Array, Change, End, Hash, Item, Limits, List, Set, Value, Zset};
+use structures::sorted_set::Loader;
+use value::{Array, End, Hash, Item, Limits, List, Set, Value, Zset};
 
 pub(super) use self::fields::field as module_field;
 use crate::old::{Corrupt, ziplist, zipmap};
@@ -66,7 +67,7 @@ pub(crate) enum Build {
     },
     Zset {
         left: u64,
-        zset: Zset,
+        members: Box<Loader>,
         kind: Kind,
     },
     Hash {
@@ -125,12 +126,7 @@ impl Build {
                 }
                 Self::Set { left, set }
             }
-            Kind::ZSET | Kind::ZSET_2 => {
-                let left = reader.length()?;
-                let mut zset = Zset::new();
-                zset.prepare(usize::try_from(left).unwrap_or(usize::MAX), 0, limits);
-                Self::Zset { left, zset, kind }
-            }
+            Kind::ZSET | Kind::ZSET_2 => Self::Zset { left: reader.length()?, members: Box::default(), kind },
             Kind::HASH | Kind::HASH_2 | Kind::HASH_METADATA => {
                 let expiry = match kind {
                     Kind::HASH => FieldExpiry::None,
@@ -239,9 +235,9 @@ impl Build {
                 }
                 left
             }
-            Self::Zset { left, zset, kind } => {
+            Self::Zset { left, members, kind } => {
                 let (member, score) = scored(reader, *kind)?;
-                if zset.insert(member.bytes(first)?, score, limits) != Change::Added {
+                if !members.add(member.bytes(first)?, score) {
                     return Err(Damage::Duplicate(*kind).into());
                 }
                 left
@@ -269,10 +265,7 @@ impl Build {
             Self::List { list, .. } => settled_list(std::mem::take(list), limits),
             Self::Nodes { list, .. } => settled_list(List::from(std::mem::take(list)), limits),
             Self::Set { set, .. } => Value::Set(std::mem::take(set)),
-            Self::Zset { zset, .. } => {
-                zset.compact(limits);
-                Value::Zset(std::mem::take(zset))
-            }
+            Self::Zset { members, .. } => Value::Zset(Zset::from_loader(members, limits)),
             Self::Hash { hash, .. } => Value::Hash(std::mem::take(hash)),
             Self::Array { array, .. } => Value::extension(std::mem::take(array)),
             Self::Stream(_) | Self::Fields(_) | Self::Module => return Done::Empty,

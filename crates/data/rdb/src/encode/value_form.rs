@@ -17,7 +17,6 @@
 //! A tree is written from its highest member down: then every member that a reader inserts is the new first.
 
 use structures::entry::Payload;
-use structures::listpack::Listpack;
 use structures::quicklist::{NodeView, Quicklist};
 use value::extension::{Format, Subject};
 use value::list::ListStorage;
