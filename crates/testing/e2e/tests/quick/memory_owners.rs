@@ -258,7 +258,7 @@ fn data_of_each_type_count_as_much_as_they_allocate() {
         ("'HSET', i, 'name', text(20), 'visits', i", 40_000),
         ("'SADD', i, text(100)", 10_000),
         ("'ZADD', i, 1, text(100)", 5000),
-        ("'ZADD', k, i * 7919 % 1000, i", 100_000),
+        ("'ZADD', k, i * 7919 % 1000, i", 200_000),
         ("'HSETEX', i, 'EX', 9999, 'FIELDS', 1, 'f', 'v'", 10_000),
         ("'XADD', i, 1, 'f', 'v'", 8000),
         ("'XADD', k, 'IDMP', i % 400, i, '*', 'f', 'v'", 30_000),
