@@ -3,7 +3,7 @@
 //! Question: most names are an ID with some fixed text around it, such as `player:48213` or `session:<32 hex digits>`. How are
 //! they stored in a third of their length, so that any bytes come back exactly?
 //!
-//! A text is split into a *template* (its prefix and suffix) and a binary ID ([`id`]). The first byte of an item gives its form:
+//! A text is split into a *template* (its prefix and suffix) and a binary ID (`id`). The first byte of an item gives its form:
 //!
 //! ```text
 //!   00..7f  text of that length              ea  template, ID           a template: length │ prefix length │ prefix │ suffix
@@ -35,6 +35,7 @@ use smallvec::SmallVec;
 
 use self::id::Id;
 use self::words::are_same;
+use crate::hash::hash;
 use crate::item::{Item, are_equal};
 use crate::{number, varint};
 
@@ -211,6 +212,10 @@ impl<'a> Parts<'a> {
     pub(crate) fn has_template(&self, template: &[u8]) -> bool {
         let (prefix, suffix) = affixes(template);
         are_same(prefix, self.prefix) && are_same(suffix, self.suffix)
+    }
+
+    pub(crate) fn template_hash(&self) -> u64 {
+        hash(self.prefix) ^ hash(self.suffix).rotate_left(1)
     }
 
     pub(crate) fn write_template<const N: usize>(&self, out: &mut SmallVec<u8, N>) {

@@ -379,7 +379,7 @@ impl Leaf {
         let mut added = SmallVec::<u8, 256>::new();
         let mut long = 0;
         for &item in items {
-            long += self.templates().pack(item, self.is_verbatim(), &mut added, body);
+            long += self.templates().pack(item, self.is_verbatim(), &mut added, body, |_| ());
         }
         if !added.is_empty() {
             let end = self.layout().items;

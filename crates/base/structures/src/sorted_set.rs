@@ -18,7 +18,7 @@
 //! 1. The index has one slot for each row. Whatever moves a row to another leaf, or renumbers a leaf, updates its slot.
 //! 2. The order is that of scores, then of bytes. 0 and -0 are equal, but keep their sign. NaN never enters.
 //! 3. Only the leaf of an empty set is empty.
-//! 4. A leaf is handed to the running snapshots before it changes ([`snapshot`]).
+//! 4. A leaf is handed to the running snapshots before it changes (`snapshot`).
 //! 5. A removal never makes the set larger: leaves, nodes and segments of the index merge only if the result is not.
 //!
 //! Costs per member, beside its packed bytes: 2 for tag and length, 0 to 8 for the score, about 6 in the index and 1.5 in the tree.

@@ -6,9 +6,9 @@ use smallvec::SmallVec;
 
 use super::numbers::{Column, Span};
 use super::storage::{self, SIZE, Storage};
-use super::templates::Templates;
+use super::templates::{self, Templates};
 use super::{FLAGS, HAS_LONG, HEADER, Leaf, MARK, MODES, ROWS, Row, TAGGED, VERBATIM, row_length};
-use crate::codec::{self, LAST_SHARED, OUTSIDE, SHARED};
+use crate::codec::{self, LAST_SHARED, OUTSIDE, Parts, SHARED};
 use crate::footprint::Footprint;
 use crate::item::Item;
 use crate::packed::size_class;
@@ -26,6 +26,8 @@ pub struct Builder {
     bodies: SmallVec<u8, 1280>,
     /// The bytes of the long items that it owns.
     long: usize,
+    /// The hashes of the templates that found no room.
+    refused: Vec<u64>,
 }
 
 impl Builder {
@@ -76,7 +78,9 @@ impl Builder {
     pub fn push(&mut self, tag: u8, number: u64, items: &[Item<'_>]) {
         let start = self.bodies.len();
         for &item in items {
-            self.long += Templates(&[]).pack(item, self.modes & VERBATIM != 0, &mut self.templates, &mut self.bodies);
+            let refused = |parts: &Parts<'_>| self.refused.push(parts.template_hash());
+            self.long +=
+                Templates(&[]).pack(item, self.modes & VERBATIM != 0, &mut self.templates, &mut self.bodies, refused);
         }
         self.end_row(tag, number, start);
     }
@@ -106,6 +110,26 @@ impl Builder {
 
     /// The leaf. The builder is empty afterwards.
     pub fn finish(&mut self) -> Leaf {
+        self.refused.sort_unstable();
+        let has_missed = !self.refused.is_sorted_by(|a, b| a < b);
+        let leaf = self.take();
+        if has_missed { self.with_best_templates(leaf) } else { leaf }
+    }
+
+    /// Rare templates came first, and left no room for one that recurs. A load must not grow data that arrived in another order.
+    #[cold]
+    fn with_best_templates(&mut self, leaf: Leaf) -> Leaf {
+        self.templates = templates::best(&leaf);
+        for row in leaf.iter() {
+            if self.has_room() {
+                self.push(row.tag(), row.number(), &row.items().collect::<SmallVec<_, 3>>());
+            }
+        }
+        let other = self.take();
+        if other.len() == leaf.len() && other.size() < leaf.size() { other } else { leaf }
+    }
+
+    fn take(&mut self) -> Leaf {
         let leaf = self.build(self.long);
         (self.long, self.span) = (0, Span::default());
         self.tags.clear();
@@ -113,6 +137,7 @@ impl Builder {
         self.numbers.clear();
         self.templates.clear();
         self.bodies.clear();
+        self.refused.clear();
         leaf
     }
 
@@ -159,7 +184,7 @@ impl Builder {
         let (start, mut items) = (self.bodies.len(), row.items());
         while let (packed @ [head, ..], Some(item)) = (items.rest(), items.next()) {
             if (SHARED..=LAST_SHARED).contains(head) {
-                Templates(&[]).pack(item, false, &mut self.templates, &mut self.bodies);
+                Templates(&[]).pack(item, false, &mut self.templates, &mut self.bodies, |_| ());
             } else {
                 self.bodies.extend_from_slice_copy(&packed[..packed.len() - items.rest().len()]);
             }
@@ -183,7 +208,7 @@ impl Builder {
 impl Drop for Builder {
     fn drop(&mut self) {
         if self.long > 0 {
-            self.finish();
+            self.take();
         }
     }
 }

@@ -1,5 +1,8 @@
 //! The templates that the rows of a leaf share: up to 16, in up to 255 bytes. An item refers to one by its position.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
 use smallvec::SmallVec;
 
 use super::{Leaf, TEMPLATES_SIZE, storage};
@@ -26,6 +29,7 @@ impl<'a> Iterator for Templates<'a> {
 
 impl Templates<'_> {
     /// Appends an item to `body`, and a new template to `added`, which continues these. Returns the bytes that it has allocated.
+    /// A template that finds no room is shown to `refused`.
     #[inline]
     pub(super) fn pack<const N: usize>(
         self,
@@ -33,6 +37,7 @@ impl Templates<'_> {
         verbatim: bool,
         added: &mut SmallVec<u8, 256>,
         body: &mut SmallVec<u8, N>,
+        refused: impl FnOnce(&Parts<'_>),
     ) -> usize {
         if let Item::Bytes(text) = item
             && text.len() > MAX_TEXT
@@ -48,6 +53,9 @@ impl Templates<'_> {
             body.push(SHARED + position as u8);
             body.extend_from_slice_copy(parts.id());
         } else {
+            if let Some(parts) = parts.as_ref().filter(|parts| parts.template_size() > 0) {
+                refused(parts);
+            }
             codec::encode_parts(item, parts.as_ref(), body);
         }
         0
@@ -67,6 +75,26 @@ impl Templates<'_> {
         let fits = position < MOST && self.0.len() + added.len() + parts.template_size() <= usize::from(u8::MAX);
         fits.then(|| parts.write_template(added)).map(|()| position)
     }
+}
+
+/// The templates that save the most in a leaf, whatever the order of its rows.
+pub(super) fn best(leaf: &Leaf) -> SmallVec<u8, 256> {
+    let mut uses = BTreeMap::<SmallVec<u8, 32>, usize>::new();
+    for parts in leaf.iter().flat_map(|row| row.items()).filter_map(Parts::of).filter(|parts| parts.template_size() > 0)
+    {
+        let mut template = SmallVec::new();
+        parts.write_template(&mut template);
+        *uses.entry(template).or_default() += 1;
+    }
+    let mut shared = Vec::from_iter(uses.into_iter().filter(|(_, uses)| *uses > 1));
+    shared.sort_by_key(|(template, uses)| Reverse(template.len() * (uses - 1)));
+    let mut best = SmallVec::new();
+    for (template, _) in shared.iter().take(MOST) {
+        if best.len() + template.len() <= usize::from(u8::MAX) {
+            best.extend_from_slice_copy(template);
+        }
+    }
+    best
 }
 
 /// The bit of the template that an item uses, if any.

@@ -114,6 +114,18 @@ fn a_verbatim_leaf_and_its_parts_lend_their_texts() {
 }
 
 #[test]
+fn a_built_leaf_has_room_for_its_common_template_in_any_order() {
+    let rare = ('g'..='z').map(|letter| format!("{letter}:{letter}:123"));
+    let names = Vec::from_iter(rare.chain((100..200).map(|id| format!("a:long:common:prefix:{id}"))));
+    let size = |names: &mut dyn Iterator<Item = &String>| {
+        let mut builder = Builder::new();
+        names.for_each(|name| builder.push(0, 0, &[name.as_bytes().into()]));
+        builder.finish().size()
+    };
+    assert!(size(&mut names.iter()) * 100 < size(&mut names.iter().rev()) * 102);
+}
+
+#[test]
 fn rows_share_a_template_until_the_last_one_leaves() {
     let mut leaf = Leaf::new();
     for id in 0..40 {
