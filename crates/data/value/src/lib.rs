@@ -10,7 +10,7 @@
 //! | [`List`] | `listpack`, `quicklist` | |
 //! | [`Set`] | `intset`, `listpack`, `hashtable` | |
 //! | [`struct@Hash`] | `listpack`, `hashtable` | fields may expire in the latter |
-//! | [`Zset`] | `listpack`, `skiplist` | Redis' name; it is a B+tree |
+//! | [`Zset`] | `listpack`, `skiplist` | Redis' names; they are a leaf and a B+tree |
 //! | [`Stream`] | `stream` | blocks of entries |
 //! | [`VectorSet`] | `raw` | Redis' name; it is an HNSW graph |
 //! | [`Array`] | `sliced-array` | packed slices in order |
@@ -205,6 +205,7 @@ impl Value {
         match self {
             Self::Raw(string) => string.prefetch(),
             Self::Hash(hash) => hash.prefetch(),
+            Self::Zset(zset) => zset.prefetch(),
             _ => self.listpack().map_or((), |pack| pack.prefetch()),
         }
     }
@@ -223,7 +224,7 @@ impl Value {
                 _ => None,
             },
             Self::Hash(hash) => return hash.listpack(),
-            Self::Zset(zset) => zset.listpack(),
+            Self::Zset(zset) => return zset.listpack().map(std::borrow::Cow::Owned),
         };
         stored.map(std::borrow::Cow::Borrowed)
     }

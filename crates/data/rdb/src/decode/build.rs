@@ -13,8 +13,8 @@ use structures::intset::Intset;
 use structures::listpack::{self, Listpack};
 use structures::number;
 use structures::quicklist::Quicklist;
-use structures::ranked::Unranked;
-use value::{Array, Change, End, Hash, Item, Limits, List, Set, Value, Zset};
+use structures::sorted_set::Loader;
+use value::{Array, End, Hash, Item, Limits, List, Set, Value, Zset};
 
 pub(super) use self::fields::field as module_field;
 use crate::old::{Corrupt, ziplist, zipmap};
@@ -69,13 +69,7 @@ pub(crate) enum Build {
     },
     Zset {
         left: u64,
-        zset: Zset,
-        kind: Kind,
-    },
-    /// A sorted set that will be a tree.
-    Members {
-        left: u64,
-        members: Unranked,
+        members: Box<Loader>,
         kind: Kind,
     },
     Hash {
@@ -135,14 +129,7 @@ impl Build {
                 }
                 Self::Set { left, set }
             }
-            Kind::ZSET | Kind::ZSET_2 => {
-                let left = reader.length()?;
-                if exceeds(left, limits.zset_listpack_entries) {
-                    Self::Members { left, members: Unranked::new(), kind }
-                } else {
-                    Self::Zset { left, zset: Zset::new(), kind }
-                }
-            }
+            Kind::ZSET | Kind::ZSET_2 => Self::Zset { left: reader.length()?, members: Box::default(), kind },
             Kind::HASH | Kind::HASH_2 | Kind::HASH_METADATA => {
                 let expiry = match kind {
                     Kind::HASH => FieldExpiry::None,
@@ -190,7 +177,6 @@ impl Build {
             Self::List { left, .. }
             | Self::Set { left, .. }
             | Self::Zset { left, .. }
-            | Self::Members { left, .. }
             | Self::Hash { left, .. }
             | Self::Array { left, .. }
             | Self::Nodes { left, .. } => *left == 0,
@@ -234,7 +220,6 @@ impl Build {
             Self::List { left: 0, .. }
             | Self::Set { left: 0, .. }
             | Self::Zset { left: 0, .. }
-            | Self::Members { left: 0, .. }
             | Self::Hash { left: 0, .. }
             | Self::Array { left: 0, .. }
             | Self::Nodes { left: 0, .. }
@@ -253,14 +238,7 @@ impl Build {
                 }
                 left
             }
-            Self::Zset { left, zset, kind } => {
-                let (member, score) = scored(reader, *kind)?;
-                if zset.insert(member.bytes(first)?, score, limits) != Change::Added {
-                    return Err(Damage::Duplicate(*kind).into());
-                }
-                left
-            }
-            Self::Members { left, members, kind } => {
+            Self::Zset { left, members, kind } => {
                 let (member, score) = scored(reader, *kind)?;
                 if !members.add(member.bytes(first)?, score) {
                     return Err(Damage::Duplicate(*kind).into());
@@ -290,15 +268,7 @@ impl Build {
             Self::List { list, .. } => settled_list(std::mem::take(list), limits),
             Self::Nodes { list, .. } => settled_list(List::from(std::mem::take(list)), limits),
             Self::Set { set, .. } => Value::Set(std::mem::take(set)),
-            Self::Zset { zset, .. } => {
-                zset.settle(limits);
-                Value::Zset(std::mem::take(zset))
-            }
-            Self::Members { members, .. } => {
-                let mut zset = Zset::from_unranked(std::mem::take(members));
-                zset.settle(limits);
-                Value::Zset(zset)
-            }
+            Self::Zset { members, .. } => Value::Zset(Zset::from_loader(members, limits)),
             Self::Hash { hash, .. } => Value::Hash(std::mem::take(hash)),
             Self::Array { array, .. } => Value::extension(std::mem::take(array)),
             Self::Stream(_) | Self::Fields(_) | Self::Module => return Done::Empty,
@@ -459,9 +429,7 @@ fn settled_hash(pack: Listpack, limits: &Limits) -> Option<Value> {
 }
 
 fn settled_zset(pack: Listpack, limits: &Limits) -> Option<Value> {
-    let mut zset = Zset::from_listpack(pack)?;
-    zset.settle(limits);
-    Some(Value::Zset(zset))
+    Zset::from_listpack(&pack, limits).map(Value::Zset)
 }
 
 /// A listpack of fields, values and times.

@@ -1,0 +1,257 @@
+//! Making a leaf in one allocation: from new rows, or from those of other leaves.
+
+use std::ops::Range;
+
+use smallvec::SmallVec;
+
+use super::numbers::{Column, Span};
+use super::storage::{self, SIZE, Storage};
+use super::templates::{self, Templates};
+use super::{FLAGS, HAS_LONG, HEADER, Leaf, MARK, MODES, ROWS, Row, TAGGED, VERBATIM, row_length};
+use crate::codec::{self, LAST_SHARED, OUTSIDE, Parts, SHARED};
+use crate::footprint::Footprint;
+use crate::item::Item;
+use crate::packed::size_class;
+
+/// Collects the rows of a leaf on the stack.
+#[derive(Default)]
+pub struct Builder {
+    untagged: bool,
+    modes: u8,
+    tags: SmallVec<u8, 64>,
+    lengths: SmallVec<u8, 64>,
+    numbers: SmallVec<u64, 64>,
+    span: Span,
+    templates: SmallVec<u8, 256>,
+    bodies: SmallVec<u8, 1280>,
+    /// The bytes of the long items that it owns.
+    long: usize,
+    /// The hashes of the templates that found no room.
+    refused: Vec<u64>,
+}
+
+impl Builder {
+    /// No rows.
+    pub fn new() -> Builder {
+        Builder::default()
+    }
+
+    /// For leaves without tags.
+    pub fn untagged() -> Builder {
+        let mut builder = Builder::new();
+        builder.untagged = true;
+        builder
+    }
+
+    /// See [`Leaf::keep_verbatim`].
+    pub fn keep_verbatim(&mut self) {
+        self.modes |= VERBATIM;
+    }
+
+    /// The number of rows.
+    pub fn len(&self) -> usize {
+        self.lengths.len()
+    }
+
+    /// Whether there are no rows.
+    pub fn is_empty(&self) -> bool {
+        self.lengths.is_empty()
+    }
+
+    /// The bytes of the leaf, without its long items.
+    #[inline]
+    pub fn size(&self) -> usize {
+        SIZE + HEADER
+            + Column::fit(self.span).size(self.len())
+            + self.tags.len()
+            + self.lengths.len()
+            + self.templates.len()
+            + self.bodies.len()
+    }
+
+    /// Whether any row can be added.
+    pub fn has_room(&self) -> bool {
+        super::has_room(self.size(), self.len())
+    }
+
+    /// Adds a row at the end.
+    pub fn push(&mut self, tag: u8, number: u64, items: &[Item<'_>]) {
+        let start = self.bodies.len();
+        for &item in items {
+            let refused = |parts: &Parts<'_>| self.refused.push(parts.template_hash());
+            self.long +=
+                Templates(&[]).pack(item, self.modes & VERBATIM != 0, &mut self.templates, &mut self.bodies, refused);
+        }
+        self.end_row(tag, number, start);
+    }
+
+    #[inline(always)]
+    fn end_row(&mut self, tag: u8, number: u64, start: usize) {
+        if !self.untagged {
+            self.tags.push(tag);
+        }
+        self.lengths.push(row_length(self.bodies.len() - start));
+        self.numbers.push(number);
+        self.span = self.span.with(number);
+    }
+
+    /// Reverses the order of the rows.
+    pub fn reverse(&mut self) {
+        let (old, mut rest) = (self.bodies.clone(), &mut self.bodies[..]);
+        let mut end = old.len();
+        self.lengths.reverse();
+        for len in self.lengths.iter().map(|&len| usize::from(len)) {
+            rest.split_off_mut(..len).expect("the lengths are those of the rows").copy_from_slice(&old[end - len..end]);
+            end -= len;
+        }
+        self.tags.reverse();
+        self.numbers.reverse();
+    }
+
+    /// The leaf. The builder is empty afterwards.
+    pub fn finish(&mut self) -> Leaf {
+        self.refused.sort_unstable();
+        let has_missed = !self.refused.is_sorted_by(|a, b| a < b);
+        let leaf = self.take();
+        if has_missed { self.with_best_templates(leaf) } else { leaf }
+    }
+
+    /// Rare templates came first, and left no room for one that recurs. A load must not grow data that arrived in another order.
+    #[cold]
+    fn with_best_templates(&mut self, leaf: Leaf) -> Leaf {
+        self.templates = templates::best(&leaf);
+        for row in leaf.iter() {
+            if self.has_room() {
+                self.push(row.tag(), row.number(), &row.items().collect::<SmallVec<_, 3>>());
+            }
+        }
+        let other = self.take();
+        if other.len() == leaf.len() && other.size() < leaf.size() { other } else { leaf }
+    }
+
+    fn take(&mut self) -> Leaf {
+        let leaf = self.build(self.long);
+        (self.long, self.span) = (0, Span::default());
+        self.tags.clear();
+        self.lengths.clear();
+        self.numbers.clear();
+        self.templates.clear();
+        self.bodies.clear();
+        self.refused.clear();
+        leaf
+    }
+
+    /// A leaf that owns the long items of the rows, which have `long` bytes.
+    fn build(&self, long: usize) -> Leaf {
+        let (column, mut numbers) = (Column::fit(self.span), SmallVec::<u8, 528>::new());
+        column.write(&self.numbers, &mut numbers);
+        let [low, high] = (self.len() as u16).to_le_bytes();
+        let high = high | self.modes;
+        let mut header = [self.templates.len() as u8, MARK, low, high, 0, if self.untagged { 0 } else { TAGGED }];
+        column.describe(&mut header);
+        header[FLAGS] |= if long > 0 { HAS_LONG } else { 0 };
+        let long = &(long as u64).to_le_bytes()[..8 * usize::from(long > 0)];
+        let fields: [&[u8]; _] = [&header, &self.tags, &self.lengths, &numbers, &self.templates, &self.bodies, long];
+        let mut storage = Storage::zeroed(fields.iter().map(|field| field.len()).sum());
+        let mut rest = storage.bytes_mut();
+        for field in fields {
+            rest.split_off_mut(..field.len()).expect("the sizes were summed").copy_from_slice(field);
+        }
+        Leaf(storage)
+    }
+
+    /// For rows of `leaf`.
+    fn like(leaf: &Leaf) -> Builder {
+        let mut builder = Builder::new();
+        (builder.untagged, builder.modes) = (!leaf.is_tagged(), leaf.0.header()[ROWS + 1] & MODES);
+        builder.templates.extend_from_slice_copy(leaf.templates().0);
+        builder
+    }
+
+    /// Adds rows whose templates have the same positions here. Their leaf still owns their long items.
+    fn copy(&mut self, leaf: &Leaf, rows: Range<usize>) {
+        let (bytes, numbers) = (leaf.0.bytes(), leaf.numbers());
+        self.tags.extend_from_slice_copy(leaf.tags().get(rows.clone()).unwrap_or_default());
+        self.lengths.extend_from_slice_copy(&bytes[leaf.layout().lengths..][rows.clone()]);
+        self.bodies.extend_from_slice_copy(&bytes[leaf.bodies(rows.clone())]);
+        let mut span = self.span;
+        self.numbers.extend(rows.map(|row| numbers.get(row)).inspect(|&number| span = span.with(number)));
+        self.span = span;
+    }
+
+    /// The same for a row with other templates.
+    fn translate(&mut self, row: Row<'_>) {
+        let (start, mut items) = (self.bodies.len(), row.items());
+        while let (packed @ [head, ..], Some(item)) = (items.rest(), items.next()) {
+            if (SHARED..=LAST_SHARED).contains(head) {
+                Templates(&[]).pack(item, false, &mut self.templates, &mut self.bodies, |_| ());
+            } else {
+                self.bodies.extend_from_slice_copy(&packed[..packed.len() - items.rest().len()]);
+            }
+        }
+        self.end_row(row.tag(), row.number(), start);
+    }
+
+    /// A leaf of some rows of `source`, with their long items and only their templates.
+    fn build_part(&self, source: &Leaf) -> Leaf {
+        let (mut long, mut rest) = (0, if source.has_long() { &self.bodies[..] } else { &[] });
+        while let [head, ..] = rest {
+            long += if *head == OUTSIDE { size_class(storage::long_text(rest).len()) } else { 0 };
+            rest = codec::skip(rest);
+        }
+        let mut leaf = self.build(long);
+        leaf.tidy(((1u32 << source.templates().count()) - 1) as u16, 0);
+        leaf
+    }
+}
+
+impl Drop for Builder {
+    fn drop(&mut self) {
+        if self.long > 0 {
+            self.take();
+        }
+    }
+}
+
+impl Leaf {
+    /// An empty leaf of the same kind.
+    fn emptied(&self) -> Leaf {
+        let mut empty = Leaf::empty(self.0.header()[FLAGS] & TAGGED);
+        empty.0.bytes_mut()[ROWS + 1] = self.0.header()[ROWS + 1] & MODES;
+        empty
+    }
+
+    /// Moves the rows that `moves` chooses to a new leaf, in their order.
+    pub fn extract(&mut self, mut moves: impl FnMut(usize, Row<'_>) -> bool) -> Leaf {
+        let (mut kept, mut moved) = (Builder::like(self), Builder::like(self));
+        let sides: SmallVec<bool, 128> = self.iter().map(|row| moves(row.index(), row)).collect();
+        let mut start = 0;
+        for run in sides.chunk_by(bool::eq) {
+            if run[0] { &mut moved } else { &mut kept }.copy(self, start..start + run.len());
+            start += run.len();
+        }
+        let (kept, moved) = (kept.build_part(self), moved.build_part(self));
+        self.give_way_to(kept);
+        moved
+    }
+
+    /// Moves all rows of `other` to the end, unless the result would take more than both leaves and `allowance` together.
+    pub fn try_append(&mut self, other: &mut Leaf, allowance: usize) -> bool {
+        let mut all = Builder::like(self);
+        all.copy(self, 0..self.len());
+        if self.templates() == other.templates() {
+            all.copy(other, 0..other.len());
+        } else {
+            other.iter().for_each(|row| all.translate(row));
+        }
+        let long = self.long_bytes() + other.long_bytes();
+        let size = all.size() + 8 * usize::from(long > 0);
+        let limit = allowance.saturating_add(self.footprint() + other.footprint());
+        let fits = all.has_room() && size_class(size) + long <= limit;
+        if fits {
+            self.give_way_to(all.build(long));
+            other.give_way_to(other.emptied());
+        }
+        fits
+    }
+}
