@@ -1,7 +1,7 @@
 //! The data structures of the store, free of commands, clocks and I/O.
 //!
 //! - [`hash`]: the one seeded hash of keys, members and fields.
-//! - [`table`]: the hash table behind the keyspace and behind big sets, hashes and sorted sets: it grows in small steps, its
+//! - [`table`]: the hash table behind the keyspace: it grows in small steps, its
 //!   scan cursors survive any growth, and it can be scanned by a snapshot while it changes.
 //! - [`entry`]: a key of the keyspace with its expiry and its small value, in one allocation.
 //! - [`listpack`], [`intset`]: elements of small collections laid end to end. These byte layouts are those that Redis made
@@ -9,7 +9,7 @@
 //! - [`codec`]: names as a template and a binary ID; [`leaf`]: rows of such items in one allocation.
 //! - [`quicklist`]: a long list as a deque of listpacks.
 //! - [`dual`]: a small or a big encoding in one word.
-//! - [`item`]: an element borrowed from those encodings; [`blob`]: a string in a table; [`buffer`]: a growable string; each one word.
+//! - [`item`]: an element borrowed from those encodings; [`blob`]: a fixed string; [`buffer`]: a growable string; each one word.
 //! - [`number`], [`extended`]: numbers as Redis reads and prints them, and the 80-bit sums of INCRBYFLOAT.
 //! - [`bits`], [`glob`]: bit strings and patterns.
 //! - [`crc16`], [`crc64`], [`lzf`]: the checksums and the compression of the formats.
@@ -19,6 +19,7 @@
 //! - [`hyperloglog`]: cardinality estimation.
 //! - [`murmur`]: the fixed hashes of HyperLogLogs, filters and sketches.
 //! - [`pace`]: yielding while a huge value is freed.
+//! - [`pages`]: the elements of a large set or hash, in leaves in hash order.
 //! - [`prefetch`]: cache hints.
 //! - [`random`]: the seeded random generator.
 //! - [`record`]: a small hash that shares the names of its fields.
@@ -60,6 +61,7 @@ pub mod murmur;
 pub mod number;
 pub mod pace;
 pub mod packed;
+pub mod pages;
 pub mod prefetch;
 pub mod quicklist;
 pub mod random;
