@@ -11,8 +11,9 @@
 //! A small handle is lent by reference to the word itself, since the bit is clear there; a big one by reference to what the
 //! address, less the bit, points to.
 //!
-//! [`SmallSet`] goes one step further: an intset and a listpack share the unmarked form, because their first four bytes tell
-//! them apart: 2, 4 or 8 (a width) begins an intset, while a listpack begins with its length, which is 7 or at least 9.
+//! [`SmallSet`] and [`SmallHash`] go one step further: several small encodings share the unmarked form, because their first four
+//! bytes distinguish them. As a number, those are 2, 4 or 8 (a width) in an intset, and 7 or from 9 to 2 GiB (a length) in a
+//! listpack. In a leaf and in a record, the fourth byte is a mark above that.
 
 use std::alloc::Layout;
 use std::marker::PhantomData;
@@ -21,6 +22,7 @@ use std::ptr::NonNull;
 
 use crate::defrag::Defrag;
 use crate::intset::Intset;
+use crate::leaf::{self, Leaf};
 use crate::listpack::Listpack;
 use crate::record::{Record, is_record};
 
@@ -32,8 +34,6 @@ pub unsafe trait Handle {}
 
 // SAFETY: a listpack is transparent over a block, whose alignment is 8.
 unsafe impl Handle for Listpack {}
-// SAFETY: transparent over a union of handles to blocks, whose alignment is 8.
-unsafe impl Handle for SmallSet {}
 
 /// One word that owns an `S` or a boxed `B`; see the module's page.
 pub struct Dual<S: Handle, B> {
@@ -148,100 +148,6 @@ impl<S: Handle + std::fmt::Debug, B: std::fmt::Debug> std::fmt::Debug for Dual<S
     }
 }
 
-/// An intset or a listpack, told apart by their first bytes; see the module's page.
-#[repr(transparent)]
-pub struct SmallSet {
-    either: Either,
-}
-
-#[repr(C)]
-union Either {
-    ints: ManuallyDrop<Intset>,
-    pack: ManuallyDrop<Listpack>,
-}
-
-/// What a [`SmallSet`] is, to be read.
-pub enum SmallSetRef<'a> {
-    /// A sorted array of integers.
-    Ints(&'a Intset),
-    /// A listpack of members.
-    Pack(&'a Listpack),
-}
-
-/// What a [`SmallSet`] is, to be changed.
-pub enum SmallSetMut<'a> {
-    /// A sorted array of integers.
-    Ints(&'a mut Intset),
-    /// A listpack of members.
-    Pack(&'a mut Listpack),
-}
-
-impl From<Intset> for SmallSet {
-    fn from(ints: Intset) -> Self {
-        Self { either: Either { ints: ManuallyDrop::new(ints) } }
-    }
-}
-
-impl From<Listpack> for SmallSet {
-    fn from(pack: Listpack) -> Self {
-        Self { either: Either { pack: ManuallyDrop::new(pack) } }
-    }
-}
-
-impl SmallSet {
-    fn is_ints(&self) -> bool {
-        // SAFETY: both forms are transparent over a block of at least seven bytes, so its first four can be read as either.
-        let length_or_width = unsafe { &self.either.pack }.byte_len();
-        matches!(length_or_width, 2 | 4 | 8)
-    }
-
-    /// Which of the two it is.
-    #[inline]
-    pub fn get(&self) -> SmallSetRef<'_> {
-        if self.is_ints() {
-            // SAFETY: the first bytes are the width of an intset.
-            SmallSetRef::Ints(unsafe { &self.either.ints })
-        } else {
-            // SAFETY: the first bytes are not the width of an intset, so they are the length of a listpack.
-            SmallSetRef::Pack(unsafe { &self.either.pack })
-        }
-    }
-
-    /// Which of the two it is, to be changed.
-    #[inline]
-    pub fn get_mut(&mut self) -> SmallSetMut<'_> {
-        if self.is_ints() {
-            // SAFETY: as in `get`.
-            SmallSetMut::Ints(unsafe { &mut self.either.ints })
-        } else {
-            // SAFETY: as in `get`.
-            SmallSetMut::Pack(unsafe { &mut self.either.pack })
-        }
-    }
-}
-
-impl Drop for SmallSet {
-    fn drop(&mut self) {
-        // SAFETY: the form is the one that `is_ints` tells; it is dropped once.
-        unsafe {
-            if self.is_ints() {
-                ManuallyDrop::drop(&mut self.either.ints);
-            } else {
-                ManuallyDrop::drop(&mut self.either.pack);
-            }
-        }
-    }
-}
-
-impl Clone for SmallSet {
-    fn clone(&self) -> Self {
-        match self.get() {
-            SmallSetRef::Ints(ints) => ints.clone().into(),
-            SmallSetRef::Pack(pack) => pack.clone().into(),
-        }
-    }
-}
-
 impl<S: Handle, B> Dual<S, B> {
     /// Moves the box of a big encoding if that reduces fragmentation. What either encoding owns stays in place.
     pub fn defrag(&mut self, defrag: &mut Defrag<'_>) {
@@ -253,82 +159,129 @@ impl<S: Handle, B> Dual<S, B> {
     }
 }
 
-impl SmallSet {
-    /// Moves the allocation if that reduces fragmentation.
-    pub fn defrag(&mut self, defrag: &mut Defrag<'_>) {
-        match self.get_mut() {
-            SmallSetMut::Ints(ints) => ints.defrag(defrag),
-            SmallSetMut::Pack(pack) => pack.defrag(defrag),
+/// Defines a handle that is a listpack or one of some other kinds, each with a test of its first four bytes, and its two views.
+macro_rules! one_word {
+    ($(#[$doc:meta])* $name:ident, $shared:ident, $unique:ident { $($field:ident: $kind:ident if $test:expr),* }) => {
+        $(#[$doc])*
+        #[repr(C)]
+        pub union $name {
+            pack: ManuallyDrop<Listpack>,
+            $($field: ManuallyDrop<$kind>),*
         }
-    }
-}
 
-/// A listpack of names and values, or a record, in one word. The start of the block says which.
-#[repr(C)]
-pub union SmallHash {
-    pack: ManuallyDrop<Listpack>,
-    record: ManuallyDrop<Record>,
-}
-
-// SAFETY: both are one pointer to a block with an alignment of 8.
-unsafe impl Handle for SmallHash {}
-
-impl From<Listpack> for SmallHash {
-    fn from(pack: Listpack) -> Self {
-        Self { pack: ManuallyDrop::new(pack) }
-    }
-}
-
-impl From<Record> for SmallHash {
-    fn from(record: Record) -> Self {
-        Self { record: ManuallyDrop::new(record) }
-    }
-}
-
-impl SmallHash {
-    /// Requests the start of the block for the CPU cache.
-    #[inline]
-    pub fn prefetch(&self) {
-        // SAFETY: both are a pointer to a block, which is not read.
-        unsafe { &self.pack }.prefetch();
-    }
-
-    /// The listpack, or else the record.
-    #[inline]
-    pub fn get(&self) -> Result<&Listpack, &Record> {
-        // SAFETY: both are a pointer to a block of at least four bytes, and only those are read.
-        let pack: &Listpack = unsafe { &self.pack };
-        // SAFETY: only a record begins like that.
-        if is_record(pack.byte_len()) { Err(unsafe { &self.record }) } else { Ok(pack) }
-    }
-
-    /// The same, to be changed.
-    #[inline]
-    pub fn get_mut(&mut self) -> Result<&mut Listpack, &mut Record> {
-        match self.get().is_ok() {
-            // SAFETY: it is a listpack.
-            true => Ok(unsafe { &mut self.pack }),
-            // SAFETY: it is a record.
-            false => Err(unsafe { &mut self.record }),
+        /// Its encoding, to be read.
+        pub enum $shared<'a> {
+            Listpack(&'a Listpack),
+            $($kind(&'a $kind)),*
         }
-    }
-}
 
-impl Drop for SmallHash {
-    fn drop(&mut self) {
-        match self.get().is_ok() {
-            // SAFETY: it is a listpack, which is not used again.
-            true => unsafe { ManuallyDrop::drop(&mut self.pack) },
-            // SAFETY: it is a record, which is not used again.
-            false => unsafe { ManuallyDrop::drop(&mut self.record) },
+        /// Its encoding, to be changed.
+        pub enum $unique<'a> {
+            Listpack(&'a mut Listpack),
+            $($kind(&'a mut $kind)),*
         }
-    }
+
+        // SAFETY: each kind is one pointer to a block with an alignment of 8.
+        unsafe impl Handle for $name {}
+
+        impl From<Listpack> for $name {
+            fn from(pack: Listpack) -> Self {
+                assert!(pack.byte_len() < 1 << 31, "a listpack does not begin like another kind");
+                Self { pack: ManuallyDrop::new(pack) }
+            }
+        }
+
+        $(impl From<$kind> for $name {
+            fn from($field: $kind) -> Self {
+                Self { $field: ManuallyDrop::new($field) }
+            }
+        })*
+
+        impl $name {
+            /// Requests the start of the block for the CPU cache.
+            #[inline]
+            pub fn prefetch(&self) {
+                // SAFETY: each kind is a pointer to a block, which is not read.
+                unsafe { &self.pack }.prefetch();
+            }
+
+            #[inline]
+            fn head(&self) -> usize {
+                // SAFETY: each kind is a pointer to a block of at least four bytes, and only those are read.
+                unsafe { &self.pack }.byte_len()
+            }
+
+            /// Its encoding.
+            #[inline]
+            pub fn get(&self) -> $shared<'_> {
+                $(if $test(self.head()) {
+                    // SAFETY: only this kind begins like that.
+                    return $shared::$kind(unsafe { &self.$field });
+                })*
+                // SAFETY: it is no other kind.
+                $shared::Listpack(unsafe { &self.pack })
+            }
+
+            /// Its encoding, to be changed.
+            #[inline]
+            pub fn get_mut(&mut self) -> $unique<'_> {
+                $(if $test(self.head()) {
+                    // SAFETY: only this kind begins like that.
+                    return $unique::$kind(unsafe { &mut self.$field });
+                })*
+                // SAFETY: it is no other kind.
+                $unique::Listpack(unsafe { &mut self.pack })
+            }
+
+            /// Moves its allocations if that reduces fragmentation.
+            pub fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+                match self.get_mut() {
+                    $unique::Listpack(pack) => pack.defrag(defrag),
+                    $($unique::$kind($field) => $field.defrag(defrag)),*
+                }
+            }
+        }
+
+        impl Clone for $name {
+            fn clone(&self) -> Self {
+                match self.get() {
+                    $shared::Listpack(pack) => pack.clone().into(),
+                    $($shared::$kind($field) => $field.clone().into()),*
+                }
+            }
+        }
+
+        impl Drop for $name {
+            fn drop(&mut self) {
+                match self.get_mut() {
+                    // SAFETY: it is not used again.
+                    $unique::Listpack(pack) => unsafe { std::ptr::drop_in_place(pack) },
+                    // SAFETY: it is not used again.
+                    $($unique::$kind($field) => unsafe { std::ptr::drop_in_place($field) }),*
+                }
+            }
+        }
+    };
 }
 
-impl Clone for SmallHash {
-    fn clone(&self) -> Self {
-        self.get().map_or_else(|record| record.clone().into(), |pack| pack.clone().into())
-    }
+#[inline]
+fn is_intset(head: usize) -> bool {
+    matches!(head, 2 | 4 | 8)
+}
+
+#[inline]
+fn is_leaf(head: usize) -> bool {
+    head >> 24 == usize::from(leaf::MARK)
+}
+
+one_word! {
+    /// A set in one block; see the module's page.
+    SmallSet, SmallSetRef, SmallSetMut { ints: Intset if is_intset, leaf: Leaf if is_leaf }
+}
+
+one_word! {
+    /// A hash in one block; see the module's page.
+    SmallHash, SmallHashRef, SmallHashMut { record: Record if is_record, leaf: Leaf if is_leaf }
 }
 
 #[cfg(test)]
@@ -373,24 +326,24 @@ mod tests {
         let mut set: SmallSet = Intset::new().into();
         for value in [1i64, 70_000, 1 << 40] {
             match set.get_mut() {
-                SmallSetMut::Ints(ints) => assert!(ints.insert(value)),
-                SmallSetMut::Pack(_) => panic!("it is an intset"),
+                SmallSetMut::Intset(ints) => assert!(ints.insert(value)),
+                _ => panic!("it is an intset"),
             }
         }
-        assert!(matches!(set.clone().get(), SmallSetRef::Ints(ints) if ints.len() == 3));
+        assert!(matches!(set.clone().get(), SmallSetRef::Intset(ints) if ints.len() == 3));
         set = Listpack::new().into();
         for len in 0..40 {
             match set.get_mut() {
-                SmallSetMut::Pack(pack) => pack.push_back(&vec![b'x'; len]),
-                SmallSetMut::Ints(_) => panic!("it is a listpack"),
+                SmallSetMut::Listpack(pack) => pack.push_back(&vec![b'x'; len]),
+                _ => panic!("it is a listpack"),
             }
         }
-        assert!(matches!(set.clone().get(), SmallSetRef::Pack(pack) if pack.len() == 40));
-        if let SmallSetMut::Pack(pack) = set.get_mut() {
+        assert!(matches!(set.clone().get(), SmallSetRef::Listpack(pack) if pack.len() == 40));
+        if let SmallSetMut::Listpack(pack) = set.get_mut() {
             while let Some(pos) = pack.first() {
                 pack.remove(pos);
             }
         }
-        assert!(matches!(set.get(), SmallSetRef::Pack(pack) if pack.is_empty()));
+        assert!(matches!(set.get(), SmallSetRef::Listpack(pack) if pack.is_empty()));
     }
 }

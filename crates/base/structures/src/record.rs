@@ -1,11 +1,11 @@
 //! A small hash that stores only its values, and refers to a list of field names that other hashes may have too.
 //!
 //! ```text
-//!   length, mask size (2) │ mask (1) │ 0xFF │ address of its names (6) │ rest of the mask (0 to 7) │ values
+//!   length, mask size (2) │ mask (1) │ mark │ address of its names (6) │ rest of the mask (0 to 7) │ values
 //! ```
 //!
-//! The mask has a bit for each name of the list that the hash has. The fourth byte tells a record from a listpack,
-//! whose first four bytes are a length below 2 GiB.
+//! The mask has a bit for each name of the list that the hash has, and the values are [packed](crate::codec). The mark
+//! distinguishes a record from other encodings (see `dual`). It also says whether the hash has passed the limits of a listpack.
 //!
 //! Invariants:
 //! 1. The names alone decide whether a hash that a client writes becomes a record (`worth`). Waiting for names to recur
@@ -22,21 +22,18 @@ use std::mem::ManuallyDrop;
 
 use smallvec::SmallVec;
 
-pub use self::items::Items;
-use self::items::{MOST_NAME_BYTES, MOST_NAMES, Texts, encode};
+pub use self::items::{Items, MOST_NAMES};
+use self::items::{MOST_BYTES, Texts, encode_name, encode_value};
 use self::names::Names;
 pub use self::names::{NameTable, OnResize};
 use self::worth::{LIST_OVERHEAD, deserves_list};
 use crate::block::{Block, capacity};
 use crate::defrag::Defrag;
 use crate::item::Item;
-use crate::listpack::Listpack;
 
 const HEADER: usize = 10;
 const MARK: u8 = 0xFF;
-
-/// The limit of a record's values. Within the limits every listpack is portable.
-const MOST_BYTES: usize = 4096;
+const MARK_PAST_LIMITS: u8 = 0xFD;
 
 /// The bits of the first two bytes that hold the length. The others count the further bytes of the mask.
 const LENGTH_BITS: u32 = 13;
@@ -59,8 +56,9 @@ pub enum Arrival {
 }
 
 /// Whether the first four bytes of a block, as a listpack's length, are those of a record.
+#[inline]
 pub(crate) fn is_record(head: usize) -> bool {
-    head >> 24 == usize::from(MARK)
+    matches!((head >> 24) as u8, MARK | MARK_PAST_LIMITS)
 }
 
 /// The mask of the first names of a list, at least one.
@@ -68,20 +66,21 @@ fn first(count: usize) -> u64 {
     u64::MAX >> (MOST_NAMES - count)
 }
 
-/// The encoded names and values of a listpack, unless they exceed the limits.
-fn split(pairs: &Listpack) -> Option<(Buffer, Buffer)> {
-    if pairs.is_empty() || pairs.byte_len() > 2 * MOST_BYTES || pairs.len() > 2 * MOST_NAMES {
-        return None;
+/// The encoded names and their number, unless they exceed the limits.
+fn encode_names<'a>(names: impl Iterator<Item = Item<'a>>) -> Option<(Buffer, usize)> {
+    let (mut list, mut count) = (Buffer::new(), 0);
+    for name in names {
+        name.with_bytes(|name| encode_name(name, &mut list))?;
+        count += 1;
     }
-    let (mut names, mut values, mut items) = (Buffer::new(), Buffer::new(), pairs.iter());
-    while let (Some(name), Some(value)) = (items.next(), items.next()) {
-        encode(Item::Bytes(&name.text()), &mut names)?;
-        encode(value, &mut values)?;
-        if names.len() > MOST_NAME_BYTES || values.len() > MOST_BYTES {
-            return None;
-        }
-    }
-    Some((names, values))
+    (1..=MOST_NAMES).contains(&count).then_some((list, count))
+}
+
+/// The packed values, unless they exceed the limit.
+fn encode_values<'a>(mut values: impl Iterator<Item = Item<'a>>) -> Option<Buffer> {
+    let mut packed = Buffer::new();
+    values.try_for_each(|value| encode_value(value, &mut packed))?;
+    Some(packed)
 }
 
 /// The names of a record's fields.
@@ -107,34 +106,40 @@ impl<'a> Iterator for FieldNames<'a> {
 }
 
 impl Record {
-    /// The record with these names and values in turn, unless they exceed the limits or are better left in a listpack.
-    pub fn of(pairs: &Listpack, table: &NameTable, arrival: Arrival) -> Option<Record> {
-        let (names, values) = split(pairs)?;
+    /// The record with these names and values, unless they exceed the limits or are better left in the `memory` that they take.
+    pub fn of<'a>(
+        names: impl Iterator<Item = Item<'a>>,
+        values: impl Iterator<Item = Item<'a>>,
+        memory: usize,
+        table: &NameTable,
+        arrival: Arrival,
+    ) -> Option<Record> {
+        let (names, count) = encode_names(names)?;
         let (gets_list, is_loaded) = (deserves_list(&names), arrival == Arrival::Loaded);
-        let may_join = is_loaded && capacity(HEADER + values.len()) < pairs.memory();
-        if !gets_list && !may_join {
+        if !gets_list && !is_loaded {
             return None;
         }
-        let all = first(pairs.len() / 2);
+        let values = encode_values(values).filter(|values| gets_list || capacity(HEADER + values.len()) < memory)?;
+        let record = |list, mask| Record::new(list, mask, MARK, &[&values]);
         if let Some(list) = table.find(&names) {
-            return Some(Record::new(list, all, &[&values]));
+            return Some(record(list, first(count)));
         }
         let surcharge = if gets_list { 0 } else { LIST_OVERHEAD + names.len() };
         if is_loaded && let Some(superset) = table.supersets().find(&names, surcharge) {
             let list = table.find(&superset.list).unwrap_or_else(|| table.intern(&superset.list));
-            return Some(Record::new(list, superset.mask, &[&values]));
+            return Some(record(list, superset.mask));
         }
-        gets_list.then(|| Record::new(table.intern(&names), all, &[&values]))
+        gets_list.then(|| record(table.intern(&names), first(count)))
     }
 
     /// `values` are encoded, and within the limit.
-    fn new(names: Names, mask: u64, values: &[&[u8]]) -> Record {
+    fn new(names: Names, mask: u64, mark: u8, values: &[&[u8]]) -> Record {
         let (further, mask) = ((mask | 1).ilog2() as usize / 8, mask.to_le_bytes());
         let len = HEADER + further + values.iter().map(|part| part.len()).sum::<usize>();
         assert_eq!(len >> LENGTH_BITS, 0, "the length fits its bits");
         let [low, high] = ((further << LENGTH_BITS | len) as u16).to_le_bytes();
         let [a, b, c, d, e, f, ..] = names.into_address().to_le_bytes();
-        let mut bytes = Buffer::inline([low, high, mask[0], MARK, a, b, c, d, e, f]);
+        let mut bytes = Buffer::inline([low, high, mask[0], mark, a, b, c, d, e, f]);
         bytes.extend_from_slice_copy(&mask[1..=further]);
         values.iter().for_each(|part| bytes.extend_from_slice_copy(part));
         Record { block: Block::copy_of(&bytes) }
@@ -203,6 +208,17 @@ impl Record {
         Items(&self.bytes()[self.extent().1..])
     }
 
+    /// Whether the hash has had a name, a value or a number of fields that a listpack may not have.
+    #[inline]
+    pub fn is_past_limits(&self) -> bool {
+        self.header()[3] == MARK_PAST_LIMITS
+    }
+
+    /// Notes that it has.
+    pub fn pass_limits(&mut self) {
+        self.bytes_mut()[3] = MARK_PAST_LIMITS;
+    }
+
     /// The number of fields.
     #[inline]
     pub fn fields(&self) -> usize {
@@ -215,13 +231,21 @@ impl Record {
         self.names().enumerate().find(|(_, own)| *own == name)
     }
 
+    /// The value with this index.
+    #[inline]
+    pub fn value(&self, index: usize) -> Item<'_> {
+        let mut values = self.values();
+        values.pass(index);
+        crate::codec::split(values.0).0
+    }
+
     /// Replaces the value with this index. Returns false, and changes nothing, if the new one is too long.
     pub fn replace(&mut self, index: usize, value: &[u8]) -> bool {
         let mut encoded = Buffer::new();
-        encode(Item::Bytes(value).canonical(), &mut encoded).is_some() && self.splice(index, &encoded)
+        encode_value(Item::Bytes(value), &mut encoded).is_some() && self.splice(index, &encoded)
     }
 
-    /// Appends a field whose name it does not have. Returns false, and changes nothing, if it must become a listpack.
+    /// Appends a field whose name it does not have. Returns false, and changes nothing, if it cannot stay a record.
     pub fn push(&mut self, name: &[u8], value: &[u8]) -> bool {
         let Some(longer) = self.with_field(name, value) else { return false };
         *self = longer;
@@ -229,27 +253,27 @@ impl Record {
     }
 
     fn with_field(&self, name: &[u8], value: &[u8]) -> Option<Record> {
-        let (list, mask, mut encoded) = (self.list(), self.mask(), Buffer::new());
-        encode(Item::Bytes(value).canonical(), &mut encoded)?;
+        let (list, mask, mark, mut encoded) = (self.list(), self.mask(), self.header()[3], Buffer::new());
+        encode_value(Item::Bytes(value), &mut encoded)?;
         let values = [self.values().0, &encoded[..]];
         if values[0].len() + encoded.len() > MOST_BYTES {
             return None;
         }
         if let Some(at) = Texts(list.bytes()).position(|own| own == name).filter(|at| mask >> at == 0) {
-            return Some(Record::new(Names::clone(&list), mask | 1 << at, &values));
+            return Some(Record::new(Names::clone(&list), mask | 1 << at, mark, &values));
         }
         let (mut names, count) = (Buffer::new(), self.fields() + 1);
         if Texts(list.bytes()).count() < count {
             names.extend_from_slice_copy(list.bytes());
         } else {
-            self.names().try_for_each(|own| encode(Item::Bytes(own), &mut names))?;
+            self.names().try_for_each(|own| encode_name(own, &mut names))?;
         }
-        encode(Item::Bytes(name), &mut names)?;
-        if count > MOST_NAMES || names.len() > MOST_NAME_BYTES || !deserves_list(&names) {
+        encode_name(name, &mut names)?;
+        if count > MOST_NAMES || !deserves_list(&names) {
             return None;
         }
         let table = list.table();
-        Some(Record::new(table.find(&names).unwrap_or_else(|| table.intern(&names)), first(count), &values))
+        Some(Record::new(table.find(&names).unwrap_or_else(|| table.intern(&names)), first(count), mark, &values))
     }
 
     /// Removes a field, and returns whether it was there.
@@ -265,9 +289,9 @@ impl Record {
     /// Puts these bytes in place of the value with this index, unless that exceeds the limit.
     fn splice(&mut self, index: usize, encoded: &[u8]) -> bool {
         let ((old, values_start), mut values) = (self.extent(), self.values());
-        (0..index).for_each(|_| _ = values.step());
+        values.pass(index);
         let start = old - values.0.len();
-        values.step();
+        values.pass(1);
         let end = old - values.0.len();
         let new = old - (end - start) + encoded.len();
         if new - values_start > MOST_BYTES {
@@ -285,16 +309,6 @@ impl Record {
         // SAFETY: that is still its length.
         unsafe { self.block.resize(old.max(new), new) };
         true
-    }
-
-    /// The names and values in turn.
-    pub fn to_listpack(&self) -> Listpack {
-        let mut writer = crate::listpack::Writer::default();
-        for (name, value) in self.names().zip(self.values()) {
-            writer.push(Item::Bytes(name));
-            writer.push(value);
-        }
-        writer.into_listpack()
     }
 
     /// The bytes allocated, without the names, which their table counts.

@@ -2,15 +2,34 @@
 //!
 //! All shards of a keyspace have the same table of names, which declares its memory in the ledger itself.
 
-use structures::entry::{Payload, PayloadMut};
+use structures::entry::PayloadMut;
 use structures::record::{Arrival, NameTable};
-use value::Value;
+use value::{Hash, Limits, Value};
 
 use crate::{Key, OnExpired, Space};
 
 impl Space<'_> {
     /// A command has added fields to a hash that had names of its own, or to a new one.
     pub fn share_names(&mut self, key: &Key<'_>, is_new: bool) {
+        self.edit_with_names(key, is_new, Hash::pack);
+    }
+
+    /// Gives the empty hash under a key its first names and values, and returns how many fields it has then.
+    pub fn fill_hash<'a>(
+        &mut self,
+        key: &Key<'_>,
+        fields: impl Iterator<Item = [&'a [u8]; 2]> + Clone,
+        limits: &Limits,
+    ) -> usize {
+        let mut len = 0;
+        self.edit_with_names(key, true, |hash, names, arrival| {
+            hash.fill(fields, limits, names, arrival);
+            len = hash.len();
+        });
+        len
+    }
+
+    fn edit_with_names(&mut self, key: &Key<'_>, is_new: bool, edit: impl FnOnce(&mut Hash, &NameTable, Arrival)) {
         // Commands that are obeyed come from an AOF, a primary or a slot migration.
         let arrival = if is_new && self.on_expired == OnExpired::Obey { Arrival::Loaded } else { Arrival::Written };
         let db = self.db;
@@ -18,10 +37,9 @@ impl Space<'_> {
         let names = shard.names.take().unwrap_or_default();
         let (table, mut observers) = shard.parts(db, key.hash);
         if let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut observers)
-            && matches!(found.get().payload(), Payload::Value(Value::Hash(hash)) if hash.has_own_names())
             && let PayloadMut::Value(Value::Hash(hash)) = found.get_mut().payload_mut()
         {
-            hash.share_names(&names, arrival);
+            edit(hash, &names, arrival);
         }
         shard.names = Some(names);
     }
@@ -43,7 +61,7 @@ impl Space<'_> {
         if let Value::Hash(hash) = value
             && self.db.index() < self.databases()
         {
-            hash.share_names(self.shard(key).names.get_or_insert_default(), Arrival::Loaded);
+            hash.pack(self.shard(key).names.get_or_insert_default(), Arrival::Loaded);
         }
     }
 }

@@ -134,7 +134,7 @@ fn set_field(mut found: FoundMut<'_, Entry<Value>>, name: &[u8], value: &[u8], l
     let packed = match shadow.0 {
         Payload::Value(Value::Hash(_)) => {
             if let PayloadMut::Value(Value::Hash(hash)) = found.into_payload_mut() {
-                hash.set(name, value, limits);
+                hash.set_verbatim(name, value, limits);
             }
             return None;
         }
@@ -153,11 +153,11 @@ fn set_field(mut found: FoundMut<'_, Entry<Value>>, name: &[u8], value: &[u8], l
 
 fn hash_of<'f>(fields: impl Iterator<Item = (&'f [u8], &'f [u8])>, limits: &Limits) -> Value {
     let mut hash = Hash::new();
-    fields.for_each(|(name, value)| _ = hash.set(name, value, limits));
+    fields.for_each(|(name, value)| hash.set_verbatim(name, value, limits));
     Value::Hash(hash)
 }
 
-/// Names and values never look like integers, so an item that is one is no field.
+/// Names and values are stored verbatim, and never look like integers.
 fn bytes_of(item: Item<'_>) -> Option<&[u8]> {
     if let Item::Bytes(bytes) = item { Some(bytes) } else { None }
 }
@@ -397,6 +397,16 @@ mod tests {
 
     fn bytes(byte: u8, len: impl Strategy<Value = usize>) -> impl Strategy<Value = Vec<u8>> {
         len.prop_map(move |len| vec![byte; len])
+    }
+
+    #[test]
+    fn a_large_shadow_lends_fields_that_look_like_ids() {
+        let (map, limits) = (ShardMap::new(1), Limits::default());
+        let mut shard = Shard::new(1, map);
+        let space = &mut Space::new(map, SmallVec::inline([(ShardId(0), &mut shard)]), DbIndex(0), UnixMillis(1));
+        let (key, names) = (space.key(b"k"), Vec::from_iter((1000..1600).map(|n| format!("id:{n}").into_bytes())));
+        names.iter().for_each(|name| space.set_shadow_field(&key, name, Some(name), &limits));
+        assert!(names.iter().all(|name| space.shadow(&key).unwrap().get(name) == Some(name)));
     }
 
     proptest! {

@@ -394,7 +394,8 @@ fn defragmentation_visits_every_key_and_element_in_short_steps() {
             assert!(counts.hits - hits < 500, "one step moved {} allocations", counts.hits - hits);
         }
         assert_eq!((counts.key_hits, counts.key_misses), (KEYS + 5, 0));
-        assert!(counts.hits > 2 * KEYS + 3 * ELEMENTS as u64, "{counts:?}");
+        // A leaf has at most 64 elements.
+        assert!(counts.hits > 2 * KEYS + 3 * ELEMENTS as u64 / 64, "{counts:?}");
         assert!(node.state() == before);
     }
 }

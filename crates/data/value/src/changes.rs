@@ -1,4 +1,4 @@
-//! The undo log of a value, and that of hash tables in particular.
+//! The undo log of a value.
 //!
 //! A script that has changed three fields of a hash of ten million is rolled back without a copy of the hash. While a value
 //! [records](Record), it saves what each change overwrites:
@@ -7,128 +7,30 @@
 //! |---|---|---|
 //! | string, bitmap, HyperLogLog | a page of 256 bytes | `raw.rs` |
 //! | list | a node | `structures::quicklist` |
-//! | set, hash, sorted set | an element, with its expiry or score | here |
+//! | set, hash | an element, with its expiry | `structures::pages` |
+//! | sorted set | a member, with its score | `zset/tree.rs` |
 //! | stream | a block, a group, a consumer, a delivery, a producer's message | `stream/` |
 //! | vector set | a row: an element's vector, label or neighbours | `vectors/undo.rs` |
 //! | array | a slice | `structures::runs` |
 //!
-//! A listpack or an intset does not start to record. The configuration bounds its size and a change moves its bytes anyway, so the
+//! A collection in one block does not start to record. Its size is bounded and a change moves its bytes anyway, so the
 //! caller keeps a copy instead.
 //!
-//! Costs: one comparison for each change while a value does not record. A table saves an element that changes again and again a
-//! few times at most.
+//! Costs: one comparison for each change while a value does not record.
 
-use structures::hash::Set;
-use structures::undo::{Meter, Record};
+use structures::undo::Record;
 
 use crate::Value;
-use crate::big::{Big, Element};
-
-/// Changes are looked through for elements that are in there twice when there are so many, and twice as many as at the last look.
-const FIRST_LOOK: usize = 64;
-
-/// An element before a change.
-enum Before<E> {
-    Was(E),
-    Absent(Box<[u8]>),
-}
-
-impl<E: Element> Before<E> {
-    fn key(&self) -> &[u8] {
-        match self {
-            Before::Was(element) => element.key(),
-            Before::Absent(key) => key,
-        }
-    }
-
-    fn bytes(&self) -> usize {
-        size_of::<Self>()
-            + match self {
-                Before::Was(element) => element.footprint(),
-                Before::Absent(key) => key.len(),
-            }
-    }
-}
-
-/// The changes of one table, oldest first.
-pub(crate) struct Changes<E> {
-    list: Vec<Before<E>>,
-    next_look: usize,
-    meter: Meter,
-}
-
-impl<E: Element> Changes<E> {
-    fn new(meter: &Meter) -> Box<Self> {
-        Box::new(Changes { list: Vec::new(), next_look: FIRST_LOOK, meter: meter.clone() })
-    }
-
-    /// Notes what an element was; `None` if there was none.
-    pub fn note(&mut self, key: &[u8], before: Option<E>) {
-        self.push(before.map_or_else(|| Before::Absent(key.into()), Before::Was));
-    }
-
-    fn push(&mut self, before: Before<E>) {
-        self.meter.add(before.bytes());
-        self.list.push(before);
-        if self.list.len() >= self.next_look {
-            self.drop_later_ones();
-        }
-    }
-
-    /// Of several states of an element only the first counts.
-    fn drop_later_ones(&mut self) {
-        let mut seen = Set::default();
-        let is_first: Vec<bool> = self.list.iter().map(|before| seen.insert(before.key())).collect();
-        let mut is_first = is_first.into_iter();
-        let mut dropped = 0;
-        self.list.retain(|before| {
-            let stays = is_first.next().unwrap_or(true);
-            dropped += if stays { 0 } else { before.bytes() };
-            stays
-        });
-        self.meter.subtract(dropped);
-        self.next_look = FIRST_LOOK.max(2 * self.list.len());
-    }
-}
-
-impl<E: Element> Record for Big<E> {
-    fn record(&mut self, meter: &Meter) {
-        self.handed.changes.get_or_insert_with(|| Changes::new(meter));
-    }
-
-    fn is_recording(&self) -> bool {
-        self.handed.changes.is_some()
-    }
-
-    fn commit(&mut self) {
-        self.handed.changes = None;
-    }
-
-    fn rollback(&mut self) {
-        let Some(changes) = self.handed.changes.take() else { return };
-        for before in changes.list.into_iter().rev() {
-            self.remove(before.key());
-            if let Before::Was(element) = before {
-                let expire = element.expires_at();
-                let mut new = self.insert_new(element);
-                if let Some(at) = expire {
-                    new.set_flag(true);
-                    new.due(at.max(0) as u64);
-                }
-            }
-        }
-    }
-}
 
 impl Value {
-    /// The part of the value that has the undo log; `None` for a listpack, an intset, or a type whose clones are cheap.
+    /// The part of the value that has the undo log; `None` for a collection in one block, or a type whose clones are cheap.
     pub fn recorder(&mut self) -> Option<&mut dyn Record> {
         match self {
             Value::Raw(raw) => Some(raw),
             Value::List(list) if list.is_recording() || list.encoding() == "quicklist" => Some(list),
             Value::List(_) => None,
-            Value::Set(set) => Some(set.big()?),
-            Value::Hash(hash) => Some(hash.big()?),
+            Value::Set(set) => Some(set.pages_mut()?),
+            Value::Hash(hash) => Some(hash.pages_mut()?),
             Value::Zset(zset) => Some(zset.tree()?),
             Value::Stream(stream) => Some(stream),
             Value::Extension(value) => value.recorder(),
@@ -144,13 +46,13 @@ impl Value {
     pub fn hand_changes_to(&mut self, copy: &mut Value) {
         match (self, copy) {
             (Value::Set(old), Value::Set(new)) => {
-                if let (Some(old), Some(new)) = (old.big(), new.big()) {
-                    new.handed.changes = old.handed.changes.take();
+                if let (Some(old), Some(new)) = (old.pages_mut(), new.pages_mut()) {
+                    old.hand_log_to(new);
                 }
             }
             (Value::Hash(old), Value::Hash(new)) => {
-                if let (Some(old), Some(new)) = (old.big(), new.big()) {
-                    new.handed.changes = old.handed.changes.take();
+                if let (Some(old), Some(new)) = (old.pages_mut(), new.pages_mut()) {
+                    old.hand_log_to(new);
                 }
             }
             (Value::Zset(old), Value::Zset(new)) => {
@@ -166,6 +68,8 @@ impl Value {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+
+    use structures::undo::Meter;
 
     use super::*;
     use crate::{Hash, Limits, Set, Zset};
@@ -207,7 +111,7 @@ mod tests {
 
     fn state(value: &Value) -> Vec<String> {
         let mut all: Vec<String> = match value {
-            Value::Set(set) => set.iter().map(|member| format!("{member:?}")).collect(),
+            Value::Set(set) => set.iter().map(|member| format!("{:?}", member.to_vec())).collect(),
             Value::Hash(hash) => hash.iter().map(|view| format!("{view:?}")).collect(),
             Value::Zset(zset) => return zset.iter().map(|pair| format!("{pair:?}")).collect(),
             _ => Vec::new(),
@@ -230,7 +134,7 @@ mod tests {
                 1 => Value::from(Hash::new()),
                 _ => Value::from(Zset::new()),
             };
-            change(&mut value, (5, 0, 0));
+            (0..70).for_each(|name| change(&mut value, (5, name, 0)));
             before.iter().for_each(|step| change(&mut value, *step));
             let wanted = state(&value);
             let meter = Meter::default();

@@ -32,7 +32,6 @@
 #![forbid(unsafe_code)]
 
 pub mod array;
-mod big;
 mod bounds;
 mod changes;
 pub mod compression;
@@ -45,6 +44,7 @@ pub mod list;
 mod random;
 mod raw;
 pub mod set;
+mod small;
 mod snapshot;
 pub mod stream;
 mod string;
@@ -200,6 +200,7 @@ impl Value {
     pub fn prefetch(&self) {
         match self {
             Self::Raw(string) => string.prefetch(),
+            Self::Set(set) => set.prefetch(),
             Self::Hash(hash) => hash.prefetch(),
             Self::Zset(zset) => zset.prefetch(),
             _ => self.listpack().map_or((), |pack| pack.prefetch()),
@@ -215,10 +216,7 @@ impl Value {
                 list::ListStorage::Listpack(pack) => Some(pack),
                 list::ListStorage::Quicklist(_) => None,
             },
-            Self::Set(set) => match set.storage() {
-                set::SetStorage::Listpack(pack) => Some(pack),
-                _ => None,
-            },
+            Self::Set(set) => return set.listpack(),
             Self::Hash(hash) => return hash.listpack(),
             Self::Zset(zset) => return zset.listpack().map(std::borrow::Cow::Owned),
         };
@@ -290,9 +288,9 @@ pub fn string_encoding(key_len: usize, expires: bool, string: StringRef<'_>, cha
 
 /// Whether no two of the items are equal. O(n log n).
 fn all_differ<'a>(items: impl Iterator<Item = Item<'a>>) -> bool {
-    let mut all: Vec<_> = items.map(|item| item.text()).collect();
-    all.sort_unstable_by(|a, b| a[..].cmp(&b[..]));
-    all.windows(2).all(|pair| pair[0][..] != pair[1][..])
+    let mut all: Vec<_> = items.map(|item| (item.with_bytes(structures::hash::hash), item)).collect();
+    all.sort_unstable();
+    all.windows(2).all(|pair| pair[0] != pair[1])
 }
 
 /// Whether a listpack stays below its greatest size with `bytes` more.

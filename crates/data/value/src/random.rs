@@ -5,6 +5,22 @@ pub(crate) fn below(rng: &mut dyn FnMut() -> u64, n: usize) -> usize {
     ((u128::from(rng()) * n as u128) >> 64) as usize
 }
 
+/// Chooses `count` different things by their indexes below `total`, among those that `get` accepts. Every choice is equally likely.
+/// `None` if a [`Selection`] is the faster way: when `count` is large, or `get` accepts too few.
+pub(crate) fn draw_distinct<T>(
+    total: usize,
+    count: usize,
+    rng: &mut dyn FnMut() -> u64,
+    get: impl FnMut(usize) -> Option<T>,
+) -> Option<Vec<T>> {
+    if count > total / 10 {
+        return None;
+    }
+    let mut seen = structures::hash::Set::with_capacity_and_hasher(count, structures::hash::State);
+    let draws = (0..total / 8).map(|_| below(rng, total)).filter(|at| seen.insert(*at));
+    Some(draws.filter_map(get).take(count).collect::<Vec<_>>()).filter(|drawn| drawn.len() == count)
+}
+
 /// Chooses `count` of `total` things that pass by one after the other; every choice of that size is equally likely.
 pub(crate) struct Selection {
     left: usize,
@@ -18,14 +34,10 @@ impl Selection {
 
     /// Whether the next thing is chosen.
     pub(crate) fn next(&mut self, rng: &mut dyn FnMut() -> u64) -> bool {
-        let chosen = self.wanted > 0 && below(rng, self.left) < self.wanted;
+        let chosen = self.wanted == self.left || self.wanted > 0 && below(rng, self.left) < self.wanted;
         self.left -= 1;
         self.wanted -= usize::from(chosen);
         chosen
-    }
-
-    pub(crate) fn is_done(&self) -> bool {
-        self.wanted == 0
     }
 }
 

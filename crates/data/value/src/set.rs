@@ -1,25 +1,28 @@
-//! Sets: an intset while all members are integers, a listpack while small, a hash table when big.
+//! Sets: an intset while all members are integers, a listpack while small, pages in hash order when large.
 //!
 //! ```text
 //!   intset ──── a member that is no integer ───► listpack ──── too many, or one too long ───► hashtable
 //!      └────────────────── more than set-max-intset-entries ──────────────────────────────────────▲
 //! ```
 //!
-//! Nothing converts back, but for [`Set::compact`].
+//! Nothing converts back, but for [`Set::compact`]. With IDs among its members, a `listpack` is stored as a leaf (see `small`).
 //!
-//! Costs: hash table O(1); the compact encodings O(n) within their limits, a look-up in an intset O(log n).
+//! Costs: pages O(log n) with a base of 64; the compact encodings O(n) within their limits, a look-up in an intset O(log n).
 
-use structures::blob::Blob;
+use std::borrow::Cow;
+
 use structures::defrag::Defrag;
 use structures::dual::{Dual, DualMut, DualRef, SmallSet, SmallSetMut, SmallSetRef};
+use structures::footprint::Footprint;
+use structures::hash::hash;
 use structures::intset::Intset;
+use structures::leaf::{self, Leaf};
 use structures::listpack::{self, Listpack};
 use structures::number;
-use structures::table::{self, Table};
+use structures::pages::{self, Element, Pages, Place};
 
-use crate::big::{self, Big, Handed};
-use crate::random::{Selection, below};
-use crate::{Item, Limits};
+use crate::random::{Selection, below, draw_distinct};
+use crate::{Item, Limits, small};
 
 /// A set of members; see the module's page.
 #[derive(Clone)]
@@ -27,20 +30,33 @@ pub struct Set {
     repr: Repr,
 }
 
-type Repr = Dual<SmallSet, Big<Blob>>;
+type Repr = Dual<SmallSet, Pages<1>>;
 
-/// The encoding, to be read.
+/// The storage, to be read.
 enum As<'a> {
     Ints(&'a Intset),
     Packed(&'a Listpack),
-    Table(&'a Big<Blob>),
+    Leaf(&'a Leaf),
+    Pages(&'a Pages<1>),
 }
 
-/// The encoding, to be changed.
+/// The storage, to be changed.
 enum AsMut<'a> {
     Ints(&'a mut Intset),
     Packed(&'a mut Listpack),
-    Table(&'a mut Big<Blob>),
+    Leaf(&'a mut Leaf),
+    Pages(&'a mut Pages<1>),
+}
+
+/// A member without an expiry.
+#[inline]
+fn element(member: Item<'_>) -> Element<'_, 1> {
+    Element { items: [member], expire: None }
+}
+
+/// The members differ.
+fn pages_of<'a>(members: impl Iterator<Item = Item<'a>>) -> Repr {
+    Repr::big(Box::new(Pages::from_distinct(members.map(|member| [member]), false)))
 }
 
 impl Default for Set {
@@ -69,15 +85,14 @@ impl Set {
 
     /// A set over a listpack that was read from a file, if its members differ. O(n).
     pub fn from_listpack(pack: Listpack) -> Option<Self> {
-        crate::all_differ(pack.iter()).then_some(Self { repr: Repr::small(pack.into()) })
+        (crate::has_room(&pack, 0) && crate::all_differ(pack.iter())).then(|| Self { repr: Repr::small(pack.into()) })
     }
 
     /// A set of these members, which differ, in the encoding that adding them one by one would give it; but a big one is made at
     /// once. O(n).
     pub fn from_distinct(members: &[Item<'_>], limits: &Limits) -> Self {
         if members.len() > limits.set_listpack_entries.max(limits.intset_entries()) {
-            let table = Table::from_distinct(members.iter().map(|member| Blob::new(&member.text())));
-            return Self { repr: Repr::big(Box::new(Big { table, handed: Handed::default() })) };
+            return Self { repr: pages_of(members.iter().copied()) };
         }
         let mut set = Self::new();
         for member in members {
@@ -86,22 +101,26 @@ impl Set {
         set
     }
 
+    #[inline(always)]
     fn view(&self) -> As<'_> {
         match self.repr.get() {
-            DualRef::Big(big) => As::Table(big),
+            DualRef::Big(pages) => As::Pages(pages),
             DualRef::Small(small) => match small.get() {
-                SmallSetRef::Ints(ints) => As::Ints(ints),
-                SmallSetRef::Pack(pack) => As::Packed(pack),
+                SmallSetRef::Intset(ints) => As::Ints(ints),
+                SmallSetRef::Listpack(pack) => As::Packed(pack),
+                SmallSetRef::Leaf(leaf) => As::Leaf(leaf),
             },
         }
     }
 
+    #[inline(always)]
     fn view_mut(&mut self) -> AsMut<'_> {
         match self.repr.get_mut() {
-            DualMut::Big(big) => AsMut::Table(big),
+            DualMut::Big(pages) => AsMut::Pages(pages),
             DualMut::Small(small) => match small.get_mut() {
-                SmallSetMut::Ints(ints) => AsMut::Ints(ints),
-                SmallSetMut::Pack(pack) => AsMut::Packed(pack),
+                SmallSetMut::Intset(ints) => AsMut::Ints(ints),
+                SmallSetMut::Listpack(pack) => AsMut::Packed(pack),
+                SmallSetMut::Leaf(leaf) => AsMut::Leaf(leaf),
             },
         }
     }
@@ -111,7 +130,8 @@ impl Set {
         match self.view() {
             As::Ints(ints) => ints.len(),
             As::Packed(pack) => pack.len(),
-            As::Table(big) => big.len(),
+            As::Leaf(leaf) => leaf.len(),
+            As::Pages(pages) => pages.len(),
         }
     }
 
@@ -124,8 +144,8 @@ impl Set {
     pub fn encoding(&self) -> &'static str {
         match self.view() {
             As::Ints(_) => "intset",
-            As::Packed(_) => "listpack",
-            As::Table(_) => "hashtable",
+            As::Packed(_) | As::Leaf(_) => "listpack",
+            As::Pages(_) => "hashtable",
         }
     }
 
@@ -144,28 +164,22 @@ impl Set {
             };
             return;
         }
-        let full = match self.view() {
-            As::Ints(_) => count > limits.set_intset_entries,
-            As::Packed(_) => count > limits.set_listpack_entries,
-            As::Table(_) => false,
-        };
-        if full {
+        if self.most(limits).is_some_and(|most| count > most) {
             self.become_table();
         }
     }
 
-    fn become_table(&mut self) -> &mut Big<Blob> {
-        if !matches!(self.view(), As::Table(_)) {
-            let mut big = Box::<Big<Blob>>::default();
-            for member in self.iter() {
-                big.insert_new(Blob::new(&member.text()));
-            }
-            self.repr = Repr::big(big);
+    /// How many members its encoding may have, if it has a limit.
+    fn most(&self, limits: &Limits) -> Option<usize> {
+        match self.view() {
+            As::Ints(_) => Some(limits.set_intset_entries),
+            As::Packed(_) | As::Leaf(_) => Some(limits.set_listpack_entries),
+            As::Pages(_) => None,
         }
-        match self.view_mut() {
-            AsMut::Table(big) => big,
-            _ => unreachable!("the set was converted right above"),
-        }
+    }
+
+    fn become_table(&mut self) {
+        self.repr = pages_of(self.iter());
     }
 
     /// Makes the set an intset if all its members are integers and the limit allows it. For the results of SINTERSTORE, which
@@ -183,13 +197,17 @@ impl Set {
 
     /// Brings a set that was read from a file into an encoding within the limits.
     pub fn settle(&mut self, limits: &Limits) {
-        let over = match self.view() {
-            As::Ints(ints) => ints.len() > limits.set_intset_entries,
-            As::Packed(pack) => pack.len() > limits.set_listpack_entries,
-            As::Table(_) => false,
-        };
-        if over {
+        if self.most(limits).is_some_and(|most| self.len() > most) {
             self.become_table();
+        }
+        self.pack_ids();
+    }
+
+    fn pack_ids(&mut self) {
+        if let As::Packed(pack) = self.view()
+            && let Some(leaf) = small::leaf::<1>(pack)
+        {
+            self.repr = Repr::small(leaf.into());
         }
     }
 
@@ -200,7 +218,8 @@ impl Set {
         match self.view() {
             As::Ints(ints) => number::parse_i64(member).is_some_and(|value| ints.contains(value)),
             As::Packed(pack) => pack.first().and_then(|first| pack.find(first, member, 0)).is_some(),
-            As::Table(big) => big.find(member).is_some(),
+            As::Leaf(leaf) => Element::<1>::find(leaf, member).is_some(),
+            As::Pages(pages) => pages.contains(hash(member), member),
         }
     }
 
@@ -208,15 +227,15 @@ impl Set {
     #[inline]
     pub fn contains_hashed(&self, hash: u64, member: &[u8]) -> bool {
         match self.view() {
-            As::Table(big) => big.table.find(hash, member).is_some(),
+            As::Pages(pages) => pages.contains(hash, member),
             _ => self.contains(member),
         }
     }
 
     /// Asks for the memory in which members with these hashes will be looked for.
     pub fn fetch(&self, hashes: &[u64]) {
-        if let As::Table(big) = self.view() {
-            big.table.prefetch_all(hashes);
+        if let As::Pages(pages) = self.view() {
+            hashes.iter().for_each(|hash| pages.prefetch(*hash));
         }
     }
 
@@ -226,42 +245,45 @@ impl Set {
         if self.is_empty() && matches!(self.view(), As::Ints(_)) {
             self.prepare(member, 1, limits);
         }
-        match self.view_mut() {
-            AsMut::Table(big) => big.upsert(member, |_| (), || Blob::new(member)),
-            AsMut::Ints(ints) => {
-                if let Some(value) = number::parse_i64(member) {
+        let insert =
+            |place: &mut Place<'_, 1>| place.expire().is_none().then(|| place.set(element(member.into()))).is_some();
+        let fits = |len: usize| len < limits.set_listpack_entries && member.len() <= limits.set_listpack_value;
+        loop {
+            match self.view_mut() {
+                AsMut::Pages(pages) => return pages.edit(member, insert),
+                AsMut::Ints(ints) if let Some(value) = number::parse_i64(member) => {
                     let new = ints.insert(value);
                     if ints.len() > limits.intset_entries() {
                         self.become_table();
                     }
                     return new;
                 }
-                let longest = |value: Option<i64>| value.map_or(0, number::int_len);
-                if ints.len() < limits.set_listpack_entries
-                    && member.len() <= limits.set_listpack_value
-                    && longest(ints.min()).max(longest(ints.max())) <= limits.set_listpack_value
-                {
-                    let mut pack: Listpack = ints.iter().collect();
+                AsMut::Ints(ints) => {
+                    let longest = |value: Option<i64>| value.map_or(0, number::int_len);
+                    if fits(ints.len()) && longest(ints.min()).max(longest(ints.max())) <= limits.set_listpack_value {
+                        self.repr = Repr::small(small::listpack(self.iter()).into());
+                    } else {
+                        self.become_table();
+                    }
+                }
+                AsMut::Leaf(leaf) if fits(leaf.len()) && leaf.has_room() => {
+                    return insert(&mut Place::new(leaf, member, false));
+                }
+                AsMut::Leaf(leaf) if fits(leaf.len()) => self.repr = Repr::small(small::listpack(self.iter()).into()),
+                AsMut::Packed(pack) if fits(pack.len()) && crate::has_room(pack, member.len()) => {
+                    if pack.first().and_then(|first| pack.find(first, member, 0)).is_some() {
+                        return false;
+                    }
                     pack.push_back(member);
-                    self.repr = Repr::small(pack.into());
-                } else {
-                    self.become_table().insert_new(Blob::new(member));
+                    if small::is_time_to_pack::<1>(pack) {
+                        self.pack_ids();
+                    }
+                    return true;
                 }
-                true
-            }
-            AsMut::Packed(pack) => {
-                if pack.first().and_then(|first| pack.find(first, member, 0)).is_some() {
-                    return false;
-                }
-                if pack.len() < limits.set_listpack_entries
-                    && member.len() <= limits.set_listpack_value
-                    && crate::has_room(pack, member.len())
-                {
-                    pack.push_back(member);
-                } else {
-                    self.become_table().insert_new(Blob::new(member));
-                }
-                true
+                _ => match self.contains(member) {
+                    true => return false,
+                    false => self.become_table(),
+                },
             }
         }
     }
@@ -277,7 +299,8 @@ impl Set {
                 }
                 None => false,
             },
-            AsMut::Table(big) => big.remove(member).is_some(),
+            AsMut::Leaf(leaf) => Place::<1>::new(leaf, member, false).remove(),
+            AsMut::Pages(pages) => pages.edit(member, |place| place.remove()),
         }
     }
 
@@ -289,16 +312,17 @@ impl Set {
             walk: match self.view() {
                 As::Ints(ints) => Walk::Ints(ints, 0),
                 As::Packed(pack) => Walk::Packed(pack.iter()),
-                As::Table(big) => Walk::Table(big.table.iter()),
+                As::Leaf(leaf) => Walk::Leaf(leaf.iter()),
+                As::Pages(pages) => Walk::Pages(pages.iter()),
             },
         }
     }
 
-    /// Shows members to `f` and answers the next cursor, as SSCAN does: a table about `count` of them, the compact encodings
-    /// all at once with cursor 0.
+    /// Shows members to `f` and answers the next cursor, as SSCAN does: whole pages up to `count` members, the compact
+    /// encodings at once with cursor 0.
     pub fn scan(&self, cursor: u64, count: usize, mut f: impl FnMut(Item<'_>)) -> u64 {
         match self.view() {
-            As::Table(big) => big::scan(&big.table, cursor, count, |found| f(Item::Bytes(found.bytes()))),
+            As::Pages(pages) => pages.scan(cursor, count, |row| f(row.key())),
             _ => {
                 self.iter().for_each(f);
                 0
@@ -314,19 +338,20 @@ impl Set {
         match self.view() {
             As::Ints(ints) => ints.get(below(rng, ints.len())).map(Item::Int),
             As::Packed(pack) => pack.index(below(rng, pack.len()) as isize),
-            As::Table(big) => big.random(rng).map(|found| Item::Bytes(found.bytes())),
+            As::Leaf(leaf) => Some(leaf.row(below(rng, leaf.len())).key()),
+            As::Pages(pages) => Some(pages.row(below(rng, pages.len())).key()),
         }
     }
 
     /// Shows `count` different members chosen at random, all if there are fewer, in no particular order.
-    pub fn sample<'a>(&'a self, count: usize, rng: &mut dyn FnMut() -> u64, mut f: impl FnMut(Item<'a>)) {
-        match self.view() {
-            As::Table(big) => big::sample(&big.table, count, rng, |found| f(Item::Bytes(found.bytes()))),
-            _ => {
-                let mut selection = Selection::new(self.len(), count);
-                self.iter().filter(|_| selection.next(rng)).for_each(f);
-            }
+    pub fn sample<'a>(&'a self, count: usize, rng: &mut dyn FnMut() -> u64, f: impl FnMut(Item<'a>)) {
+        if let As::Pages(pages) = self.view()
+            && let Some(drawn) = draw_distinct(pages.len(), count, rng, |at| Some(pages.row(at).key()))
+        {
+            return drawn.into_iter().for_each(f);
         }
+        let mut selection = Selection::new(self.len(), count);
+        self.iter().filter(|_| selection.next(rng)).for_each(f);
     }
 
     /// Lends a random member to `f` and removes it.
@@ -340,12 +365,24 @@ impl Set {
 
     // --- for codecs, snapshots and statistics
 
-    /// How the set is stored.
-    pub fn storage(&self) -> SetStorage<'_> {
+    /// The intset, if that is its encoding.
+    pub fn intset(&self) -> Option<&Intset> {
+        if let As::Ints(ints) = self.view() { Some(ints) } else { None }
+    }
+
+    /// The listpack, if that is its encoding. It may have to be built.
+    pub fn listpack(&self) -> Option<Cow<'_, Listpack>> {
         match self.view() {
-            As::Ints(ints) => SetStorage::Intset(ints),
-            As::Packed(pack) => SetStorage::Listpack(pack),
-            As::Table(_) => SetStorage::Table,
+            As::Packed(pack) => Some(Cow::Borrowed(pack)),
+            As::Leaf(_) => Some(Cow::Owned(small::listpack(self.iter()))),
+            As::Ints(_) | As::Pages(_) => None,
+        }
+    }
+
+    /// Requests the start of a small set for the CPU cache.
+    pub(crate) fn prefetch(&self) {
+        if let DualRef::Small(small) = self.repr.get() {
+            small.prefetch();
         }
     }
 
@@ -355,35 +392,32 @@ impl Set {
         match self.view() {
             As::Ints(ints) => ints.memory(),
             As::Packed(pack) => pack.memory(),
-            As::Table(big) => big.memory(),
+            As::Leaf(leaf) => leaf.footprint(),
+            As::Pages(pages) => pages.footprint(),
         }
     }
 
-    /// The allocations to free, roughly: what decides about lazy freeing.
+    /// What decides about lazy freeing: as in Valkey, the members of a large set.
     pub fn free_effort(&self) -> usize {
-        match self.view() {
-            As::Table(big) => big.len(),
-            _ => 1,
-        }
+        self.pages().map_or(1, Pages::len)
     }
 
-    pub(crate) fn big(&mut self) -> Option<&mut Big<Blob>> {
-        match self.view_mut() {
-            AsMut::Table(big) => Some(big),
-            _ => None,
+    pub(crate) fn pages(&self) -> Option<&Pages<1>> {
+        if let DualRef::Big(pages) = self.repr.get() { Some(pages) } else { None }
+    }
+
+    pub(crate) fn pages_mut(&mut self) -> Option<&mut Pages<1>> {
+        if let DualMut::Big(pages) = self.repr.get_mut() { Some(pages) } else { None }
+    }
+
+    /// Presents its allocations for defragmentation.
+    pub(crate) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        self.repr.defrag(defrag);
+        match self.repr.get_mut() {
+            DualMut::Small(small) => small.defrag(defrag),
+            DualMut::Big(pages) => pages.defrag(defrag),
         }
     }
-}
-
-/// How a set is stored, to be written.
-#[derive(Clone, Copy, Debug)]
-pub enum SetStorage<'a> {
-    /// A sorted array of integers.
-    Intset(&'a Intset),
-    /// All members in one listpack.
-    Listpack(&'a Listpack),
-    /// A hash table; see [`Set::iter`].
-    Table,
 }
 
 /// The members of a set.
@@ -394,7 +428,8 @@ pub struct Members<'a> {
 enum Walk<'a> {
     Ints(&'a Intset, usize),
     Packed(listpack::Iter<'a>),
-    Table(table::Iter<'a, Blob>),
+    Leaf(leaf::Rows<'a>),
+    Pages(pages::Iter<'a>),
 }
 
 impl<'a> Iterator for Members<'a> {
@@ -402,33 +437,25 @@ impl<'a> Iterator for Members<'a> {
 
     #[inline]
     fn next(&mut self) -> Option<Item<'a>> {
-        match &mut self.walk {
+        let row = match &mut self.walk {
             Walk::Ints(ints, at) => {
                 let value = ints.get(*at)?;
                 *at += 1;
-                Some(Item::Int(value))
+                return Some(Item::Int(value));
             }
-            Walk::Packed(items) => items.next(),
-            Walk::Table(found) => found.next().map(|found| Item::Bytes(found.bytes())),
-        }
+            Walk::Packed(items) => return items.next(),
+            Walk::Leaf(rows) => rows.next(),
+            Walk::Pages(rows) => rows.next(),
+        };
+        Some(row?.key())
     }
 
     #[inline]
-    fn all<F: FnMut(Item<'a>) -> bool>(&mut self, mut f: F) -> bool {
-        match &mut self.walk {
-            Walk::Table(found) => found.all(|found| f(Item::Bytes(found.bytes()))),
-            _ => std::iter::from_fn(|| self.next()).all(f),
-        }
-    }
-}
-
-impl Set {
-    /// Presents its allocations for defragmentation.
-    pub(crate) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
-        self.repr.defrag(defrag);
-        match self.repr.get_mut() {
-            DualMut::Small(small) => small.defrag(defrag),
-            DualMut::Big(big) => big.table.defrag(defrag, Blob::defrag),
+    fn fold<B, F: FnMut(B, Item<'a>) -> B>(mut self, init: B, mut f: F) -> B {
+        match self.walk {
+            Walk::Pages(rows) => rows.fold(init, |folded, row| f(folded, row.key())),
+            Walk::Packed(items) => items.fold(init, f),
+            _ => std::iter::from_fn(|| self.next()).fold(init, f),
         }
     }
 }
@@ -480,11 +507,25 @@ mod tests {
         assert_eq!(set.encoding(), "intset");
     }
 
+    #[test]
+    fn a_listpack_packs_its_ids_and_keeps_their_order() {
+        let limits = Limits { set_listpack_entries: 2000, ..Limits::default() };
+        let ids = Vec::from_iter((0..100).map(|n| format!("customer:{}", 900_000 - n)));
+        let words = Vec::from_iter((0..1200).map(|n| format!("{n:x>64x}")));
+        let texts = Vec::from_iter(["7", "word"].into_iter().chain(ids.iter().chain(&words).map(String::as_str)));
+        assert!(set_of(&texts[..102], &limits).memory() < 8 * 102);
+        for texts in [&texts[..102], &texts] {
+            let expected: Listpack = texts.iter().map(|text| text.as_bytes()).collect();
+            assert!(set_of(texts, &limits).listpack().unwrap().as_bytes() == expected.as_bytes());
+        }
+    }
+
     fn member() -> impl Strategy<Value = Vec<u8>> {
         prop_oneof![
             (-20i64..20).prop_map(|i| i.to_string().into_bytes()),
             any::<i64>().prop_map(|i| i.to_string().into_bytes()),
             "[a-d]{0,3}".prop_map(String::into_bytes),
+            "(id:|0)[12]{3}".prop_map(String::into_bytes),
             "[a-d]{60,70}".prop_map(String::into_bytes),
         ]
     }

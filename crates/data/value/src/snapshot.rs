@@ -13,8 +13,7 @@
 //! `k` is 0 or 1: two snapshots may walk a value at once.
 
 use crate::Value;
-use crate::hash::{FieldView, view_of_field};
-use crate::set::SetStorage;
+use crate::hash::FieldView;
 
 /// An element of a collection, as a snapshot gets it.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -31,8 +30,8 @@ impl Value {
     /// Whether a snapshot walks the value in place. It writes any other from [`Value::share`].
     pub fn is_table(&self) -> bool {
         match self {
-            Self::Set(set) => matches!(set.storage(), SetStorage::Table),
-            Self::Hash(hash) => !hash.is_small(),
+            Self::Set(set) => set.pages().is_some(),
+            Self::Hash(hash) => hash.pages().is_some(),
             Self::Zset(zset) => zset.is_skiplist(),
             _ => false,
         }
@@ -50,8 +49,8 @@ impl Value {
     /// state can be taken at once.
     pub fn begin_snapshot(&mut self, k: u8) -> bool {
         match self {
-            Self::Set(set) => set.big().map(|big| big.begin_snapshot(k)).is_some(),
-            Self::Hash(hash) => hash.big().map(|big| big.begin_snapshot(k)).is_some(),
+            Self::Set(set) => set.pages_mut().map(|pages| pages.begin_snapshot(k)).is_some(),
+            Self::Hash(hash) => hash.pages_mut().map(|pages| pages.begin_snapshot(k)).is_some(),
             Self::Zset(zset) => zset.tree().map(|tree| tree.set.begin_snapshot(k)).is_some(),
             _ => false,
         }
@@ -61,9 +60,11 @@ impl Value {
     /// those from `cursor` on (0 at first) until `budget` is spent. Answers the next cursor, or `None` when all were shown.
     pub fn walk_snapshot(&mut self, k: u8, cursor: u64, budget: usize, mut f: impl FnMut(Element<'_>)) -> Option<u64> {
         match self {
-            Self::Set(set) => set.big()?.walk_snapshot(k, cursor, budget, |blob| f(Element::Member(blob.bytes()))),
+            Self::Set(set) => set
+                .pages_mut()?
+                .walk_snapshot(k, cursor, budget, |row| row.key().with_bytes(|it| f(Element::Member(it)))),
             Self::Hash(hash) => {
-                hash.big()?.walk_snapshot(k, cursor, budget, |field| f(Element::Field(view_of_field(field))))
+                hash.pages_mut()?.walk_snapshot(k, cursor, budget, |row| f(Element::Field(FieldView::of(row))))
             }
             Self::Zset(zset) => zset
                 .tree()?
@@ -77,18 +78,18 @@ impl Value {
     /// Ends snapshot `k` when its walk has come to the end, before any further change.
     pub fn end_snapshot(&mut self, k: u8) {
         match self {
-            Self::Set(set) => set.big().into_iter().for_each(|big| big.end_snapshot(k)),
-            Self::Hash(hash) => hash.big().into_iter().for_each(|big| big.end_snapshot(k)),
+            Self::Set(set) => set.pages_mut().into_iter().for_each(|pages| pages.end_snapshot(k)),
+            Self::Hash(hash) => hash.pages_mut().into_iter().for_each(|pages| pages.end_snapshot(k)),
             Self::Zset(zset) => zset.tree().into_iter().for_each(|tree| tree.set.end_snapshot(k)),
             _ => {}
         }
     }
 
-    /// Gives snapshot `k` up wherever its walk is. O(n / 7).
+    /// Gives snapshot `k` up wherever its walk is. O(n), without reading elements.
     pub fn abandon_snapshot(&mut self, k: u8) {
         match self {
-            Self::Set(set) => set.big().into_iter().for_each(|big| big.abandon_snapshot(k)),
-            Self::Hash(hash) => hash.big().into_iter().for_each(|big| big.abandon_snapshot(k)),
+            Self::Set(set) => set.pages_mut().into_iter().for_each(|pages| pages.abandon_snapshot(k)),
+            Self::Hash(hash) => hash.pages_mut().into_iter().for_each(|pages| pages.abandon_snapshot(k)),
             Self::Zset(zset) => zset.tree().into_iter().for_each(|tree| tree.set.end_snapshot(k)),
             _ => {}
         }
@@ -169,7 +170,7 @@ mod tests {
                 1 => Value::from(Hash::new()),
                 _ => Value::from(Zset::new()),
             };
-            change(&mut value, 0, 1);
+            (0..70).for_each(|name| change(&mut value, name, 1));
             before.iter().for_each(|(name, number)| change(&mut value, *name, *number));
             let wanted = [state(&value), State::new()];
             prop_assert!(value.begin_snapshot(0));

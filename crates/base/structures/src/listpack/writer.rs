@@ -13,7 +13,9 @@ pub struct Writer {
 
 impl Default for Writer {
     fn default() -> Self {
-        Self { bytes: vec![0; HEADER], count: 0 }
+        let mut bytes = Vec::with_capacity(512);
+        bytes.resize(HEADER, 0);
+        Self { bytes, count: 0 }
     }
 }
 

@@ -1,32 +1,32 @@
-//! The encoding of names and values.
-//!
-//! ```text
-//!   a length below 240, then the text      │      240 + n, then an integer of n bytes
-//! ```
+//! The encoding of names and values. A name is a byte for its length and then its text. A value is [packed](crate::codec).
 
+use super::Buffer;
+use crate::codec;
 use crate::item::Item;
 
-const INTEGER: u8 = 240;
-
-/// The limits of a list of names. Names are always stored as text.
-pub(super) const MOST_NAMES: usize = 64;
+/// A record has at most so many fields.
+pub const MOST_NAMES: usize = 64;
 pub(super) const MOST_NAME_BYTES: usize = 512;
 
-/// Appends an item; `None` if it is too long.
-pub(super) fn encode(item: Item<'_>, out: &mut impl Extend<u8>) -> Option<()> {
-    match item {
-        Item::Int(value) => {
-            let bits = 65 - if value < 0 { value.leading_ones() } else { value.leading_zeros() } as usize;
-            out.extend([INTEGER + bits.div_ceil(8) as u8]);
-            out.extend(value.to_le_bytes().into_iter().take(bits.div_ceil(8)));
-        }
-        _ => {
-            let text = item.text();
-            out.extend([u8::try_from(text.len()).ok().filter(|len| *len < INTEGER)?]);
-            out.extend(text.iter().copied());
-        }
-    }
+/// The limit of a record's packed values. Within it every listpack is portable.
+pub(super) const MOST_BYTES: usize = 4096;
+
+/// Appends a name; `None` if it is too long, or the list becomes so.
+#[inline]
+pub(super) fn encode_name(name: &[u8], list: &mut Buffer) -> Option<()> {
+    list.push(u8::try_from(name.len()).ok().filter(|_| list.len() + name.len() < MOST_NAME_BYTES)?);
+    list.extend_from_slice_copy(name);
     Some(())
+}
+
+/// Appends a value; `None` if the values become too long.
+#[inline]
+pub(super) fn encode_value(value: Item<'_>, values: &mut Buffer) -> Option<()> {
+    if matches!(value, Item::Bytes(text) if text.len() > MOST_BYTES) {
+        return None;
+    }
+    codec::encode(value, values);
+    (values.len() <= MOST_BYTES).then_some(())
 }
 
 /// The names of an encoded list.
@@ -49,14 +49,11 @@ impl<'a> Iterator for Texts<'a> {
 #[derive(Clone)]
 pub struct Items<'a>(pub(super) &'a [u8]);
 
-impl<'a> Items<'a> {
-    /// Steps over the next item, and returns its first byte and its others.
+impl Items<'_> {
+    /// Steps over so many values, which exist.
     #[inline]
-    pub(super) fn step(&mut self) -> Option<(u8, &'a [u8])> {
-        let (&head, rest) = self.0.split_first()?;
-        let bytes;
-        (bytes, self.0) = rest.split_at(usize::from(if head < INTEGER { head } else { head - INTEGER }));
-        Some((head, bytes))
+    pub(super) fn pass(&mut self, count: usize) {
+        self.0 = (0..count).fold(self.0, |rest, _| codec::skip(rest));
     }
 }
 
@@ -65,16 +62,9 @@ impl<'a> Iterator for Items<'a> {
 
     #[inline]
     fn next(&mut self) -> Option<Item<'a>> {
-        let (head, bytes) = self.step()?;
-        let Some((&last, rest)) = bytes.split_last().filter(|_| head >= INTEGER) else {
-            return Some(Item::Bytes(bytes));
-        };
-        Some(Item::Int(rest.iter().rev().fold(i64::from(last as i8), |value, byte| value << 8 | i64::from(*byte))))
-    }
-
-    #[inline]
-    fn nth(&mut self, n: usize) -> Option<Item<'a>> {
-        (0..n).try_for_each(|_| self.step().map(drop))?;
-        self.next()
+        self.0.first()?;
+        let item;
+        (item, self.0) = codec::split(self.0);
+        Some(item)
     }
 }

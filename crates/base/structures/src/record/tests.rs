@@ -5,6 +5,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::defrag::{Allocation, Cursor, Heap};
+use crate::listpack::Listpack;
 use crate::random::Random;
 
 type Fields = Vec<(Vec<u8>, Vec<u8>)>;
@@ -13,10 +14,18 @@ fn pairs(fields: &Fields) -> Listpack {
     fields.iter().flat_map(|(name, value)| [&name[..], &value[..]]).collect()
 }
 
+fn record_of(pairs: &Listpack, table: &NameTable, arrival: Arrival) -> Option<Record> {
+    Record::of(pairs.iter().step_by(2), pairs.iter().skip(1).step_by(2), pairs.memory(), table, arrival)
+}
+
+fn split(pairs: &Listpack) -> Option<(Buffer, Buffer)> {
+    Some((encode_names(pairs.iter().step_by(2))?.0, encode_values(pairs.iter().skip(1).step_by(2))?))
+}
+
 /// A record, whatever its names look like.
 fn shared(pairs: &Listpack, table: &NameTable) -> Record {
     let (names, values) = split(pairs).expect("it is within the limits");
-    Record::new(table.find(&names).unwrap_or_else(|| table.intern(&names)), first(pairs.len() / 2), &[&values])
+    Record::new(table.find(&names).unwrap_or_else(|| table.intern(&names)), first(pairs.len() / 2), MARK, &[&values])
 }
 
 fn with_names(names: &str) -> Listpack {
@@ -45,7 +54,8 @@ fn name(n: usize) -> Vec<u8> {
 fn text() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
         "[a-c0-9]{0,70}".prop_map(String::into_bytes),
-        (200..250usize).prop_map(|len| vec![b'x'; len]),
+        "(id:)?([0-9a-f]{32}|[0-9]{3,9})".prop_map(String::into_bytes),
+        (100..900usize).prop_map(|len| vec![b'x'; len]),
         (any::<i64>(), 0..64u32).prop_map(|(value, shift)| (value >> shift).to_string().into_bytes()),
     ]
 }
@@ -68,7 +78,7 @@ proptest! {
 
     #[test]
     #[cfg_attr(miri, ignore = "slow")]
-    fn a_record_is_its_listpack(
+    fn a_record_is_its_fields(
         count in 1..=MOST_NAMES,
         edits in prop::collection::vec((0..70usize, prop::option::weighted(0.7, text())), 0..60),
     ) {
@@ -91,7 +101,7 @@ proptest! {
                 if is_done {
                     prop_assert!(split(&pairs(&fields)).is_some(), "the limits do not depend on the history");
                 } else {
-                    prop_assert!(Record::of(&pairs(&fields), &table, Arrival::Written).is_none());
+                    prop_assert!(record_of(&pairs(&fields), &table, Arrival::Written).is_none());
                     fields = before.1.clone();
                 }
             } else {
@@ -99,10 +109,11 @@ proptest! {
                 prop_assert!(bytes.load(Relaxed) + record.memory() <= memory);
             }
             record.defrag(&mut Defrag::new(&MoveAll, Cursor::default(), 100));
-            let loaded = Record::of(&pairs(&fields), &table, Arrival::Loaded).map(|it| (it, fields.clone()));
+            let loaded = record_of(&pairs(&fields), &table, Arrival::Loaded).map(|it| (it, fields.clone()));
             for (record, expected) in [before, (record.clone(), fields.clone())].into_iter().chain(loaded) {
                 prop_assert_eq!(record.fields(), expected.len());
-                prop_assert_eq!(record.to_listpack().as_bytes().to_vec(), pairs(&expected).as_bytes().to_vec());
+                let texts = record.names().zip(record.values()).map(|(name, value)| (name.to_vec(), value.to_vec()));
+                prop_assert_eq!(texts.collect::<Fields>(), expected);
             }
         }
         drop(record);
@@ -144,7 +155,7 @@ fn a_load_finds_the_list_that_hashes_had_in_common_among_hashes_with_unique_name
     let ((table, bytes), mut random) = (counted(), Random::new(1));
     let load = |names: Vec<String>| {
         let fields: Fields = names.into_iter().map(|name| (name.into_bytes(), b"1".to_vec())).collect();
-        let record = Record::of(&pairs(&fields), &table, Arrival::Loaded).expect("it is small");
+        let record = record_of(&pairs(&fields), &table, Arrival::Loaded).expect("it is small");
         assert!(record.names().eq(fields.iter().map(|(name, _)| &name[..])));
         record
     };
@@ -168,7 +179,7 @@ fn a_load_tells_apart_kinds_that_have_names_in_common() {
         for kind in kinds.iter().cycle().take(6000) {
             let left = kind.iter().filter(|_| random.below(4) > 0);
             let fields: Fields = left.map(|name| (name.clone().into_bytes(), b"1".to_vec())).collect();
-            let record = Record::of(&pairs(&fields), &table, Arrival::Loaded).expect("it is small");
+            let record = record_of(&pairs(&fields), &table, Arrival::Loaded).expect("it is small");
             assert!(record.names().eq(fields.iter().map(|(name, _)| &name[..])));
             records.push(record);
         }
@@ -179,7 +190,7 @@ fn a_load_tells_apart_kinds_that_have_names_in_common() {
 #[test]
 fn maps_and_short_names_stay_in_their_listpack() {
     let table = NameTable::default();
-    let is_record = |names| Record::of(&with_names(names), &table, Arrival::Written).is_some();
+    let is_record = |names| record_of(&with_names(names), &table, Arrival::Written).is_some();
     for names in [
         "owner",
         "rust go java",
@@ -199,7 +210,7 @@ fn maps_and_short_names_stay_in_their_listpack() {
 #[test]
 fn a_load_shares_short_names_only_if_they_recur() {
     let (table, bytes) = counted();
-    let load = |names: &str| Record::of(&with_names(names), &table, Arrival::Loaded);
+    let load = |names: &str| record_of(&with_names(names), &table, Arrival::Loaded);
     assert!((0..100).all(|n| load(&format!("sku:{}", 10_000 + n / 2)).is_none()));
     assert_eq!(bytes.load(Relaxed), 0);
     let records: Vec<_> = (0..100).filter_map(|_| load("tokens updated")).collect();

@@ -1,7 +1,7 @@
 //! Decides from the names alone whether a hash gets a list of names, so that the order of writes does not matter.
 //!
 //! A hash that is used as a map, such as a cart, has names that no other hash has. A list would make it larger, and
-//! each new field would lock the table. It stays a listpack.
+//! each new field would lock the table. It keeps its names.
 
 use super::items::Texts;
 

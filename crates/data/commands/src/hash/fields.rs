@@ -53,7 +53,7 @@ pub(super) struct Times {
     pub(super) were: bool,
     /// Fields that were overwritten after their time had come.
     over: Vec<Vec<u8>>,
-    /// The hash was a listpack, as a new one is. One that shares its field names already goes on doing so by itself.
+    /// The hash was small and had its own names, as a new one has. One that shares its field names already goes on doing so by itself.
     had_own_names: bool,
     was_empty: bool,
     has_new_names: bool,
@@ -84,7 +84,7 @@ impl Times {
     /// command's own events.
     #[inline]
     pub(super) fn tell(self, ctx: &mut Context<'_, '_>, key: &Key<'_>, left: usize) {
-        if self.had_own_names && self.has_new_names {
+        if self.had_own_names && self.has_new_names && left == 0 {
             ctx.space.share_names(key, self.was_empty);
         }
         if self.were {

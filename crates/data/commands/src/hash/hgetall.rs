@@ -12,10 +12,10 @@ pub(super) fn hgetall(ctx: &mut Context<'_, '_>) -> Done {
     let hash = ctx.space.read::<Hash>(&key)?.map(|hash| hash.alive(moment));
     let reply = &mut *ctx.reply;
     reply.map(hash.map_or(0, |hash| hash.len()));
-    for view in hash.into_iter().flat_map(|hash| hash.iter()) {
+    hash.into_iter().flat_map(|hash| hash.iter()).for_each(|view| {
         answer(reply, view.field);
         answer(reply, view.value);
-    }
+    });
     Ok(())
 }
 

@@ -31,15 +31,18 @@ fn set_all(ctx: &mut Context<'_, '_>) -> Result<usize, error::Error> {
     let key = ctx.key(1);
     let (limits, moment) = (&ctx.env.limits, ctx.space.moment());
     let hash = ctx.space.edit_or_create::<Hash>(&key)?;
-    hash.prepare(pairs, limits);
-    let mut times = Times::of(hash);
-    let mut created = 0;
-    let mut words = pairs.iter();
-    while let (Some(field), Some(value)) = (words.next(), words.next()) {
-        created += usize::from(times.count(field, hash.set_at(moment, field, value, limits)));
-    }
-    let left = hash.expiring();
-    times.tell(ctx, &key, left);
+    let fields = (0..pairs.len() / 2).map(|at| [pairs.at(2 * at), pairs.at(2 * at + 1)]);
+    let created = if hash.is_empty() {
+        ctx.space.fill_hash(&key, fields, limits)
+    } else {
+        hash.prepare(pairs, limits);
+        let mut times = Times::of(hash);
+        let created =
+            fields.filter(|[field, value]| times.count(field, hash.set_at(moment, field, value, limits))).count();
+        let left = hash.expiring();
+        times.tell(ctx, &key, left);
+        created
+    };
     ctx.changed(&key, class::HASH, "hset", pairs.len() as u64 / 2);
     ctx.name_fields(pairs.iter().step_by(2));
     Ok(created)

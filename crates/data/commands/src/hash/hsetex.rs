@@ -92,13 +92,11 @@ fn write(
     let mut due = Names::new();
     let mut words = pairs.iter();
     while let (Some(field), Some(value)) = (words.next(), words.next()) {
-        let met = match keeps {
-            true => hash.update_at(moment, field, value, limits),
-            false => hash.set_at(moment, field, value, limits),
+        let met = match until {
+            Some(at) => hash.set_expiring_at(moment, field, value, at.0, limits),
+            None if keeps => hash.update_at(moment, field, value, limits),
+            None => hash.set_at(moment, field, value, limits),
         };
-        if let Some(at) = until {
-            hash.set_expire(field, Some(at.0));
-        }
         if met == Met::Due && keeps {
             due.push(field);
         }

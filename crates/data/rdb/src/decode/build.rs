@@ -14,7 +14,7 @@ use structures::listpack::{self, Listpack};
 use structures::number;
 use structures::quicklist::Quicklist;
 use structures::sorted_set::Loader;
-use value::{Array, End, Hash, Item, Limits, List, Set, Value, Zset};
+use value::{Array, End, Hash, Item, Limits, List, Met, Set, Value, Zset};
 
 pub(super) use self::fields::field as module_field;
 use crate::old::{Corrupt, ziplist, zipmap};
@@ -134,6 +134,11 @@ impl Build {
                     _ => FieldExpiry::Before(reader.i64_le()?),
                 };
                 let left = reader.length()?;
+                let start = reader.at();
+                if let Some(hash) = (kind == Kind::HASH).then(|| few_fields(reader, left, limits)).flatten() {
+                    return Ok(Begun::Done(non_empty(Value::Hash(hash))));
+                }
+                reader.rewind(start);
                 let mut hash = Hash::new();
                 if exceeds(left, limits.hash_listpack_entries) {
                     // Nothing but a field that is too long makes a hash a table before there are fields.
@@ -264,7 +269,10 @@ impl Build {
         let value = match self {
             Self::List { list, .. } => settled_list(std::mem::take(list), limits),
             Self::Nodes { list, .. } => settled_list(List::from(std::mem::take(list)), limits),
-            Self::Set { set, .. } => Value::Set(std::mem::take(set)),
+            Self::Set { set, .. } => {
+                set.settle(limits);
+                Value::Set(std::mem::take(set))
+            }
             Self::Zset { members, .. } => Value::Zset(Zset::from_loader(members, limits)),
             Self::Hash { hash, .. } => Value::Hash(std::mem::take(hash)),
             Self::Array { array, .. } => Value::extension(std::mem::take(array)),
@@ -315,14 +323,37 @@ fn field(
         },
         _ => before,
     };
-    let name = name.bytes(first)?;
-    if !hash.set(name, value.bytes(second)?, limits) {
-        return Err(Damage::Duplicate(Kind::HASH).into());
+    let is_new = add_field(hash, name.bytes(first)?, value.bytes(second)?, expire, limits);
+    if is_new { Ok(()) } else { Err(Damage::Duplicate(Kind::HASH).into()) }
+}
+
+/// Returns whether the field is new.
+fn add_field(hash: &mut Hash, name: &[u8], value: &[u8], expire: Option<i64>, limits: &Limits) -> bool {
+    match expire {
+        Some(at) => hash.set_expiring_at(i64::MIN, name, value, at, limits) == Met::Nothing,
+        None => hash.set(name, value, limits),
     }
-    if expire.is_some() {
-        hash.set_expire(name, expire);
+}
+
+/// A small hash, read in one step. `None` if it has to be read field by field, which also reports any damage.
+fn few_fields(reader: &mut Reader<'_>, count: u64, limits: &Limits) -> Option<Hash> {
+    let count = usize::try_from(count).ok().filter(|count| *count <= Hash::FEW_FIELDS)?;
+    let (mut texts, mut ends) = (Vec::with_capacity(1024), [0; 2 * Hash::FEW_FIELDS + 1]);
+    for end in &mut ends[1..=2 * count] {
+        let text = reader.text().ok()?;
+        let len = match text {
+            Text::Plain(bytes) => bytes.len(),
+            Text::Int(_) => 0,
+            Text::Lzf { len, .. } => len,
+        };
+        if len.saturating_add(texts.len()) > Hash::FEW_BYTES {
+            return None;
+        }
+        text.append_to(&mut texts).ok()?;
+        *end = texts.len();
     }
-    Ok(())
+    let text = |at: usize| &texts[ends[at]..ends[at + 1]];
+    Hash::from_few((0..count).map(|at| [text(2 * at), text(2 * at + 1)]), limits)
 }
 
 /// The expiry that stands relative to the earliest one.
@@ -441,11 +472,8 @@ fn with_expiries(text: &Text<'_>, earliest: i64, limits: &Limits) -> Result<Done
     while let Some(name) = items.next() {
         let (Some(value), Some(expire)) = (items.next(), items.next()) else { return Err(Damage::Structure(kind)) };
         let expire = expire.int().filter(|expire| *expire >= 0).ok_or(Damage::FieldExpiry)?;
-        if !hash.set(&name.text(), &value.text(), limits) {
+        if !add_field(&mut hash, &name.text(), &value.text(), (expire > 0).then_some(expire), limits) {
             return Err(Damage::Duplicate(kind));
-        }
-        if expire > 0 {
-            hash.set_expire(&name.text(), Some(expire));
         }
     }
     Ok(non_empty(Value::Hash(hash)))

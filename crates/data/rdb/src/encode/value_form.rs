@@ -20,7 +20,6 @@ use structures::entry::Payload;
 use structures::quicklist::{NodeView, Quicklist};
 use value::extension::{Format, Subject};
 use value::list::ListStorage;
-use value::set::SetStorage;
 use value::{Array, Element, FieldView, Hash, Item, List, Set, Value, Zset};
 
 use super::{Form, Meta, Pieces, compressed, length};
@@ -60,10 +59,7 @@ impl FieldTimes {
 }
 
 fn set_kind(set: &Set) -> Kind {
-    match set.storage() {
-        SetStorage::Intset(_) => Kind::SET_INTSET,
-        SetStorage::Listpack(_) | SetStorage::Table => Kind::SET,
-    }
+    if set.intset().is_some() { Kind::SET_INTSET } else { Kind::SET }
 }
 
 /// No field expires before this time, if any does at all.
@@ -239,10 +235,10 @@ impl Form {
     }
 
     fn set(self, out: &mut Vec<u8>, set: &Set) {
-        match set.storage() {
-            SetStorage::Intset(ints) => self.blob(out, ints.as_bytes()),
+        match set.intset() {
+            Some(ints) => self.blob(out, ints.as_bytes()),
             // A listpack of a set is not known before Redis 7.2.
-            SetStorage::Listpack(_) | SetStorage::Table => {
+            None => {
                 length(out, set.len() as u64);
                 set.iter().for_each(|member| self.item(out, member));
             }

@@ -1,11 +1,11 @@
 //! A hash as commands see it: fields whose time has come are not there, though nobody may have removed them yet.
 //!
 //! Every field is asked for its time as it is read, which costs nothing where there is none. Only what needs the
-//! *number* of fields beforehand has to count, and only if the table says that something may be due.
+//! *number* of fields beforehand has to count, and only in the pages where something may be due.
 
 use super::{FieldView, Hash};
 use crate::Item;
-use crate::random::{Selection, below};
+use crate::random::{Selection, below, draw_distinct};
 
 /// How often a field is drawn at random before those that are left are counted.
 const DRAWS: u32 = 100;
@@ -57,19 +57,14 @@ impl<'a> Alive<'a> {
         self.hash.iter().filter(move |view| !view.is_due(moment))
     }
 
-    /// How many fields are there. O(1), or O(n) while a field may be due.
+    /// How many fields are there. It reads the pages in which a field may be due.
     pub fn len(&self) -> usize {
-        if self.is_whole() { self.hash.len() } else { self.iter().count() }
+        self.hash.len() - self.hash.count_due(self.moment)
     }
 
     /// Whether no field is there.
     pub fn is_empty(&self) -> bool {
         self.iter().next().is_none()
-    }
-
-    /// Whether nothing is due, as far as the table knows.
-    fn is_whole(&self) -> bool {
-        self.hash.earliest_expire().is_none_or(|at| at >= self.moment)
     }
 
     /// As [`Hash::scan`].
@@ -103,8 +98,11 @@ impl<'a> Alive<'a> {
 
     /// Shows `count` different fields chosen at random, all if there are fewer, in no particular order.
     pub fn sample(&self, count: usize, rng: &mut dyn FnMut() -> u64, f: impl FnMut(FieldView<'a>)) {
-        if self.is_whole() {
-            return self.hash.sample(count, rng, f);
+        let alive = |row| Some(FieldView::of(row)).filter(|view| !view.is_due(self.moment));
+        if let Some(pages) = self.hash.pages()
+            && let Some(drawn) = draw_distinct(pages.len(), count, rng, |at| alive(pages.row(at)))
+        {
+            return drawn.into_iter().for_each(f);
         }
         let mut selection = Selection::new(self.len(), count);
         self.iter().filter(|_| selection.next(rng)).for_each(f);
@@ -137,6 +135,21 @@ mod tests {
         let mut scanned = 0;
         assert_eq!(alive.scan(0, 1000, |_| scanned += 1), 0);
         assert_eq!(scanned, 10);
+    }
+
+    #[test]
+    fn a_sample_is_fair_and_reads_few_fields_although_some_are_due() {
+        let (hash, mut random, mut seen) = (hash(1000, 2), test_rng(7), [0; 1000]);
+        for _ in 0..5000 {
+            let mut draws = 0;
+            let mut rng = || {
+                draws += 1;
+                random()
+            };
+            hash.alive(10).sample(5, &mut rng, |view| seen[view.field.int().unwrap() as usize] += 1);
+            assert!(draws < 60, "{draws}");
+        }
+        assert!(seen.as_chunks().0.iter().all(|[alive, due]| (20..85).contains(alive) && *due == 0), "{seen:?}");
     }
 
     #[test]

@@ -1,0 +1,48 @@
+//! Conversions between the two forms of a set or hash with the encoding `listpack`. Both keep the order of insertion.
+//!
+//! A listpack becomes a leaf if it has IDs, and is smaller that way. This is tried when it is made or loaded, and when its length
+//! has doubled. A leaf that is full, which takes raised limits or 512 long fields, becomes a listpack again.
+
+use structures::codec::is_id;
+use structures::footprint::Footprint;
+use structures::leaf::Leaf;
+use structures::listpack::{Listpack, Writer};
+use structures::pages::leaf_of;
+
+use crate::Item;
+
+/// The items of a listpack, `N` at a time.
+#[inline]
+pub(crate) fn rows<const N: usize>(pack: &Listpack) -> impl Iterator<Item = [Item<'_>; N]> {
+    let mut items = pack.iter();
+    std::iter::from_fn(move || {
+        let mut row = [Item::Int(0); N];
+        for item in &mut row {
+            *item = items.next()?;
+        }
+        Some(row)
+    })
+}
+
+fn has_id<'a>(mut items: impl Iterator<Item = Item<'a>>) -> bool {
+    items.any(|item| matches!(item, Item::Bytes(text) if is_id(text)))
+}
+
+/// Whether to try [`leaf`] after a row of `N` items was appended.
+#[inline]
+pub(crate) fn is_time_to_pack<const N: usize>(pack: &Listpack) -> bool {
+    (pack.len() / N).is_power_of_two() && has_id(pack.iter().rev().take(N))
+}
+
+/// The leaf with the rows of a listpack, if it is smaller.
+pub(crate) fn leaf<const N: usize>(pack: &Listpack) -> Option<Leaf> {
+    let leaf = has_id(pack.iter()).then(|| leaf_of(rows::<N>(pack), false))??;
+    (leaf.size() < pack.byte_len() && leaf.footprint() <= pack.memory()).then_some(leaf)
+}
+
+/// The listpack of these items.
+pub(crate) fn listpack<'a>(items: impl Iterator<Item = Item<'a>>) -> Listpack {
+    let mut writer = Writer::default();
+    items.for_each(|item| writer.push(item));
+    writer.into_listpack()
+}
