@@ -55,21 +55,23 @@ fn many(ctx: &mut Context<'_, '_>) -> Done {
     let reply = &mut *ctx.reply;
     let mut draw = || ctx.random.draw();
     let asked = count.unsigned_abs() as usize;
-    let len = hash.len();
-    let times = if count < 0 { asked } else { asked.min(len) };
-    let flat = with_values && !reply.is_resp3();
-    reply.array(if flat { 2 * times } else { times });
+    let width = if with_values && !reply.is_resp3() { 2 } else { 1 };
     if count < 0 {
-        hash.draw(times, &mut draw, |view| {
+        reply.array(width * asked);
+        hash.draw(asked, &mut draw, |view| {
             show(reply, view, with_values);
             limit.allows_more(reply) == Ok(true)
         });
         limit.allows_more(reply)?;
-    } else if times == len {
-        hash.iter().for_each(|view| show(reply, view, with_values));
-    } else {
-        hash.sample(times, &mut draw, |view| show(reply, view, with_values));
+        return Ok(());
     }
+    // Counting the fields beforehand would read all those that are due.
+    let (header, mut shown) = (reply.deferred(), 0);
+    hash.sample(asked, &mut draw, |view| {
+        show(reply, view, with_values);
+        shown += 1;
+    });
+    reply.set_array_len(header, width * shown);
     Ok(())
 }
 
