@@ -1,19 +1,11 @@
-//! A string as an element of a table: its length and its bytes, in one allocation behind one word.
-//!
-//! ```text
-//!  ┌──────────────────┬───────┐
-//!  │ length (1, 2, 9) │ bytes │      what a member of a big set costs, beside its slot in the table
-//!  └──────────────────┴───────┘
-//! ```
+//! A string behind one word: its length (1, 2 or 9 bytes) and its bytes, in one allocation.
 
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
-use std::mem::ManuallyDrop;
 use std::ptr::NonNull;
 
 use crate::defrag::Defrag;
 use crate::footprint::Footprint;
 use crate::packed::{length_size, read_length, size_class, slice, write_bytes, write_length};
-use crate::table::{Found, Thin};
 
 /// An owned string; as big as a pointer.
 #[repr(transparent)]
@@ -25,25 +17,6 @@ pub struct Blob {
 unsafe impl Send for Blob {}
 // SAFETY: as above.
 unsafe impl Sync for Blob {}
-
-// SAFETY: `raw` is an allocation with an alignment of 8, allocators give addresses below 2^48 in user space, the bytes never
-// change, and copies of the pointer are harmless.
-unsafe impl Thin for Blob {
-    #[inline]
-    fn into_raw(self) -> NonNull<u8> {
-        ManuallyDrop::new(self).raw
-    }
-
-    #[inline]
-    unsafe fn from_raw(raw: NonNull<u8>) -> Self {
-        Blob { raw }
-    }
-
-    #[inline]
-    fn key(&self) -> &[u8] {
-        self.bytes()
-    }
-}
 
 fn layout(len: usize) -> Layout {
     Layout::from_size_align(size_class(length_size(len) + len), 8).expect("a string fits the address space")
@@ -73,34 +46,16 @@ impl Blob {
     /// The bytes.
     #[inline]
     pub fn bytes(&self) -> &[u8] {
-        // SAFETY: the blob is alive as long as the borrow of `self`.
-        unsafe { bytes_of(self.raw) }
+        // SAFETY: a blob begins with its length and has as many bytes.
+        unsafe {
+            let (at, len) = read_length(self.raw, 0);
+            slice(self.raw, at, len)
+        }
     }
 
     /// Bytes of the allocation.
     pub fn allocation_size(&self) -> usize {
         layout(self.bytes().len()).size()
-    }
-}
-
-/// # Safety
-/// `raw` is the allocation of a blob that lives for `'a`.
-#[inline]
-unsafe fn bytes_of<'a>(raw: NonNull<u8>) -> &'a [u8] {
-    // SAFETY: a blob begins with its length and has as many bytes.
-    unsafe {
-        let (at, len) = read_length(raw, 0);
-        slice(raw, at, len)
-    }
-}
-
-/// What a blob in a table lends for as long as the table is borrowed.
-impl<'a> Found<'a, Blob> {
-    /// The bytes.
-    #[inline]
-    pub fn bytes(&self) -> &'a [u8] {
-        // SAFETY: elements of a table stay as they are while the table is borrowed.
-        unsafe { bytes_of(self.raw()) }
     }
 }
 
@@ -134,7 +89,38 @@ impl Blob {
 
 #[cfg(test)]
 mod tests {
+    use std::mem::ManuallyDrop;
+
     use super::*;
+    use crate::table::{Table, Thin};
+
+    // SAFETY: `raw` is an allocation with an alignment of 8, allocators give addresses below 2^48 in user space, the bytes never
+    // change, and copies of the pointer are harmless.
+    unsafe impl Thin for Blob {
+        #[inline]
+        fn into_raw(self) -> NonNull<u8> {
+            ManuallyDrop::new(self).raw
+        }
+
+        #[inline]
+        unsafe fn from_raw(raw: NonNull<u8>) -> Self {
+            Blob { raw }
+        }
+
+        #[inline]
+        fn key(&self) -> &[u8] {
+            self.bytes()
+        }
+    }
+
+    /// For the tests of tables.
+    impl Table<Blob> {
+        pub(crate) fn of_blobs(names: impl Iterator<Item = impl AsRef<[u8]>>) -> Self {
+            let mut table = Table::new();
+            names.map(|name| Blob::new(name.as_ref())).for_each(|blob| _ = table.insert(blob.hash(), blob, &mut ()));
+            table
+        }
+    }
 
     #[test]
     fn a_blob_is_its_bytes() {

@@ -28,7 +28,7 @@ pub(crate) fn pause() {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::blob::Blob;
+    use crate::pages::Pages;
     use crate::quicklist::{End, Options, Quicklist};
     use crate::sorted_set::SortedSet;
     use crate::table::Table;
@@ -49,10 +49,12 @@ mod tests {
     fn what_is_large_is_dropped_with_pauses() {
         const COUNT: u32 = 10_000;
         let names = || (0..COUNT).map(|n| n.to_be_bytes());
-        let table = || Table::from_distinct(names().map(|name| Blob::new(&name)));
+        let table = || Table::of_blobs(names());
         assert_eq!(pauses(table()), 0, "nobody has asked for any");
         set(|| PAUSES.set(PAUSES.get() + 1));
         assert!(pauses(table()) > COUNT as usize / 400);
+        let pages = Pages::from_distinct((0..COUNT).map(|n| [i64::from(n).into()]), false);
+        assert!(pauses(pages) > COUNT as usize / 4000);
         let mut set = SortedSet::new();
         for name in names() {
             set.insert(&name, 1.0);

@@ -1,4 +1,4 @@
-//! The hash table of the keyspace and of big sets, hashes and sorted sets.
+//! The hash table of the keyspace.
 //!
 //! The question: how to hold hundreds of millions of entries with nearly no memory of our own, never stop for a resize, let
 //! SCAN cursors live through any growth, and let a snapshot walk the table while it changes.
@@ -44,8 +44,6 @@
 compile_error!("a slot holds a pointer of 48 bits with 16 bits beside it");
 
 mod bucket;
-mod build;
-mod copy;
 mod defrag;
 mod directory;
 mod find;
@@ -264,7 +262,7 @@ impl<E: Thin> Drop for Table<E> {
                 let bucket = unsafe { segment.bucket(index) };
                 if index + 1 < segment.buckets() {
                     // SAFETY: as above.
-                    copy::fetch(unsafe { segment.bucket(index + 1) });
+                    lookahead::fetch(unsafe { segment.bucket(index + 1) });
                 }
                 for slot in 0..bucket.len() {
                     // SAFETY: the slot is in use, so it owns its entry; it is read once.

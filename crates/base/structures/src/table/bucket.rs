@@ -150,15 +150,6 @@ impl Bucket {
         slot
     }
 
-    /// Makes an empty bucket that is handed over to nobody one like `other`, with the words that `f` makes of its words.
-    #[inline]
-    pub(super) fn copy_from(&mut self, other: &Bucket, mut f: impl FnMut(Word) -> Word) {
-        for slot in 0..other.len() {
-            self.set_word(slot, f(other.word(slot)));
-        }
-        self.meta = other.meta & !HANDED;
-    }
-
     /// Takes an entry out; the last one fills the hole.
     #[inline]
     pub(super) fn swap_remove(&mut self, slot: usize) -> (u8, Word) {

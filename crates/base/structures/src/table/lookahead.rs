@@ -3,7 +3,7 @@
 //! Each step reads what the one before has requested. A caller with many keys takes each step for all of them, so that their
 //! waits for memory overlap.
 
-use super::bucket::Word;
+use super::bucket::{Bucket, Word};
 use super::segment::{PLACES, Segment};
 use super::{Table, Thin, peek};
 use crate::prefetch::{self, prefetch};
@@ -34,23 +34,12 @@ impl<E: Thin> Table<E> {
         prefetch(segment.base().wrapping_add(home).cast());
         Some(Prefetch { segment, home, tag, found: None, table: PhantomData })
     }
+}
 
-    /// The second step, for a caller that has not kept the first.
-    #[inline]
-    pub fn prefetch_entry(&self, hash: u64) {
-        if let Some(mut lookup) = self.prefetch(hash) {
-            lookup.entry();
-        }
-    }
-
-    /// The first two steps for lookups that follow each other.
-    pub fn prefetch_all(&self, hashes: &[u64]) {
-        if self.len() <= CACHED {
-            return;
-        }
-        hashes.iter().for_each(|&hash| _ = self.prefetch(hash));
-        hashes.iter().for_each(|&hash| self.prefetch_entry(hash));
-    }
+/// Brings the entries of a bucket towards the cache.
+#[inline]
+pub(super) fn fetch(bucket: &Bucket) {
+    (0..bucket.len()).for_each(|slot| prefetch(bucket.word(slot).pointer().as_ptr()));
 }
 
 impl<E: Thin> Prefetch<'_, E> {

@@ -72,6 +72,22 @@ impl<E: Thin> Table<E> {
         let index = self.directory_index(hash);
         self.segments.get(index).map(|&segment| (self.first_index(index, segment), segment))
     }
+
+    /// Makes the directory of a table that has none, of segments that cover all hashes in order.
+    fn assemble(&mut self, parts: &[(Segment, Tally)]) {
+        self.depth = parts.iter().map(|(segment, _)| segment.depth()).max().unwrap_or(0);
+        let (mut segments, mut tallies) = (Vec::with_capacity(1 << self.depth), Vec::with_capacity(1 << self.depth));
+        for &(segment, tally) in parts {
+            segments.extend(std::iter::repeat_n(segment, self.span(segment)));
+            tallies.push(tally);
+            tallies.resize(segments.len(), Tally::EMPTY);
+            self.buckets += segment.buckets();
+            self.flagged += tally.flagged as usize;
+            self.deepest += usize::from(segment.depth() == self.depth);
+        }
+        self.segments = segments.into();
+        self.tallies = tallies.into();
+    }
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! Visiting many entries: SCAN, random elements, samples for eviction, iteration.
 
 use super::bucket::SLOTS;
-use super::copy::fetch;
 use super::find::Found;
+use super::lookahead::fetch;
 use super::segment::{LARGEST, PLACES, Segment};
 use super::{CURSOR_BITS, Table, Thin};
 
@@ -259,12 +259,11 @@ impl<E: Thin> IntoIterator for Table<E> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::blob::Blob;
 
     #[test]
     fn a_walk_that_was_stopped_goes_on_where_it_was() {
         let count: u32 = if cfg!(miri) { 500 } else { 2000 };
-        let table = Table::from_distinct((0..count).map(|n| Blob::new(&n.to_be_bytes())));
+        let table = Table::of_blobs((0..count).map(u32::to_be_bytes));
         let whole: Vec<_> = table.iter().map(|found| found.raw()).collect();
         for step in [1, 7, 16, 5000] {
             let (mut walk, mut seen) = (table.iter(), Vec::new());
