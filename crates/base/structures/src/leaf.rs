@@ -59,6 +59,8 @@ const SHIFT: u8 = 0x3f;
 const VERBATIM: u8 = 0x80;
 const OWNERS_FLAG: u8 = 0x40;
 const MODES: u8 = VERBATIM | OWNERS_FLAG;
+/// What the other bits can count.
+const MAX_ROWS: usize = u16::from_le_bytes([u8::MAX, !MODES]) as usize;
 
 /// Up to this, one more row fits, with its templates and with wider numbers.
 fn has_room(size: usize, rows: usize) -> bool {
@@ -262,6 +264,7 @@ impl Leaf {
         self.pack(items, &mut body);
         let code = self.code_of(number, None);
         let layout = self.layout();
+        assert!(layout.rows < MAX_ROWS, "a leaf has room");
         let [tag_at, length_at, number_at] = layout.cells(index);
         let body_at = layout.row(self.0.bytes(), index);
         let (end, Layout { tag_width, width, .. }, body) = (self.0.bytes().len(), layout, &body[..]);
@@ -294,8 +297,11 @@ impl Leaf {
         self.pack(items, &mut body);
         let (layout, row) = (self.layout(), self.bodies(index..index + 1));
         let old = row.end - (0..keep).fold(&self.0.bytes()[row.clone()], |rest, _| codec::skip(rest)).len()..row.end;
+        // A panic after the release would free the long items again.
+        let length = row_length(row.len() - old.len() + body.len());
+        storage::checked_size(self.0.bytes().len() - old.len() + body.len());
         let (used, freed) = self.release(old.clone());
-        self.0.bytes_mut()[layout.lengths + index] = row_length(row.len() - old.len() + body.len());
+        self.0.bytes_mut()[layout.lengths + index] = length;
         self.0.splice(old, &body);
         self.tidy(used, freed);
     }

@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 use super::numbers::{Column, Span};
 use super::storage::{self, SIZE, Storage};
 use super::templates::{self, Templates};
-use super::{FLAGS, HAS_LONG, HEADER, Leaf, MARK, MODES, ROWS, Row, TAGGED, VERBATIM, row_length};
+use super::{FLAGS, HAS_LONG, HEADER, Leaf, MARK, MAX_ROWS, MODES, ROWS, Row, TAGGED, VERBATIM, row_length};
 use crate::codec::{self, LAST_SHARED, OUTSIDE, Parts, SHARED};
 use crate::footprint::Footprint;
 use crate::item::Item;
@@ -143,6 +143,7 @@ impl Builder {
 
     /// A leaf that owns the long items of the rows, which have `long` bytes.
     fn build(&self, long: usize) -> Leaf {
+        assert!(self.len() <= MAX_ROWS, "a leaf has room");
         let (column, mut numbers) = (Column::fit(self.span), SmallVec::<u8, 528>::new());
         column.write(&self.numbers, &mut numbers);
         let [low, high] = (self.len() as u16).to_le_bytes();

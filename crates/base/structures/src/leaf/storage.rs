@@ -22,7 +22,7 @@ pub(super) struct Storage(Block);
 unsafe impl crate::dual::Handle for Leaf {}
 
 #[inline]
-fn checked_size(len: usize) -> [u8; SIZE] {
+pub(super) fn checked_size(len: usize) -> [u8; SIZE] {
     u16::try_from(SIZE + len).ok().filter(|_| len >= HEADER).expect("a leaf has a header, and room").to_le_bytes()
 }
 

@@ -148,3 +148,20 @@ fn a_leaf_with_room_takes_any_row() {
     leaf.insert(9, 1, u64::MAX, &[(&text).into(), (&text).into(), Item::Int(i64::MIN)]);
     assert_eq!(leaf.find(1, &text).map(|(index, row)| (index, row.number())), Some((9, u64::MAX)));
 }
+
+#[test]
+#[should_panic = "at most two items"]
+fn a_row_that_is_too_long_frees_nothing_twice() {
+    let mut leaf = Leaf::new();
+    leaf.insert(0, 0, 0, &[Item::Bytes(&[b'x'; 200])]);
+    leaf.replace(0, &[Item::Bytes(&[b'x'; 120]); 3]);
+}
+
+#[test]
+#[should_panic = "a leaf has room"]
+#[cfg_attr(miri, ignore = "slow")]
+fn more_rows_than_the_header_counts_are_refused() {
+    let mut builder = Builder::untagged();
+    (0..=MAX_ROWS).for_each(|_| builder.push(0, 0, &[Item::Int(0)]));
+    builder.finish();
+}
