@@ -218,7 +218,10 @@ impl Hash {
         let met = loop {
             match self.storage_mut() {
                 AsMut::Pages(pages) => return pages.edit(field, write),
-                AsMut::Leaf(leaf) if leaf.has_room() => break write(&mut place_in(leaf, field)),
+                // A single page is far from full; see `outgrow_page`.
+                AsMut::Leaf(leaf) if leaf.flag() || small::has_room(leaf, field.len() + value.len()) => {
+                    break write(&mut place_in(leaf, field));
+                }
                 AsMut::Leaf(_) => self.unpack(),
                 AsMut::Record(record) => match record.find(field).map(|(at, _)| at) {
                     Some(at) if record.replace(at, value) => return Met::Field,

@@ -266,7 +266,7 @@ impl Set {
                         self.become_table();
                     }
                 }
-                AsMut::Leaf(leaf) if fits(leaf.len()) && leaf.has_room() => {
+                AsMut::Leaf(leaf) if fits(leaf.len()) && small::has_room(leaf, member.len()) => {
                     return insert(&mut Place::new(leaf, member, false));
                 }
                 AsMut::Leaf(leaf) if fits(leaf.len()) => self.repr = Repr::small(small::listpack(self.iter()).into()),
@@ -518,6 +518,17 @@ mod tests {
             let expected: Listpack = texts.iter().map(|text| text.as_bytes()).collect();
             assert!(set_of(texts, &limits).listpack().unwrap().as_bytes() == expected.as_bytes());
         }
+    }
+
+    #[test]
+    fn only_a_listpack_grows_towards_the_size_limit_of_a_listpack() {
+        let limits = Limits { set_listpack_value: usize::MAX, ..Limits::default() };
+        let ids = Vec::from_iter((0..8).map(|n| format!("customer:90000{n}")));
+        let mut set = set_of(&Vec::from_iter(ids.iter().map(String::as_str)), &limits);
+        assert!(matches!(set.view(), As::Leaf(_)));
+        set.add(&vec![b'x'; 200_000], &limits);
+        set.settle(&limits);
+        assert!(matches!(set.view(), As::Packed(pack) if pack.len() == 9));
     }
 
     fn member() -> impl Strategy<Value = Vec<u8>> {

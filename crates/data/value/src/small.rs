@@ -11,6 +11,15 @@ use structures::pages::leaf_of;
 
 use crate::Item;
 
+/// A leaf stays far below the size limit of a listpack, so that its listpack can always be built and loaded again.
+const MOST_FOOTPRINT: usize = 128 * 1024;
+
+/// Whether a leaf can take a row with so many bytes of text.
+#[inline]
+pub(crate) fn has_room(leaf: &Leaf, bytes: usize) -> bool {
+    leaf.has_room() && leaf.footprint() + bytes <= MOST_FOOTPRINT
+}
+
 /// The items of a listpack, `N` at a time.
 #[inline]
 pub(crate) fn rows<const N: usize>(pack: &Listpack) -> impl Iterator<Item = [Item<'_>; N]> {
@@ -36,7 +45,8 @@ pub(crate) fn is_time_to_pack<const N: usize>(pack: &Listpack) -> bool {
 
 /// The leaf with the rows of a listpack, if it is smaller.
 pub(crate) fn leaf<const N: usize>(pack: &Listpack) -> Option<Leaf> {
-    let leaf = has_id(pack.iter()).then(|| leaf_of(rows::<N>(pack), false))??;
+    let leaf =
+        (pack.byte_len() <= MOST_FOOTPRINT && has_id(pack.iter())).then(|| leaf_of(rows::<N>(pack), false))??;
     (leaf.size() < pack.byte_len() && leaf.footprint() <= pack.memory()).then_some(leaf)
 }
 

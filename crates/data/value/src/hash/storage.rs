@@ -204,7 +204,7 @@ impl Hash {
         }
     }
 
-    /// Replaces a record or a full leaf with the storage that takes any field and has the same encoding.
+    /// Replaces a record, or a full leaf without its flag, with the storage that takes any field and has the same encoding.
     pub(super) fn unpack(&mut self) {
         if self.is_past_limits() {
             self.become_page(false);

@@ -18,6 +18,18 @@ fn fields(hash: &Hash) -> Model {
 }
 
 #[test]
+fn only_a_listpack_grows_towards_the_size_limit_of_a_listpack() {
+    let (limits, names) = (Limits { hash_listpack_value: usize::MAX, ..Limits::default() }, NameTable::default());
+    let mut hash = Hash::new();
+    (0..100).for_each(|n| _ = hash.set(format!("customer:900{n:03}").as_bytes(), b"v", &limits));
+    hash.pack(&names, Arrival::Loaded);
+    assert!(matches!(hash.storage(), As::Leaf(_)));
+    hash.set(b"long", &vec![b'x'; 200_000], &limits);
+    hash.pack(&names, Arrival::Loaded);
+    assert!(matches!(hash.storage(), As::Listpack(pack) if pack.len() == 202));
+}
+
+#[test]
 fn encodings_change_where_the_peer_changes_them() {
     let limits = Limits { hash_listpack_entries: 2, hash_listpack_value: 5, ..Limits::default() };
     let mut hash = Hash::new();
