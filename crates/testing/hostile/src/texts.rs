@@ -124,7 +124,7 @@ pub fn roster(bytes: &[u8]) {
             member.greeted(at, &greeting, false);
             let _ = member.judge(at, Some(&greeting), false);
         } else if let Ok(ack) = line.parse() {
-            member.acknowledged(at, ack, true);
+            member.acknowledged(at, ack);
         } else if let Ok(announcement) = line.parse() {
             member.announced(at, &announcement);
         } else if let Ok(report) = line.parse() {
