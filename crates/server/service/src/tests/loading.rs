@@ -78,7 +78,7 @@ fn a_damaged_file_gives_the_error_and_the_keys_of_one_decoder() {
             damaged.truncate(random.below(file.len()));
         }
         let serial = loaded(&mut server, &damaged, "NOFLUSH");
-        if !serial[3].to_lowercase().contains("duplicate key") {
+        if !serial[3].contains("Duplicated key") {
             assert_eq!(loaded(&mut server, &damaged, ""), serial, "round {round}");
             errors.insert(serial[3].clone());
         }

@@ -36,6 +36,14 @@ fn assert_passes(server: &Server) {
     server.connect().expect("CONFIG CHECK", "OK");
 }
 
+/// For an edit that would lock clients out. The server may not have noticed yet that earlier connections are closed.
+#[track_caller]
+fn assert_passes_without_clients(server: &Server) {
+    let mut client = server.connect();
+    client.run("CLIENT KILL TYPE normal");
+    client.expect("CONFIG CHECK", "OK");
+}
+
 /// The directives of a test certificate and a CA.
 fn credentials(name: &str, authority: &str) -> String {
     let [certificate, key, authority] = [format!("{name}.crt"), format!("{name}.key"), authority.to_owned()];
@@ -67,10 +75,7 @@ fn no_listener_may_be_occupied() {
         let other = TcpListener::bind(("127.0.0.1", taken)).unwrap();
         assert_refused(server, &format!("its {name}: Address already in use"));
         ports::release(other);
-        // A client that the server still counts as connected would prevent the change of `port`.
-        let mut client = server.connect();
-        client.run("CLIENT KILL TYPE normal");
-        client.expect("CONFIG CHECK", "OK");
+        assert_passes_without_clients(server);
     }
     edit(&server, &format!("{aof}\nmetrics-bind 127.0.0.1\nmetrics-port PORT"));
     assert_refused(&server, "its metrics-port: its port is there too");
@@ -108,7 +113,7 @@ fn a_login_stays_necessary() {
         }
         assert_refused(&server, "without a password, because neither requirepass");
         edit(&server, &format!("{lines}\nuser default off"));
-        assert_passes(&server);
+        assert_passes_without_clients(&server);
         edit(&server, lines);
         let mut client = server.connect();
         client.expect("CONFIG SET requirepass ''", "OK");
@@ -118,6 +123,7 @@ fn a_login_stays_necessary() {
     let lines = format!("tls-port {port}\n{}", credentials("server", "authority.crt"));
     let server = start(&lines);
     let mut client = server.connect();
+    client.run("CLIENT KILL TYPE normal");
     client.expect("CONFIG SET port 0", "OK");
     assert!(client.run("CONFIG CHECK").to_string().contains("without a certificate or a password"));
     edit(&server, &format!("{lines}\nrequirepass secret"));
