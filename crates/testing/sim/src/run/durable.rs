@@ -48,6 +48,8 @@ pub(super) struct Watch {
     pub intact: BTreeSet<Pid>,
     /// Servers that have started from an earlier disk, and have not caught up since.
     pub outdated: BTreeSet<Pid>,
+    /// Servers with a flipped bit in their AOF, until they have loaded it.
+    pub damaged: BTreeSet<Pid>,
     /// The faults have exceeded what the guarantee assumes.
     pub is_unprotected: bool,
     /// Faults that would do so are not skipped.
@@ -66,6 +68,7 @@ impl Watch {
             doomed: BTreeSet::new(),
             intact: BTreeSet::new(),
             outdated: BTreeSet::new(),
+            damaged: BTreeSet::new(),
             is_unprotected: false,
             is_reckless: seed.is_multiple_of(RECKLESS),
             barred_at: 0,
@@ -130,6 +133,11 @@ impl World<'_> {
         let has_restarted = before.is_some_and(|(life, ..)| life != process.life);
         // A clone has carried on under this ID while the original was down, which makes the original an earlier disk.
         if has_restarted && watch.copies.iter().any(|(other, (_, id, _))| *other != pid && *id == copy) {
+            watch.outdated.insert(pid);
+        }
+        // Damage in the last record looks like a torn write. The copy keeps its ID, and must know that it may lack writes (rule 7).
+        let is_doubtful = || server.server.durability.with(|it, _| it.member.stored().marks.is_doubtful) == Some(true);
+        if has_restarted && watch.damaged.remove(&pid) && is_doubtful() {
             watch.outdated.insert(pid);
         }
         let has_changed = roster.is_some() || has_restarted;

@@ -120,6 +120,7 @@ impl World<'_> {
         if is_damaged {
             self.u.trace.say(self.u.now, || format!("a bit flips in the AOF of server {}", pid.0));
             self.availability.allow_full_syncs();
+            self.durable.iter_mut().for_each(|watch| _ = watch.damaged.insert(pid));
         }
         is_damaged
     }
