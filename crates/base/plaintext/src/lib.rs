@@ -28,7 +28,7 @@ pub enum Foreign {
 impl fmt::Display for Foreign {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Foreign::Utf16 => "the text is encoded in UTF-16: save it as UTF-8 and try again",
+            Foreign::Utf16 => "the text is encoded in UTF-16 or UTF-32: save it as UTF-8 and try again",
             Foreign::CrOnly => {
                 "the lines end with a carriage return (CR) only: save the text with LF or CRLF and try again"
             }
@@ -50,7 +50,7 @@ pub fn decode(text: &[u8]) -> Result<Cow<'_, [u8]>, Foreign> {
 /// The first bytes of a text without its byte-order mark, for readers that do not have the whole text at once.
 pub fn begin(text: &[u8]) -> Result<&[u8], Foreign> {
     match text {
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Err(Foreign::Utf16),
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 0, 0xfe, 0xff, ..] => Err(Foreign::Utf16),
         // Without a mark. As in Redis, a zero byte ends a configuration line, so the lines would count as empty.
         [1..=0x7f, 0, 1..=0x7f, 0, ..] | [0, 1..=0x7f, 0, 1..=0x7f, ..] => Err(Foreign::Utf16),
         _ => Ok(text.trim_prefix(b"\xef\xbb\xbf")),
@@ -89,6 +89,7 @@ mod tests {
         for (mark, swap) in [(&b"\xff\xfe"[..], false), (b"\xfe\xff", true), (b"", false), (b"", true)] {
             assert_eq!(decode(&wide("port 1\r\n", mark, swap)), Err(Foreign::Utf16));
         }
+        assert_eq!(decode(b"\0\0\xfe\xff\0\0\0p"), Err(Foreign::Utf16), "UTF-32");
         assert!(Foreign::Utf16.to_string().contains("UTF-16"));
         assert!(decode(b"port 1\n\0\0\0\0").is_ok(), "zeroes behind a text are something else");
     }

@@ -57,7 +57,7 @@ pub enum Error {
     #[error("{0}; nothing was changed")]
     Survey(#[from] Gap),
     /// Each item is an address with its version.
-    #[error("these servers are too old to run beside this release:\n  {}\n{}", .0.join("\n  "), release::advice())]
+    #[error("these servers are too old to run beside this release, so put their former binary back before one restarts:\n  {}\n{}", .0.join("\n  "), release::advice())]
     TooOld(Vec<String>),
     #[error("all servers must be healthy first:\n  {}{hint}", problems.join("\n  "))]
     Unhealthy { problems: Vec<String>, hint: &'static str },

@@ -20,12 +20,13 @@ pub fn rewrite(server: &Server, control: &Control, every: bool) -> Result<(), Er
     let users = [config_lines(&control.users, &lasting, registry)];
     let new = |old: &[u8]| config::rewrite(old, &lasting.for_file(), &users, config::Mode::Server, every);
     let replace = |old: Vec<u8>| {
+        plaintext::decode(&old).map_err(|why| why.to_string())?;
         let new = new(&old);
-        disk.replace_settings(file, config::gains_secret(&old, &new), &new)
+        disk.replace_settings(file, config::gains_secret(&old, &new), &new).map_err(|why| why.text)
     };
-    if let Err(why) = disk.read(file).and_then(|old| replace(old.unwrap_or_default())) {
-        host.log(LogLevel::Warning, &log_text::config::rewrite_failed(&why.text));
-        return Err(error::config::rewrite_failed(&why.text));
+    if let Err(why) = disk.read(file).map_err(|why| why.text).and_then(|old| replace(old.unwrap_or_default())) {
+        host.log(LogLevel::Warning, &log_text::config::rewrite_failed(&why));
+        return Err(error::config::rewrite_failed(&why));
     }
     server.files.stored.lock().config = lasting;
     if control.config.security.aclfile.is_empty() {

@@ -278,8 +278,13 @@ fn psync(call: &mut Call<'_, '_>) -> Done {
     };
     // This precedes a takeover, because a primary whose `PSYNC FAILOVER` fails remains a primary.
     if let Err(error) = announced.check_release() {
-        server.complain(&server.complaints.old_replica, &format!("Refusing to sync replica {}: {error}", name()));
-        return Err(error);
+        // Without a roster, a refused replica could still be promoted, with its outdated data. Only a site's stream needs this release.
+        let is_refused = server.durability.is_on() || call.executor.control().config.site.name.is_some();
+        let action = if is_refused { "Refusing to sync" } else { "Syncing the unsupported" };
+        server.complain(&server.complaints.old_replica, &format!("{action} replica {}: {error}", name()));
+        if is_refused {
+            return Err(error);
+        }
     }
     if call.client.info.is(Flag::Replica) {
         return Ok(());

@@ -10,7 +10,7 @@ const CAPABILITIES: &str = "capa eof capa psync2 capa vector-sets capa arrays ca
 
 #[test]
 fn only_a_replica_of_an_unsupported_release_is_refused() {
-    let (mut node, id) = (Node::start(""), ReplId::parse(&[b'a'; 40]).expect("an id"));
+    let (mut node, id) = (Node::start("site-name paris"), ReplId::parse(&[b'a'; 40]).expect("an id"));
     node.server.journal.wake(id);
     let psync = format!("PSYNC {id} {}", node.server.journal.end().next_byte());
     for (capabilities, is_refused) in [
@@ -34,8 +34,18 @@ fn only_a_replica_of_an_unsupported_release_is_refused() {
 }
 
 #[test]
+fn an_old_replica_that_could_be_promoted_with_outdated_data_is_synced() {
+    let (mut node, id) = (Node::start(""), ReplId::parse(&[b'a'; 40]).expect("an id"));
+    node.server.journal.wake(id);
+    let (replica, next) = (node.connect(), node.server.journal.end().next_byte());
+    node.say(replica, &format!("REPLCONF {CAPABILITIES}"));
+    assert!(node.say(replica, &format!("PSYNC {id} {next}")).starts_with("+CONTINUE"));
+    assert!(node.notes.log.lock().iter().any(|line| line.contains("Upgrade to 0.9.0 first")));
+}
+
+#[test]
 fn a_primary_of_an_unsupported_release_cannot_hand_over() {
-    let mut node = Node::start("");
+    let mut node = Node::start("site-name paris");
     let (admin, primary) = (node.connect(), node.connect());
     node.say(admin, "REPLICAOF h 7");
     node.server.replication.with(|state| state.link_reached(replication::LinkStage::Connected));

@@ -99,6 +99,14 @@ fn an_input_that_is_a_pipe_cannot_be_read_again() {
 }
 
 #[test]
+fn a_file_that_a_start_would_refuse_is_not_reported_as_rewritten() {
+    e2e::rubellite_only!("the refusal of CR-only line endings");
+    let server = start("");
+    fs::write(server.file("main.conf"), BASE.replace('\n', "\r")).unwrap();
+    assert!(server.run("CONFIG REWRITE").to_string().contains("carriage return"));
+}
+
+#[test]
 fn a_login_stays_necessary() {
     e2e::rubellite_only!("CONFIG CHECK");
     // With `shared-config`, the edit would apply only after the start.
