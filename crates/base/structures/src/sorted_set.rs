@@ -60,10 +60,11 @@ fn is_overfull(rows: usize, size: usize, footprint: usize) -> bool {
     rows > ROWS || rows > 16 && size > 1024 || rows > 8 && footprint > 32 << 10
 }
 
-/// Whether a leaf is within a size class of that. Leaves that are filled in order end there, where their allocation is full.
+/// Whether a new first or last row starts another leaf, given the measures of the leaf with it. Leaves that are filled in order,
+/// by commands or by a load, end where their allocation is full, within a size class of being overfull.
 #[inline]
-fn is_nearly_full(rows: usize, size: usize) -> bool {
-    is_overfull(rows + rows / 4, size + size / 4, 0)
+fn starts_leaf(rows: usize, size: usize, footprint: usize, has_grown: bool) -> bool {
+    is_overfull(rows, size, footprint) || has_grown && is_overfull(rows + rows / 4, size + size / 4, 0)
 }
 
 /// What became of an element.
@@ -251,14 +252,13 @@ impl SortedSet {
     #[inline]
     fn split_if_full(&mut self, id: LeafId, row: usize, has_grown: bool) {
         let leaf = self.tree.leaf(id);
-        let (len, size) = (leaf.len(), leaf.size());
-        let must_split = is_overfull(len, size, leaf.footprint());
-        if must_split || has_grown && is_nearly_full(len, size) {
+        let (len, size, footprint) = (leaf.len(), leaf.size(), leaf.footprint());
+        if starts_leaf(len, size, footprint, has_grown) {
             // A new first or last member starts a leaf, so that members that arrive in order fill their leaves.
             match self.tree.rank_of(id) + row {
                 0 => self.split(id, Side::Before, 0..1),
                 rank if rank + 1 == self.len() => self.split(id, Side::After, row..len),
-                _ if must_split => self.split(id, Side::After, len / 2..len),
+                _ if is_overfull(len, size, footprint) => self.split(id, Side::After, len / 2..len),
                 _ => {}
             }
         }

@@ -1,7 +1,7 @@
 //! The sorted set against an ordered map.
 
 use proptest::prelude::*;
-use rand::{SeedableRng, rngs::SmallRng, seq::SliceRandom};
+use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::SliceRandom};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use structures::defrag::{Cursor, Defrag, MoveAll};
@@ -63,6 +63,7 @@ fn name(number: u16) -> Vec<u8> {
 }
 
 type Scores = BTreeMap<Vec<u8>, i64>;
+type Order = BTreeSet<(i64, Vec<u8>)>;
 
 fn plain<'a>(elements: impl Iterator<Item = (Item<'a>, f64)>) -> Vec<(i64, Vec<u8>)> {
     elements.map(|(member, score)| (score as i64, member.to_vec())).collect()
@@ -72,9 +73,9 @@ fn plain<'a>(elements: impl Iterator<Item = (Item<'a>, f64)>) -> Vec<(i64, Vec<u
 struct World {
     set: SortedSet,
     scores: Scores,
-    order: BTreeSet<(i64, Vec<u8>)>,
+    order: Order,
     /// What each snapshot has still to get.
-    snapshots: [Option<Scores>; 2],
+    snapshots: [Option<Order>; 2],
     cursor: u64,
     /// The members that the running scan has still to show.
     unscanned: Scores,
@@ -133,7 +134,7 @@ impl World {
                 self.defrag = defrag.cursor().unwrap_or_default();
             }
             Step::Load(piece) => {
-                // Descending pieces in another order, as a snapshot of a busy set has them.
+                // Descending pieces in another order, as a file of an earlier release may have them.
                 let (mut loader, all) = (Loader::default(), Vec::from_iter(self.order.iter().rev()));
                 let pieces = || all.chunks(piece.into());
                 for (score, member) in pieces().step_by(2).chain(pieces().skip(1).step_by(2)).flatten() {
@@ -174,11 +175,12 @@ impl World {
         let state = &mut self.snapshots[usize::from(k)];
         let Some(wanted) = state else {
             self.set.begin_snapshot(k);
-            return *state = Some(self.scores.clone());
+            return *state = Some(self.order.clone());
         };
-        if !self.set.walk_snapshot(k, budget, |member, score| assert_eq!(wanted.remove(member), Some(score as i64))) {
+        let show = |member: &[u8], score| assert_eq!(wanted.pop_last(), Some((score as i64, member.to_vec())));
+        if !self.set.walk_snapshot(k, budget, show) {
             self.set.end_snapshot(k);
-            assert_eq!(state.take(), Some(Scores::new()));
+            assert_eq!(state.take(), Some(Order::new()));
         }
     }
 
@@ -296,6 +298,49 @@ fn a_member_takes_little_memory_in_any_order_and_after_a_load() {
         random[500..].iter().for_each(|number| _ = set.remove(format!("player:{number}").as_bytes()));
         assert!(set.footprint() < 26 * set.len(), "{}", set.footprint());
     }
+}
+
+#[test]
+#[cfg_attr(miri, ignore = "slow")]
+fn a_load_is_as_compact_as_the_set_that_changed_during_its_snapshot() {
+    fn url(group: u64, i: u64) -> (String, u64) {
+        let folder = char::from(b'a' + (i / group % 26) as u8).to_string().repeat(20);
+        (format!("https://example.com/catalog/{folder}/item/{i}"), i)
+    }
+    fn uuid(i: u64) -> String {
+        let hex = format!("{:032x}", u128::from(i).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835));
+        [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
+    }
+    type Shape = fn(u64) -> (String, u64);
+    let shapes: [Shape; _] = [
+        |i| url(16, i),
+        |i| url(5, i),
+        |i| url(13, i),
+        |i| url(40, i),
+        |i| (uuid(i), 1_700_000_000_000 + 10 * i),
+        |i| (uuid(i), 0),
+        |i| (format!("job:{i}"), 1_700_000_000 + i),
+        |i| (format!("{i}"), 1_000_000 - i),
+        |i| (format!("{:z<1$x}", i * 7919, 10 + i as usize % 150), i),
+    ];
+    let (count, mut rng, mut grown) = (5003, SmallRng::seed_from_u64(11), Vec::new());
+    for (number, shape) in shapes.into_iter().enumerate() {
+        let mut original = SortedSet::new();
+        (0..count).map(shape).for_each(|(member, score)| _ = original.insert(member.as_bytes(), score as f64));
+        for writes in [0, 1, 10] {
+            let (mut set, mut loader) = (original.clone(), Loader::default());
+            set.begin_snapshot(0);
+            set.remove_range(0..writes, |_, _| ());
+            while set.walk_snapshot(0, 200, |member, score| assert!(loader.add(member, score))) {
+                (1..writes).for_each(|_| _ = set.remove(shape(rng.random_range(0..count)).0.as_bytes()));
+            }
+            let loaded = loader.finish();
+            assert_eq!(plain(loaded.iter()), plain(original.iter()));
+            let percent = loaded.footprint() * 100 / original.footprint();
+            grown.extend((percent >= 105).then_some((number, writes, percent)));
+        }
+    }
+    assert_eq!(grown, [], "shape, writes, percent");
 }
 
 #[test]

@@ -5,49 +5,69 @@ use smallvec::SmallVec;
 use super::index::{Index, short_hash};
 use super::order::{key_of, score_of};
 use super::tree::Side;
-use super::{Change, ROWS, SortedSet, is_nearly_full, is_overfull};
+use super::{Change, ROWS, SortedSet, starts_leaf};
 use crate::hash::hash;
 use crate::item::Item;
-use crate::leaf::Builder;
+use crate::leaf::{Builder, Leaf};
 use crate::packed::size_class;
 
-/// The rows of the next leaf.
+/// A leaf and the hashes of its members.
+type Filled = (Leaf, SmallVec<u32, { ROWS + 1 }>);
+
+/// The rows of the next leaf. Each is on the same [`Side`] of those that came earlier.
 #[derive(Default)]
 struct Run {
     rows: Builder,
-    hashes: SmallVec<u32, ROWS>,
+    hashes: SmallVec<u32, { ROWS + 1 }>,
     text_bytes: usize,
+    /// The size class of the rows.
+    allocation: usize,
 }
 
 impl Run {
-    /// Returns whether the leaf is complete.
+    /// Returns the earlier rows if this one starts another leaf.
     #[inline]
-    fn push(&mut self, hash: u32, member: Item<'_>, score: f64) -> bool {
+    fn push(&mut self, side: Side, hash: u32, member: Item<'_>, score: f64) -> Option<Filled> {
         self.rows.push(hash as u8, key_of(score), &[member]);
         self.hashes.push(hash);
         self.text_bytes += member.len();
         let (rows, size) = (self.rows.len(), self.rows.size());
-        is_overfull(rows + 1, size, self.text_bytes)
-            || is_nearly_full(rows, size) && size_class(size) - size <= size / rows
+        let has_grown = size > std::mem::replace(&mut self.allocation, size_class(size));
+        starts_leaf(rows, size, self.text_bytes, has_grown).then(|| {
+            let (mut leaf, mut hashes) = self.finish(side);
+            let newest = if side == Side::After { rows - 1 } else { 0 };
+            leaf.extract(|row, _| row == newest);
+            hashes.pop();
+            self.push(side, hash, member, score);
+            (leaf, hashes)
+        })
     }
 
-    /// The hashes. The rows are to be taken first.
-    fn finish(&mut self) -> impl Iterator<Item = u32> {
-        self.text_bytes = 0;
-        self.hashes.drain(..)
+    fn finish(&mut self, side: Side) -> Filled {
+        if side == Side::Before {
+            self.rows.reverse();
+        }
+        (self.text_bytes, self.allocation) = (0, 0);
+        (self.rows.finish(), std::mem::take(&mut self.hashes))
     }
 }
 
 impl SortedSet {
     /// A set of these members, which differ and are in order, with scores that are not NaN.
     pub fn from_ordered<'a>(members: impl Iterator<Item = (Item<'a>, f64)>) -> SortedSet {
-        let (mut set, mut run, mut members) = (SortedSet::new(), Run::default(), members.peekable());
+        let (mut set, mut run) = (SortedSet::new(), Run::default());
         let mut slots = Vec::with_capacity(members.size_hint().0);
-        while let Some((member, score)) = members.next() {
-            if run.push(short_hash(member.with_bytes(hash)), member, score) || members.peek().is_none() {
-                let id = set.tree.attach(set.tree.leaves() - 1, Side::After, run.rows.finish());
-                slots.extend(run.finish().map(|hash| (hash, id)));
+        let mut attach = |(leaf, hashes): Filled| {
+            let id = set.tree.attach(set.tree.leaves() - 1, Side::After, leaf);
+            slots.extend(hashes.iter().map(|&hash| (hash, id)));
+        };
+        for (member, score) in members {
+            if let Some(filled) = run.push(Side::After, short_hash(member.with_bytes(hash)), member, score) {
+                attach(filled);
             }
+        }
+        if !run.rows.is_empty() {
+            attach(run.finish(Side::After));
         }
         set.index = Index::from_slots(slots, set.tree.leaves());
         set
@@ -78,19 +98,21 @@ impl Loader {
             self.flush();
             return self.set.insert(member, score) == Change::Added;
         }
-        if self.run.push(hash, Item::Bytes(member), score) {
-            self.flush();
+        if let Some(filled) = self.run.push(Side::Before, hash, Item::Bytes(member), score) {
+            self.attach(filled);
         }
         true
     }
 
     fn flush(&mut self) {
-        if self.run.rows.is_empty() {
-            return;
+        if !self.run.rows.is_empty() {
+            let filled = self.run.finish(Side::Before);
+            self.attach(filled);
         }
-        self.run.rows.reverse();
-        let (set, leaf) = (&mut self.set, self.run.rows.finish());
-        let hashes = self.run.finish();
+    }
+
+    fn attach(&mut self, (leaf, hashes): Filled) {
+        let set = &mut self.set;
         // A few rows are not worth a leaf.
         if leaf.len() < 8 {
             return leaf.iter().for_each(|row| _ = set.insert(&row.key().text(), score_of(row.number())));
@@ -98,7 +120,7 @@ impl Loader {
         let first = if set.is_empty() { 0 } else { set.tree.select(0).0 };
         let id = set.tree.attach(first, Side::Before, leaf);
         set.index.set_leaves(id + 1);
-        hashes.for_each(|hash| set.index.insert(hash, id));
+        hashes.iter().for_each(|&hash| set.index.insert(hash, id));
     }
 
     /// The set. The loader is of no use afterwards.

@@ -1,23 +1,57 @@
 //! Snapshots of a sorted set that goes on changing, with the interface of [those of a table](crate::table::Table::begin_snapshot).
 //!
 //! A snapshot begins by flipping a parity bit, so that no leaf counts as handed over. It then walks the leaves from the highest
-//! score down, which is the order of Redis' files and the fastest to load. A leaf that is about to change is copied for it first.
+//! score down, which is the order of Redis' files and loads into full leaves. A leaf that is about to change is copied for it
+//! first, and the copy waits for its place in that order.
 //!
 //! Invariants:
 //! 1. A new leaf takes the bits of the leaf that it is split from, which was handed over before.
 //! 2. When no snapshot runs, the bits of all leaves equal the parity.
 
+use std::cmp::Ordering;
+use std::collections::BinaryHeap;
+
+use super::order::score_of;
 use super::tree::LeafId;
 use super::{Elements, SortedSet};
 use crate::footprint::Footprint;
 use crate::leaf::Leaf;
 
+/// The order of two leaves that were in a set at the same time.
+fn compare(a: &Leaf, b: &Leaf) -> Ordering {
+    let (a, b) = (a.row(0), b.row(0));
+    let by_score = score_of(a.number()).partial_cmp(&score_of(b.number())).expect("a score is a number");
+    by_score.then_with(|| a.key().with_bytes(|a| b.key().with_bytes(|b| a.cmp(b))))
+}
+
+/// A copy of a leaf that changed before its turn. It is not empty.
+struct Early(Leaf);
+
+impl Ord for Early {
+    fn cmp(&self, other: &Early) -> Ordering {
+        compare(&self.0, &other.0)
+    }
+}
+
+impl PartialOrd for Early {
+    fn partial_cmp(&self, other: &Early) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Early {
+    fn eq(&self, other: &Early) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Early {}
+
 #[derive(Default)]
 struct Walk {
     /// The leaves after this one are handed over.
     next: Option<LeafId>,
-    /// Copies of leaves that changed before their turn.
-    early: Vec<Leaf>,
+    early: BinaryHeap<Early>,
 }
 
 #[derive(Default)]
@@ -71,8 +105,9 @@ impl SortedSet {
     #[cold]
     fn copy_for_snapshots(&mut self, id: LeafId) {
         let pending = self.mark(id, self.snapshots.active);
-        for k in (0..2).filter(|k| pending >> k & 1 == 1) {
-            self.snapshots.walk(k).early.push(self.tree.leaf(id).clone());
+        let leaf = self.tree.leaf(id);
+        for k in (0..2).filter(|k| pending >> k & 1 == 1 && !leaf.is_empty()) {
+            self.snapshots.walk(k).early.push(Early(leaf.clone()));
         }
     }
 
@@ -84,7 +119,8 @@ impl SortedSet {
         self.snapshots.walk(k).next = Some(self.len().checked_sub(1).map_or(0, |last| self.tree.select(last).0));
     }
 
-    /// Shows elements that snapshot `k` has not got, as they were when it began. Returns whether more may follow.
+    /// Shows elements that snapshot `k` has not got, as they were when it began, in descending order. Returns whether more
+    /// may follow.
     ///
     /// A leaf, an element and a KiB count one each. The walk pauses after the leaf that spends the `budget`.
     pub fn walk_snapshot(&mut self, k: u8, budget: usize, mut f: impl FnMut(&[u8], f64)) -> bool {
@@ -95,12 +131,18 @@ impl SortedSet {
         };
         let mut spent = 0;
         while spent < budget.max(1) {
+            let parity = self.snapshots.parity;
             let walk = self.snapshots.walk(k);
-            spent += 1 + if let Some(leaf) = walk.early.pop() {
-                show(&leaf)
-            } else if let Some(id) = walk.next {
+            // A leaf that was handed over may have changed, so it is passed without a comparison.
+            let next = walk.next.filter(|&id| {
+                (*self.tree.handed(id) ^ parity) >> k & 1 == 0
+                    || walk.early.peek().is_none_or(|early| compare(&early.0, self.tree.leaf(id)).is_lt())
+            });
+            spent += 1 + if let Some(id) = next {
                 walk.next = self.tree.previous(id);
                 if self.mark(id, 1 << k) == 0 { 0 } else { show(self.tree.leaf(id)) }
+            } else if let Some(Early(leaf)) = walk.early.pop() {
+                show(&leaf)
             } else {
                 return false;
             };
