@@ -230,6 +230,18 @@ pub fn is_id(text: &[u8]) -> bool {
     number::parse_i64(text).is_none() && Parts::of(Item::Bytes(text)).is_some()
 }
 
+/// The bytes of the templates that repeat an earlier one. A leaf saves at most these over items that stand alone.
+pub fn repeated_template_bytes<'a>(items: impl Iterator<Item = Item<'a>>) -> usize {
+    let (mut seen, mut bytes) = (SmallVec::<u64, 64>::new(), 0);
+    for parts in items.filter_map(Parts::of).filter(|parts| parts.template_size() > 0) {
+        match parts.template_hash() {
+            template if seen.contains(&template) => bytes += parts.template_size(),
+            template => seen.push(template),
+        }
+    }
+    bytes
+}
+
 /// Appends an item.
 pub fn encode<const N: usize>(item: Item<'_>, out: &mut SmallVec<u8, N>) {
     encode_parts(item, Parts::of(item).as_ref(), out);

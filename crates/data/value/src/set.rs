@@ -20,6 +20,7 @@ use structures::leaf::{self, Leaf};
 use structures::listpack::{self, Listpack};
 use structures::number;
 use structures::pages::{self, Element, Pages, Place};
+use structures::record::Arrival;
 
 use crate::random::{Selection, below, draw_distinct};
 use crate::{Item, Limits, small};
@@ -200,12 +201,12 @@ impl Set {
         if self.most(limits).is_some_and(|most| self.len() > most) {
             self.become_table();
         }
-        self.pack_ids();
+        self.pack_ids(Arrival::Loaded);
     }
 
-    fn pack_ids(&mut self) {
+    fn pack_ids(&mut self, arrival: Arrival) {
         if let As::Packed(pack) = self.view()
-            && let Some(leaf) = small::leaf::<1>(pack)
+            && let Some(leaf) = small::leaf::<1>(pack, arrival)
         {
             self.repr = Repr::small(leaf.into());
         }
@@ -276,7 +277,7 @@ impl Set {
                     }
                     pack.push_back(member);
                     if small::is_time_to_pack::<1>(pack) {
-                        self.pack_ids();
+                        self.pack_ids(Arrival::Written);
                     }
                     return true;
                 }

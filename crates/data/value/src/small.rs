@@ -2,12 +2,15 @@
 //!
 //! A listpack becomes a leaf if it has IDs, and is smaller that way. This is tried when it is made or loaded, and when its length
 //! has doubled. A leaf that is full, which takes raised limits or 512 long fields, becomes a listpack again.
+//!
+//! A leaf stays one when its last ID is removed, and it stores wide integers in fewer bytes. So a load also tries it for those.
 
 use structures::codec::is_id;
 use structures::footprint::Footprint;
 use structures::leaf::Leaf;
 use structures::listpack::{Listpack, Writer};
 use structures::pages::leaf_of;
+use structures::record::Arrival;
 
 use crate::Item;
 
@@ -33,20 +36,26 @@ pub(crate) fn rows<const N: usize>(pack: &Listpack) -> impl Iterator<Item = [Ite
     })
 }
 
-fn has_id<'a>(mut items: impl Iterator<Item = Item<'a>>) -> bool {
-    items.any(|item| matches!(item, Item::Bytes(text) if is_id(text)))
+fn has_id(item: Item<'_>) -> bool {
+    matches!(item, Item::Bytes(text) if is_id(text))
+}
+
+/// Whether it is an integer that takes ten bytes in a listpack.
+fn is_wide(item: Item<'_>) -> bool {
+    matches!(item, Item::Int(value) if i32::try_from(value).is_err())
 }
 
 /// Whether to try [`leaf`] after a row of `N` items was appended.
 #[inline]
 pub(crate) fn is_time_to_pack<const N: usize>(pack: &Listpack) -> bool {
-    (pack.len() / N).is_power_of_two() && has_id(pack.iter().rev().take(N))
+    (pack.len() / N).is_power_of_two() && pack.iter().rev().take(N).any(has_id)
 }
 
 /// The leaf with the rows of a listpack, if it is smaller.
-pub(crate) fn leaf<const N: usize>(pack: &Listpack) -> Option<Leaf> {
-    let leaf =
-        (pack.byte_len() <= MOST_FOOTPRINT && has_id(pack.iter())).then(|| leaf_of(rows::<N>(pack), false))??;
+pub(crate) fn leaf<const N: usize>(pack: &Listpack, arrival: Arrival) -> Option<Leaf> {
+    let may_shrink = |item| has_id(item) || arrival == Arrival::Loaded && is_wide(item);
+    let leaf = (pack.byte_len() <= MOST_FOOTPRINT && pack.iter().any(may_shrink))
+        .then(|| leaf_of(rows::<N>(pack), false))??;
     (leaf.size() < pack.byte_len() && leaf.footprint() <= pack.memory()).then_some(leaf)
 }
 
@@ -56,3 +65,6 @@ pub(crate) fn listpack<'a>(items: impl Iterator<Item = Item<'a>>) -> Listpack {
     items.for_each(|item| writer.push(item));
     writer.into_listpack()
 }
+
+#[cfg(test)]
+mod tests;

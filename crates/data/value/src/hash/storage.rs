@@ -1,5 +1,6 @@
 //! How a hash is stored, and the conversions; see the table in [`super`].
 
+use structures::codec::repeated_template_bytes;
 use structures::dual::{DualMut, DualRef, SmallHashMut, SmallHashRef};
 use structures::footprint::Footprint;
 use structures::leaf::Leaf;
@@ -40,9 +41,20 @@ pub(super) fn place_in<'a>(leaf: &'a mut Leaf, field: &[u8]) -> Place<'a, 2> {
     Place::new(leaf, field, may_expire(leaf))
 }
 
+/// The leaf with the fields of a record, if it is smaller. A leaf stores a template once, and a record with each value.
+fn smaller_leaf(record: &Record) -> Option<Leaf> {
+    // The templates must at least make up for the tag and the length of each row.
+    if repeated_template_bytes(record.values()) <= 2 * record.fields() {
+        return None;
+    }
+    let rows = record.names().zip(record.values()).map(|(name, value)| [Item::Bytes(name), value]);
+    leaf_of(rows, false).filter(|leaf| leaf.footprint() < record.memory())
+}
+
 /// Fields with different names, few and short enough to be stored in one step.
 struct Few<I> {
     fields: I,
+    count: usize,
     bytes: usize,
     is_past_limits: bool,
 }
@@ -59,7 +71,7 @@ impl<'a, I: Iterator<Item = [&'a [u8]; 2]> + Clone> Few<I> {
                 (count + 1, bytes + name.len() + value.len(), longest.max(name.len()).max(value.len()));
         }
         let is_past_limits = count > limits.hash_listpack_entries || longest > limits.hash_listpack_value;
-        (bytes <= Hash::FEW_BYTES).then_some(Few { fields, bytes, is_past_limits })
+        (bytes <= Hash::FEW_BYTES).then_some(Few { fields, count, bytes, is_past_limits })
     }
 
     fn items(&self) -> impl Iterator<Item = [Item<'a>; 2]> + Clone {
@@ -68,8 +80,8 @@ impl<'a, I: Iterator<Item = [&'a [u8]; 2]> + Clone> Few<I> {
 
     fn record(&self, table: &NameTable, arrival: Arrival) -> Option<Record> {
         let column = |at: usize| self.fields.clone().map(move |texts| Item::Bytes(texts[at]));
-        // A listpack would take about 8 bytes more than the texts.
-        Record::of(column(0), column(1), self.bytes + 8, table, arrival)
+        // A listpack would take about 8 bytes, and 2 more than each text.
+        Record::of(column(0), column(1), 8 + self.bytes + 4 * self.count, table, arrival)
     }
 
     fn hash(&self) -> Hash {
@@ -103,7 +115,7 @@ impl Hash {
     ) {
         match Few::of(fields.clone(), limits) {
             Some(few) if let Some(record) = few.record(table, arrival) => {
-                self.become_record(record, few.is_past_limits);
+                self.become_record(record, few.is_past_limits, arrival);
             }
             Some(few) => *self = few.hash(),
             None => {
@@ -112,7 +124,7 @@ impl Hash {
                 self.share_names(table, arrival);
             }
         }
-        self.pack_ids();
+        self.pack_ids(arrival);
     }
 
     #[inline(always)]
@@ -266,7 +278,7 @@ impl Hash {
         self.share_names(table, arrival);
         if matches!(self.storage(), As::Listpack(pack) if arrival == Arrival::Loaded || small::is_time_to_pack::<2>(pack))
         {
-            self.pack_ids();
+            self.pack_ids(arrival);
         }
     }
 
@@ -285,20 +297,22 @@ impl Hash {
             As::Record(_) | As::Pages(_) => None,
         };
         if let Some(record) = record {
-            self.become_record(record, self.is_past_limits());
+            self.become_record(record, self.is_past_limits(), arrival);
         }
     }
 
-    fn become_record(&mut self, mut record: Record, is_past_limits: bool) {
+    /// A loaded hash becomes a leaf instead if that is smaller, because its writer may have had one.
+    fn become_record(&mut self, record: Record, is_past_limits: bool, arrival: Arrival) {
+        let leaf = (arrival == Arrival::Loaded).then(|| smaller_leaf(&record)).flatten();
+        self.repr = Repr::small(leaf.map_or_else(|| record.into(), Into::into));
         if is_past_limits {
-            record.pass_limits();
+            self.pass_limits();
         }
-        self.repr = Repr::small(record.into());
     }
 
-    fn pack_ids(&mut self) {
+    fn pack_ids(&mut self, arrival: Arrival) {
         if let As::Listpack(pack) = self.storage()
-            && let Some(leaf) = small::leaf::<2>(pack)
+            && let Some(leaf) = small::leaf::<2>(pack, arrival)
         {
             self.repr = Repr::small(leaf.into());
         }
