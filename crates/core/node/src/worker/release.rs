@@ -129,7 +129,7 @@ impl<'s> Worker<'s> {
         let owed = server.clients.owed(counters).take();
         owed.iter().for_each(|who| self.executor.flush_up_to(who.line.newest()));
         if !self.held.is_idle() && server.is_over() {
-            // During shutdown this thread flushes by itself, so that the last replies can be sent.
+            // During shutdown this thread performs the flush, so that the last replies can be sent.
             self.executor.flush_up_to(server.journal.end().0);
         }
         let requested = std::mem::replace(&mut self.held.requested, self.held.fresh.len());

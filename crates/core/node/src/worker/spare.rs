@@ -11,7 +11,7 @@ use structures::hint::cold_path;
 /// What all clients of one event loop may keep. Further ones allocate their buffers again for each request.
 const MOST: usize = 2 << 20;
 
-/// Up to this much is kept for ever, so an event loop with few clients needs no periodic check.
+/// Up to this much is never freed, so an event loop with few clients needs no periodic check.
 const UNCHECKED: usize = 16 << 10;
 
 /// A client loses its buffers when it has been idle for this long. While any client has one, the check runs at least this often.
