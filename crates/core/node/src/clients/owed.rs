@@ -35,6 +35,17 @@ struct Recipients {
     later: hash::Set<u64>,
 }
 
+impl Recipients {
+    /// Keeps room for as many IDs again, because growing the table costs more than filling it.
+    fn take(&mut self) -> Vec<Subscriber> {
+        if !self.later.is_empty() {
+            self.later.shrink_to(2 * self.later.len());
+            self.later.clear();
+        }
+        std::mem::take(&mut self.list)
+    }
+}
+
 /// Keys that have changed, for those who hear of all of them.
 #[derive(Default)]
 pub struct Changed {
@@ -93,7 +104,7 @@ impl Owed {
     /// Takes the clients that have new posts, each once.
     pub fn take(&self) -> Vec<Subscriber> {
         match unlikely(self.has_any()) && self.any.swap(false, Ordering::Relaxed) {
-            true => std::mem::take(&mut *self.to.lock()).list,
+            true => self.to.lock().take(),
             false => Vec::new(),
         }
     }
