@@ -13,7 +13,7 @@ use stats::add;
 
 const MEASURE_NANOS: u64 = 1_000_000_000;
 
-/// The pause after a pass that has moved nothing: the fragmentation is then outside the keyspace, or in shared memory.
+/// The shortest pause after a pass that did not help: the fragmentation is then outside the keyspace, or in shared memory.
 const BACKOFF_NANOS: u64 = 10_000_000_000;
 
 /// Timers count milliseconds, so slices start late. They make up for this much of the delay.
@@ -37,7 +37,10 @@ struct Pass {
     cursor: DefragCursor,
     /// The CPU percentage.
     effort: u64,
-    has_moved: bool,
+    /// The fragmented bytes at its start.
+    found: u64,
+    /// The time spent in its slices.
+    work_nanos: u64,
     began: u64,
     /// Up to when its duration has been added to the statistics.
     counted: u64,
@@ -82,7 +85,7 @@ impl<'s> Defragmenter<'s> {
             self.next_measurement = now + MEASURE_NANOS;
             let (fragmented, used) = (heap.fragmented_bytes(), server.host.used_memory() as u64);
             if let Some(effort) = effort(config, fragmented, used) {
-                let new = || Pass { began: now, counted: now, next_slice: now, ..Pass::default() };
+                let new = || Pass { found: fragmented, began: now, counted: now, next_slice: now, ..Pass::default() };
                 let pass = self.pass.get_or_insert_with(new);
                 // A pass does not slow down as it succeeds.
                 pass.effort = pass.effort.max(effort);
@@ -101,7 +104,7 @@ impl<'s> Defragmenter<'s> {
         let began = server.engine.clock().nanos();
         let counts = pass.advance(server, heap, &mut self.background, began);
         let now = server.engine.clock().nanos();
-        pass.has_moved |= counts.hits > 0;
+        pass.work_nanos += now - began;
         pass.next_slice = pass.next_slice.max(began.saturating_sub(CATCH_UP_NANOS)) + (now - began) * 100 / pass.effort;
 
         let counters = &server.stats.counters[self.me];
@@ -113,7 +116,7 @@ impl<'s> Defragmenter<'s> {
         server.stats.defrag_pass_nanos.set(now - pass.began);
         server.stats.latency.note("active-defrag-cycle", now - began, server.engine.now());
         if pass.shard == server.engine.shards.count() {
-            let pause = if pass.has_moved { 0 } else { BACKOFF_NANOS };
+            let pause = pass.pause_nanos(heap.fragmented_bytes());
             self.stop(now + pause);
         }
     }
@@ -126,6 +129,11 @@ impl<'s> Defragmenter<'s> {
 }
 
 impl Pass {
+    /// The pause after this pass, which has left `fragmented` bytes. Passes that change them by under 2% take at most 1% of a CPU.
+    fn pause_nanos(&self, fragmented: u64) -> u64 {
+        if self.found.abs_diff(fragmented) > self.found / 50 { 0 } else { BACKOFF_NANOS.max(100 * self.work_nanos) }
+    }
+
     /// Does steps until the slice is over, a client waits for the shard, or the pass is complete.
     fn advance(
         &mut self,
@@ -175,5 +183,15 @@ mod tests {
         config.memory.active_defrag_threshold_upper = 5;
         config.memory.active_defrag_cycle_min = 50;
         assert_eq!(effort(&config, 200 * MB, 2000 * MB), Some(25), "limits in the wrong order");
+    }
+
+    #[test]
+    fn passes_that_do_not_help_are_rare() {
+        const SECOND: u64 = 1_000_000_000;
+        let pass = |work_nanos| Pass { found: 1000, work_nanos, ..Pass::default() };
+        assert_eq!(pass(3 * SECOND).pause_nanos(900), 0, "it helped");
+        assert_eq!(pass(3 * SECOND).pause_nanos(1100), 0, "keys were deleted meanwhile");
+        assert_eq!(pass(3 * SECOND).pause_nanos(990), 300 * SECOND);
+        assert_eq!(pass(1).pause_nanos(1000), 10 * SECOND);
     }
 }

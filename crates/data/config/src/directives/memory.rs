@@ -77,7 +77,7 @@ section! {
     /// Compress strings of 256 bytes to 64 KB in memory, with dictionaries that are trained on the data.
     value_compression: bool = false => "value-compression", YES_NO;
     /// Enable active defragmentation.
-    activedefrag: bool = false => "activedefrag", YES_NO;
+    activedefrag: bool = true => "activedefrag", YES_NO;
     /// Minimum CPU percentage for defragmentation.
     active_defrag_cycle_min: u32 = 1 => "active-defrag-cycle-min", int(1, 99);
     /// Maximum CPU percentage for defragmentation.

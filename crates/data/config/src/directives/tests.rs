@@ -77,10 +77,14 @@ fn the_manual_lists_every_directive_that_the_peers_reject() {
 
 #[test]
 fn defaults_are_the_peers_but_for_those_named_here() {
-    let ours: BTreeMap<&str, &str> =
-        [("syslog-ident", "rubellite"), ("enable-debug-command", "restricted"), ("propagation-error-behavior", "stop")]
-            .into_iter()
-            .collect();
+    let ours: BTreeMap<&str, &str> = [
+        ("activedefrag", "yes"),
+        ("syslog-ident", "rubellite"),
+        ("enable-debug-command", "restricted"),
+        ("propagation-error-behavior", "stop"),
+    ]
+    .into_iter()
+    .collect();
     for line in data(include_str!("../../testdata/peer_defaults.txt")) {
         let (name, theirs) = line.split_once(' ').unwrap_or((line, ""));
         let shown = query::get(&Config::default(), &[name.as_bytes()]);

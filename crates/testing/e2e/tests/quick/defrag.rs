@@ -21,6 +21,8 @@ fn check(count: usize, add: &str, remove: &str) {
     let mut server = Server::start(&[
         "--enable-debug-command",
         "yes",
+        "--activedefrag",
+        "no",
         "--active-defrag-ignore-bytes",
         "1",
         "--active-defrag-threshold-lower",

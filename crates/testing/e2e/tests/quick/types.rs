@@ -415,7 +415,8 @@ fn number_of_keys(server: &Server) -> u64 {
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn defragmentation() {
     let Some(types) = types() else { return };
-    let server = start(&["--active-defrag-ignore-bytes", "1", "--active-defrag-threshold-lower", "0"]);
+    let server =
+        start(&["--activedefrag", "no", "--active-defrag-ignore-bytes", "1", "--active-defrag-threshold-lower", "0"]);
     let mut client = server.connect();
     client.expect("CONFIG SET active-defrag-cycle-min 75 active-defrag-cycle-max 75", "OK");
     let counts = Vec::from_iter(types.iter().map(|of| create_many(&server, of, 500_000)));
