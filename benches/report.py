@@ -10,7 +10,7 @@ that differ from the defaults are printed on the page; `--scale 0.01 --rounds 1 
 quick test.
 
 With --other-build it measures only the libraries, on OURS beside a build with RUBELLITE_PGO=off, for the table that
-shows what the stored profile gains.
+shows what the stored profile gains. With --memory it rewrites only that table.
 """
 
 from __future__ import annotations
@@ -157,13 +157,14 @@ def filled(page: str, conditions: str, tables: dict[str, list[Table]]) -> str:
 def record(options: Options, region: str, tables: list[Table]) -> None:
     """Rewrites a region that has a run of its own, and therefore states its own conditions."""
     ours, peers = versions(options)
-    conditions = f"Rubellite {ours}, {peers};\n{hardware()}; {options.rounds} rounds."
+    conditions = f"Rubellite {ours}, {peers};\n{hardware()}; {options.rounds} round{'s' * (options.rounds > 1)}."
     text = "\n\n".join([*("\n".join(table.lines) for table in tables), conditions])
     PAGE.write_text(replace_region(PAGE.read_text(), region, text))
 
 
 class ReportOptions(GroupOptions):
     other_build: pathlib.Path | None
+    memory: bool
 
 
 def draw(tables: dict[str, list[Table]], peer: str) -> str:
@@ -182,9 +183,14 @@ def draw(tables: dict[str, list[Table]], peer: str) -> str:
 def main() -> None:
     arguments = group_parser(__doc__)
     arguments.add_argument("--other-build", type=pathlib.Path, help="our program without the stored profile, under the name redis-server")
+    arguments.add_argument("--memory", action="store_true", help="rewrite only the table of memory, which needs no idle machine")
     options = arguments.parse_args(namespace=ReportOptions())
     if options.only or options.json:
         arguments.error("--only and --json apply to the single benchmarks")
+    if options.memory:
+        options.rounds = 1
+        record(options, "memory", [memory.measure(options)])
+        return
     if options.other_build:
         plain = Program("Rubellite without a profile", [options.other_build.absolute()], options.ours_args)
         record(options, "libraries-other-build", [libraries.compare(options, "Against no profile", [options.our_program(), plain, plain])])
