@@ -24,6 +24,23 @@ pub enum Op {
     One,
 }
 
+impl Op {
+    /// Whether the result has a bit that `count` of `all` sources have.
+    #[inline]
+    pub fn sets(self, is_in_first: bool, count: usize, all: usize) -> bool {
+        match self {
+            Op::And => count == all,
+            Op::Or => count > 0,
+            Op::Xor => count % 2 == 1,
+            Op::Not => !is_in_first,
+            Op::Diff => is_in_first && count == 1,
+            Op::Diff1 => !is_in_first && count > 0,
+            Op::AndOr => is_in_first && count > 1,
+            Op::One => count == 1,
+        }
+    }
+}
+
 /// The bit at `bit`; beyond the end bits are 0.
 pub fn get(bytes: &[u8], bit: u64) -> bool {
     usize::try_from(bit / 8).ok().and_then(|at| bytes.get(at)).is_some_and(|byte| byte & (0x80 >> (bit % 8)) != 0)

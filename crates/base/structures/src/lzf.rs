@@ -278,11 +278,32 @@ pub fn compress_part(out: &mut Vec<u8>, part: &[u8]) {
     }
 }
 
+/// The same for a part that is one byte followed by so many zeros. It does not have to be read.
+#[inline]
+pub fn compress_padded(out: &mut Vec<u8>, byte: u8, zeros: usize) {
+    // All zeros but the first are copies of their predecessor. The last copy must not be too short for the long form.
+    let rest = zeros.saturating_sub(1) % MAX_MATCH;
+    let literals = zeros.min(1) + if rest < 9 { rest } else { 0 };
+    out.extend_from_slice(&[literals as u8, byte, 0, 0, 0, 0, 0, 0, 0, 0, 0][..2 + literals]);
+    let copies = zeros - literals;
+    out.extend((0..copies).step_by(MAX_MATCH).flat_map(|at| [7 << 5, ((copies - at).min(MAX_MATCH) - 9) as u8, 0]));
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    #[cfg_attr(miri, ignore = "slow")]
+    fn a_padded_byte_comes_back() {
+        for zeros in 0..3 * MAX_MATCH {
+            let mut out = Vec::new();
+            compress_padded(&mut out, 7, zeros);
+            assert_eq!(decompress(&out, 1 + zeros), Ok([&[7], &vec![0; zeros][..]].concat()));
+        }
+    }
 
     #[test]
     #[cfg_attr(miri, ignore = "slow")]

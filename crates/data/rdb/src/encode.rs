@@ -184,19 +184,17 @@ impl Form {
     /// Appends a string of any length. Its lengths come first, so it is produced and compressed twice: once to measure it.
     async fn produced(self, out: &mut Vec<u8>, parts: &mut dyn Parts, pieces: &Pieces) {
         let (mut len, mut packed, mut scratch, mut visited) = (0, 0, Vec::new(), 0);
-        let mut ends_step = |part: &[u8]| {
+        let mut ends_step = |part_len: usize| {
             let before = visited / PIECE;
-            visited += part.len();
+            visited += part_len;
             visited / PIECE > before
         };
-        while let Some(part) = parts.next_part() {
-            len += part.len();
-            if self.compress {
-                scratch.clear();
-                lzf::compress_part(&mut scratch, part);
-                packed += scratch.len();
-            }
-            if ends_step(part) {
+        while let Some(part_len) =
+            if self.compress { parts.compress_next(&mut scratch) } else { parts.next_part().map(<[u8]>::len) }
+        {
+            (len, packed) = (len + part_len, packed + scratch.len());
+            scratch.clear();
+            if ends_step(part_len) {
                 pieces.end_step(out).await;
             }
         }
@@ -207,13 +205,12 @@ impl Form {
         }
         length(out, len as u64);
         parts.rewind();
-        while let Some(part) = parts.next_part() {
-            if compresses {
-                lzf::compress_part(out, part)
-            } else {
-                out.extend_from_slice(part)
-            }
-            if ends_step(part) {
+        while let Some(part_len) = if compresses {
+            parts.compress_next(out)
+        } else {
+            parts.next_part().inspect(|part| out.extend_from_slice(part)).map(<[u8]>::len)
+        } {
+            if ends_step(part_len) {
                 pieces.end_step(out).await;
             }
         }

@@ -84,6 +84,13 @@ impl Bitmap<'_> {
         if sources.iter().all(|source| matches!(source, Self::Plain(_))) {
             return RawString::from_vec(combine(0..len));
         }
+        let sparse = sources.iter().map(|source| match source {
+            Self::Sparse(sparse) => Some(Some(*sparse)),
+            Self::Plain(bytes) => bytes.is_empty().then_some(None),
+        });
+        if let Some(sparse) = sparse.collect::<Option<Vec<_>>>().filter(|_| op != Op::Not) {
+            return Sparse::combine(op, &sparse, len).into();
+        }
         let next_chunk = |source: &Self, at: usize| match source {
             Self::Sparse(sparse) if op != Op::Not => sparse.next_chunk(at),
             _ => (at < source.len()).then_some(at),

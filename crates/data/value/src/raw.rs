@@ -451,6 +451,16 @@ impl From<Compressed> for RawString {
     }
 }
 
+impl From<Sparse> for RawString {
+    /// It is plain if that is better.
+    fn from(string: Sparse) -> Self {
+        let mut string = Self(Storage::Sparse(Arc::new(string)));
+        string.change_sparse(|_| ());
+        string.finish();
+        string
+    }
+}
+
 impl Default for RawString {
     fn default() -> Self {
         Self::new()

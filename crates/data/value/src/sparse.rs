@@ -20,10 +20,11 @@
 use std::ops::{Range, RangeInclusive};
 
 use resp::chain::Packed;
+use structures::bits::Op;
 use structures::defrag::Defrag;
 use structures::footprint::arc_size;
 use structures::packed::size_class;
-use structures::{bits, hyperloglog, number};
+use structures::{bits, hyperloglog, lzf, number};
 
 use crate::extension::Parts;
 
@@ -33,6 +34,9 @@ const CHUNK_BITS: u64 = CHUNK as u64 * 8;
 
 /// More offsets would save less than half of a chunk, and be slow to insert and to expand.
 const MAX_OFFSETS: usize = 2048;
+
+/// See [`Chunk::few_offsets`].
+const FEW_OFFSETS: usize = 128;
 
 /// A shorter string would save too little for what it costs to load and to read. A longer one would make the list of chunks slow.
 const LENGTHS: RangeInclusive<usize> = 4097..=1 << 30;
@@ -201,6 +205,76 @@ impl Sparse {
         Expansion { string: self, part_len, at: 0, part: Vec::new() }
     }
 
+    /// Appends the LZF form of a range. It is not expanded for that if its chunks have few bits.
+    fn compress(&self, range: Range<usize>, out: &mut Vec<u8>) {
+        if self.chunks_in(range.clone()).any(|chunk| chunk.few_offsets().is_none()) {
+            return lzf::compress_part(out, &self.part(range));
+        }
+        // The last byte that may have set bits, and its position. It is written when the zeros after it are known.
+        let (mut byte, mut at) = (0, range.start);
+        let mut skip_to = |next: usize, bits: u8| {
+            if next > at {
+                lzf::compress_padded(out, std::mem::take(&mut byte), next - at - 1);
+            }
+            (byte, at) = (byte | bits, next);
+        };
+        for chunk in self.chunks_in(range.clone()) {
+            for offset in chunk.few_offsets().unwrap_or_default() {
+                let next = chunk.start() + usize::from(offset / 8);
+                if range.contains(&next) {
+                    skip_to(next, 0x80 >> (offset % 8));
+                }
+            }
+        }
+        skip_to(range.end, 0);
+    }
+
+    /// The result of a `BITOP` other than `NOT`, with `len` bytes. `None` stands for an absent key.
+    pub(crate) fn combine(op: Op, sources: &[Option<&Sparse>], len: usize) -> Sparse {
+        let mut rests = Vec::from_iter(sources.iter().map(|source| source.map_or(&[][..], |it| &it.chunks)));
+        let (mut result, mut chunks, mut marks) = (Sparse { len, chunks: Vec::new(), chunk_memory: 0 }, vec![], vec![]);
+        while let Some(number) = rests.iter().filter_map(|rest| Some(rest.first()?.number)).min() {
+            chunks.clear();
+            chunks.extend(
+                rests
+                    .iter_mut()
+                    .map(|rest| rest.first().filter(|it| it.number == number).and_then(|_| rest.split_off_first())),
+            );
+            if chunks.iter().flatten().any(|chunk: &&Chunk| chunk.few_offsets().is_none()) {
+                let range = number as usize * CHUNK..len.min((number as usize + 1) * CHUNK);
+                let part = |source: &Option<&Sparse>| source.map(|it| it.part(range.clone())).unwrap_or_default();
+                let parts = Vec::from_iter(sources.iter().map(part));
+                result.write(range.start, &bits::combine(op, &Vec::from_iter(parts.iter().map(Vec::as_slice))));
+                continue;
+            }
+            // Each set bit of each source, with a low bit that is clear for the first source.
+            marks.clear();
+            for (source, chunk) in chunks.iter().enumerate() {
+                let offsets = chunk.and_then(Chunk::few_offsets).unwrap_or_default();
+                marks.extend(offsets.iter().map(|offset| u32::from(*offset) << 1 | u32::from(source > 0)));
+            }
+            // This sort merges the runs.
+            marks.sort();
+            let set =
+                marks.chunk_by(|a, b| a >> 1 == b >> 1).filter(|it| op.sets(it[0] & 1 == 0, it.len(), sources.len()));
+            result.push(number, set.map(|same| (same[0] >> 1) as u16).collect());
+        }
+        result
+    }
+
+    /// Appends a chunk with these offsets, if there are any.
+    fn push(&mut self, number: u32, mut offsets: Vec<u16>) {
+        if !offsets.is_empty() {
+            shrink(&mut offsets);
+            let mut chunk = Chunk { number, count: offsets.len() as u32, form: Form::Offsets(offsets) };
+            // This converts a chunk that has too many offsets.
+            chunk.write(0, &[], 0);
+            self.chunk_memory += chunk.memory();
+            grow(&mut self.chunks, 1);
+            self.chunks.push(chunk);
+        }
+    }
+
     /// The commands that create it under an absent key, on any server, without sending its empty chunks.
     pub fn commands(&self, key: &[u8]) -> impl Iterator<Item = Vec<Vec<u8>>> {
         let last_bit = number::unsigned(self.len as u64 * 8 - 1);
@@ -270,6 +344,13 @@ impl Parts for Expansion<'_> {
         (!self.part.is_empty()).then_some(&self.part)
     }
 
+    fn compress_next(&mut self, out: &mut Vec<u8>) -> Option<usize> {
+        let range = self.at..self.string.len.min(self.at + self.part_len);
+        self.at = range.end;
+        self.string.compress(range.clone(), out);
+        (!range.is_empty()).then(|| range.len())
+    }
+
     fn rewind(&mut self) {
         self.at = 0;
     }
@@ -286,6 +367,14 @@ impl Chunk {
         match &self.form {
             Form::Offsets(offsets) => memory_of::<u16>(offsets.len()),
             Form::Bytes(_) => CHUNK,
+        }
+    }
+
+    /// Its offsets, if going through them costs less than expanding the chunk.
+    fn few_offsets(&self) -> Option<&[u16]> {
+        match &self.form {
+            Form::Offsets(offsets) if offsets.len() <= FEW_OFFSETS => Some(offsets),
+            _ => None,
         }
     }
 

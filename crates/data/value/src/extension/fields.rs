@@ -39,6 +39,11 @@ pub trait Parts: Send {
     /// The next part, of at most about a megabyte.
     fn next_part(&mut self) -> Option<&[u8]>;
 
+    /// Appends the next part [compressed](structures::lzf::compress_part) instead, and returns its length.
+    fn compress_next(&mut self, out: &mut Vec<u8>) -> Option<usize> {
+        self.next_part().inspect(|part| structures::lzf::compress_part(out, part)).map(<[u8]>::len)
+    }
+
     /// Starts again with the first part.
     fn rewind(&mut self);
 }

@@ -7,6 +7,7 @@ use structures::random::Random;
 
 use super::*;
 use crate::digest::Digest;
+use crate::extension::Parts;
 use crate::fingerprint::Fingerprint;
 use crate::sparse::CHUNK;
 use crate::{Bitmap, Value};
@@ -135,6 +136,33 @@ proptest! {
                 }
             }
             check_reads(random, &string, &model);
+        }
+    }
+
+    #[test]
+    fn few_bits_are_combined_and_compressed_as_their_bytes(seed: u64) {
+        let random = &mut Random::new(seed);
+        let models = [(); 4].map(|()| {
+            let (mut model, spread) = (vec![0; [0, CHUNK + 5, MAX_LEN, MAX_LEN][random.below(4)]], 1 + random.below(600));
+            let len = 8 * model.len();
+            for _ in 0..[3, 60, 300][random.below(3)].min(len) {
+                let bit = [8 * position(random) + random.below(spread), random.below(len)][random.below(4) / 3];
+                bits::set(&mut model, (bit % len) as u64, true);
+            }
+            model
+        });
+        let strings = models.each_ref().map(|model| RawString::sparse_from(model).unwrap_or_default());
+        for op in [Op::And, Op::Or, Op::Xor, Op::Diff, Op::Diff1, Op::AndOr, Op::One] {
+            let count = 2 + random.below(3);
+            let result = Bitmap::combine(op, &strings.each_ref().map(|string| string.string().bitmap())[..count]);
+            let model = bits::combine(op, &models.each_ref().map(Vec::as_slice)[..count]);
+            check_reads(random, &result, &model);
+            prop_assert_eq!(result.sparse().map(Sparse::memory), RawString::sparse_from(&model).map(|it| it.memory()));
+            if let Some(string) = result.sparse() {
+                let (mut parts, mut data) = (string.parts(1 + random.below(MAX_LEN)), Vec::new());
+                prop_assert_eq!(std::iter::from_fn(|| parts.compress_next(&mut data)).sum::<usize>(), model.len());
+                prop_assert!(structures::lzf::decompress(&data, model.len()) == Ok(model));
+            }
         }
     }
 
