@@ -11,7 +11,7 @@
 //! A small handle is lent by reference to the word itself, since the bit is clear there; a big one by reference to what the
 //! address, less the bit, points to.
 //!
-//! [`SmallSet`] and [`SmallHash`] go one step further: several small encodings share the unmarked form, because their first four
+//! [`SmallSet`], [`SmallHash`] and [`SmallZset`] go further: several small encodings share the unmarked form, because their first four
 //! bytes distinguish them. As a number, those are 2, 4 or 8 (a width) in an intset, and 7 or from 9 to 2 GiB (a length) in a
 //! listpack. In a leaf and in a record, the fourth byte is a mark above that.
 
@@ -282,6 +282,11 @@ one_word! {
 one_word! {
     /// A hash in one block; see the module's page.
     SmallHash, SmallHashRef, SmallHashMut { record: Record if is_record, leaf: Leaf if is_leaf }
+}
+
+one_word! {
+    /// A sorted set in one block; see the module's page.
+    SmallZset, SmallZsetRef, SmallZsetMut { leaf: Leaf if is_leaf }
 }
 
 #[cfg(test)]

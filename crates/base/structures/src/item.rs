@@ -120,6 +120,7 @@ impl<'a> Item<'a> {
     }
 
     /// The form an encoding stores: an integer where the text is a canonical one.
+    #[inline]
     pub fn canonical(self) -> Self {
         match self {
             Self::Bytes(bytes) => number::parse_i64(bytes).map_or(self, Self::Int),

@@ -8,13 +8,14 @@
 //!   header:  size (2) │ size of the templates │ MARK │ rows (2) │ widths of base and numbers │ flags and shift
 //! ```
 //!
-//! A row has a *tag* (a byte of its hash, unless the leaf is untagged), a *number* such as a score or an expiry ([`Numbers`]),
+//! A row has a *tag* (a byte of its hash), a *number* such as a score or an expiry ([`Numbers`]),
 //! and one or two [packed](crate::codec) items, which an integer may follow. The owner chooses the order of the rows.
 //!
 //! Invariants:
 //! 1. Each template is used by a row of this leaf, and goes with the last one. An item whose template finds no room is stored
 //!    as [`codec::encode`] writes it.
-//! 2. An item above [`codec::MAX_TEXT`] bytes has its own allocation, which the leaf owns. The last field exists only with such items.
+//! 2. A *long* item has its own allocation, which the leaf owns: one that does not fit the 255 bytes of a row, or one above
+//!    [`codec::MAX_TEXT`] bytes that nearly fills its size class. The last field exists only with such items.
 //! 3. Removing rows never makes a leaf larger.
 //!
 //! Costs: a search reads the tags and the rows whose tag matches. A change moves the bytes after it.
@@ -22,6 +23,7 @@
 mod builder;
 mod numbers;
 mod rows;
+mod search;
 mod storage;
 mod templates;
 #[cfg(test)]
@@ -35,11 +37,13 @@ pub use self::builder::Builder;
 pub use self::numbers::Numbers;
 use self::numbers::{Column, Span};
 pub use self::rows::{Items, Row, Rows};
+use self::search::sum;
 use self::storage::Storage;
 use self::templates::Templates;
-use crate::codec::{self, Needle};
+use crate::codec::{self, OUTSIDE_SIZE};
 use crate::footprint::Footprint;
 use crate::item::Item;
+use crate::listpack::Listpack;
 use crate::packed::size_class;
 
 /// The fourth byte of a leaf, which distinguishes it from a listpack, an intset and a record.
@@ -52,7 +56,7 @@ const WIDTHS: usize = 4;
 const FLAGS: usize = 5;
 const HEADER: usize = 6;
 
-const TAGGED: u8 = 0x80;
+const OWNERS_MARK: u8 = 0x80;
 const HAS_LONG: u8 = 0x40;
 const SHIFT: u8 = 0x3f;
 /// The top bits of the count of rows.
@@ -75,7 +79,6 @@ pub struct Leaf(Storage);
 #[derive(Clone, Copy)]
 struct Layout {
     rows: usize,
-    tag_width: usize,
     width: usize,
     lengths: usize,
     base: usize,
@@ -88,41 +91,26 @@ impl Layout {
     #[inline(always)]
     fn of(header: &[u8; HEADER]) -> Layout {
         let rows = usize::from(u16::from_le_bytes([header[ROWS], header[ROWS + 1] & !MODES]));
-        let (tag_width, width) = (usize::from(header[FLAGS] & TAGGED != 0), usize::from(header[WIDTHS] & 15));
-        let lengths = HEADER + tag_width * rows;
+        let width = usize::from(header[WIDTHS] & 15);
+        let lengths = HEADER + rows;
         let numbers = lengths + rows + usize::from(header[WIDTHS] >> 4);
         let templates = numbers + width * rows;
         let items = templates + usize::from(header[TEMPLATES_SIZE]);
-        Layout { rows, tag_width, width, lengths, base: lengths + rows, numbers, templates, items }
+        Layout { rows, width, lengths, base: lengths + rows, numbers, templates, items }
     }
 
     /// Where the items of a row begin.
     #[inline(always)]
     fn row(&self, bytes: &[u8], index: usize) -> usize {
         assert!(index <= self.rows);
-        self.items + sum(&bytes[self.lengths - HEADER..self.lengths + index], HEADER)
+        self.items + sum(&bytes[self.lengths..], index)
     }
 
     /// Where the tag, the length and the number of a row are.
     #[inline(always)]
     fn cells(&self, index: usize) -> [usize; 3] {
-        [HEADER + index * self.tag_width, self.lengths + index, self.numbers + index * self.width]
+        [HEADER + index, self.lengths + index, self.numbers + index * self.width]
     }
-}
-
-/// The sum of `bytes[from..]`, eight at a time. The bytes before `from` let the last ones be read as a word.
-#[inline(always)]
-fn sum(bytes: &[u8], from: usize) -> usize {
-    const EVEN: u64 = 0x00ff_00ff_00ff_00ff;
-    let pairs = |word: u64| (word & EVEN) + (word >> 8 & EVEN);
-    let (words, rest) = bytes[from..].as_chunks();
-    let last = match bytes.last_chunk() {
-        Some(word) => u64::from_le_bytes(*word).unbounded_shr(64 - 8 * rest.len() as u32),
-        None => rest.first().map_or(0, |byte| u64::from(*byte)),
-    };
-    // The items of a leaf take less than 64 kB, so no lane overflows.
-    let lanes = words.iter().fold(pairs(last), |lanes, word| lanes + pairs(u64::from_le_bytes(*word)));
-    (lanes.wrapping_mul(0x0001_0001_0001_0001) >> 48) as usize
 }
 
 impl Default for Leaf {
@@ -134,29 +122,14 @@ impl Default for Leaf {
 impl Leaf {
     /// An empty leaf.
     pub fn new() -> Leaf {
-        Leaf::empty(TAGGED)
-    }
-
-    /// An empty leaf that stores no tags, and is searched row by row.
-    pub fn untagged() -> Leaf {
-        Leaf::empty(0)
-    }
-
-    fn empty(flags: u8) -> Leaf {
         let mut storage = Storage::zeroed(HEADER);
-        storage.bytes_mut().copy_from_slice(&[0, MARK, 0, 0, 0, flags | SHIFT]);
+        storage.bytes_mut().copy_from_slice(&[0, MARK, 0, 0, 0, SHIFT]);
         Leaf(storage)
     }
 
     #[inline(always)]
     fn layout(&self) -> Layout {
         Layout::of(self.0.header())
-    }
-
-    /// Whether it stores tags.
-    #[inline]
-    pub fn is_tagged(&self) -> bool {
-        self.0.header()[FLAGS] & TAGGED != 0
     }
 
     /// From now on an [`Item::Bytes`] comes back as one, also from leaves that are extracted from this one.
@@ -182,6 +155,17 @@ impl Leaf {
         *modes = *modes & !OWNERS_FLAG | if flag { OWNERS_FLAG } else { 0 };
     }
 
+    /// Whether it was [marked](Leaf::mark).
+    #[inline]
+    pub fn is_marked(&self) -> bool {
+        self.0.header()[FLAGS] & OWNERS_MARK != 0
+    }
+
+    /// Sets a second bit that means nothing to the leaf. It is lost when rows are extracted or appended.
+    pub fn mark(&mut self) {
+        self.0.bytes_mut()[FLAGS] |= OWNERS_MARK;
+    }
+
     /// The number of rows.
     #[inline]
     pub fn len(&self) -> usize {
@@ -200,13 +184,18 @@ impl Leaf {
         self.0.size()
     }
 
+    /// Whether it takes fewer bytes than a listpack, and no more memory.
+    pub fn is_smaller_than(&self, pack: &Listpack) -> bool {
+        self.size() < pack.byte_len() && self.footprint() <= pack.memory()
+    }
+
     /// Whether any row can be inserted or replaced.
     #[inline]
     pub fn has_room(&self) -> bool {
         has_room(self.size(), self.len())
     }
 
-    /// The tags of the rows; none if the leaf is untagged.
+    /// The tags of the rows.
     #[inline]
     pub fn tags(&self) -> &[u8] {
         &self.0.bytes()[HEADER..self.layout().lengths]
@@ -239,36 +228,26 @@ impl Leaf {
     /// The first row with this tag whose first item is `text`, and its index.
     #[inline(always)]
     pub fn find(&self, tag: u8, text: &[u8]) -> Option<(usize, Row<'_>)> {
-        if !self.is_tagged() {
-            return self.find_untagged(text);
-        }
-        let mut from = 0;
-        loop {
-            let index = from + memchr::memchr(tag, &self.tags()[from..])?;
+        for index in self.tagged(tag) {
             let row = self.row(index);
             if row.key() == *text {
                 return Some((index, row));
             }
-            from = index + 1;
         }
-    }
-
-    fn find_untagged(&self, text: &[u8]) -> Option<(usize, Row<'_>)> {
-        let needle = Needle::new(text);
-        self.iter().enumerate().find(|(_, row)| needle.matches(row.key()))
+        None
     }
 
     /// Inserts a row before row `index`. The leaf [has room](Leaf::has_room).
     pub fn insert(&mut self, index: usize, tag: u8, number: u64, items: &[Item<'_>]) {
         let mut body = SmallVec::<u8, 256>::new();
-        self.pack(items, &mut body);
+        self.pack(items, OUTSIDE_SIZE, &mut body);
         let code = self.code_of(number, None);
         let layout = self.layout();
         assert!(layout.rows < MAX_ROWS, "a leaf has room");
         let [tag_at, length_at, number_at] = layout.cells(index);
-        let body_at = layout.row(self.0.bytes(), index);
-        let (end, Layout { tag_width, width, .. }, body) = (self.0.bytes().len(), layout, &body[..]);
-        let cells = tag_width + 1 + width;
+        let body_at = if index == layout.rows { self.all_bodies().end } else { layout.row(self.0.bytes(), index) };
+        let (end, width, body) = (self.0.bytes().len(), layout.width, &body[..]);
+        let cells = 2 + width;
         self.0.resize(end + cells + body.len());
         let bytes = self.0.bytes_mut();
         if body_at < end {
@@ -276,12 +255,12 @@ impl Leaf {
         }
         bytes[body_at + cells..][..body.len()].copy_from_slice(body);
         bytes.copy_within(number_at..body_at, number_at + cells);
-        bytes.copy_within(length_at..number_at, length_at + tag_width + 1);
-        bytes[length_at + tag_width] = row_length(body.len());
-        if tag_width > 0 {
-            bytes.copy_within(tag_at..length_at, tag_at + 1);
-            bytes[tag_at] = tag;
+        if length_at < number_at {
+            bytes.copy_within(length_at..number_at, length_at + 2);
         }
+        bytes[length_at + 1] = row_length(body.len());
+        bytes.copy_within(tag_at..length_at, tag_at + 1);
+        bytes[tag_at] = tag;
         numbers::write_code(bytes, number_at + cells, width, code);
         self.set_len(layout.rows + 1);
     }
@@ -294,11 +273,20 @@ impl Leaf {
     /// The same for the items after the first `keep`, which exist.
     pub fn replace_from(&mut self, index: usize, keep: usize, items: &[Item<'_>]) {
         let mut body = SmallVec::<u8, 256>::new();
-        self.pack(items, &mut body);
-        let (layout, row) = (self.layout(), self.bodies(index..index + 1));
-        let old = row.end - (0..keep).fold(&self.0.bytes()[row.clone()], |rest, _| codec::skip(rest)).len()..row.end;
+        let (start, row) = (self.layout().items, self.bodies(index..index + 1));
+        let whole = &self.0.bytes()[row.clone()];
+        let kept = whole.len() - (0..keep).fold(whole, |rest, _| codec::skip(rest)).len();
+        let taken = match kept {
+            0 => OUTSIDE_SIZE,
+            _ if templates::bit(whole) != 0 => templates::most_bytes(self.row(index).key(), false),
+            _ => kept,
+        };
+        self.pack(items, taken, &mut body);
+        // New templates have moved the row.
+        let layout = self.layout();
+        let old = row.start + kept + layout.items - start..row.end + layout.items - start;
         // A panic after the release would free the long items again.
-        let length = row_length(row.len() - old.len() + body.len());
+        let length = row_length(kept + body.len());
         storage::checked_size(self.0.bytes().len() - old.len() + body.len());
         let (used, freed) = self.release(old.clone());
         self.0.bytes_mut()[layout.lengths + index] = length;
@@ -329,7 +317,7 @@ impl Leaf {
                 field.copy_within(others..others + rest, shifted);
                 field[new..new + width].copy_from_slice(own);
             };
-            rotate(start[0]..end[0], layout.tag_width);
+            rotate(start[0]..end[0], 1);
             rotate(start[1]..end[1], 1);
             rotate(start[2]..end[2], layout.width);
             rotate(bodies, length);
@@ -369,8 +357,8 @@ impl Leaf {
         let (layout, bytes) = (self.layout(), self.0.bytes());
         assert!(rows.start <= rows.end && rows.end <= layout.rows);
         let start = layout.row(bytes, rows.start);
-        let lengths = &bytes[layout.lengths + rows.start - HEADER..layout.lengths + rows.end];
-        start..start + if rows.len() == 1 { lengths[HEADER].into() } else { sum(lengths, HEADER) }
+        let lengths = &bytes[layout.lengths + rows.start..];
+        start..start + if rows.len() == 1 { lengths[0].into() } else { sum(lengths, rows.len()) }
     }
 
     #[inline(always)]
@@ -379,13 +367,15 @@ impl Leaf {
         Templates(&self.0.bytes()[layout.templates..layout.items])
     }
 
-    /// Packs the items of a row that is about to enter, and takes on their templates and long items.
+    /// Packs the items of a row that is about to enter, and takes on their templates and long items. For `taken`, see
+    /// [`Templates::pack`].
     #[inline]
-    fn pack(&mut self, items: &[Item<'_>], body: &mut SmallVec<u8, 256>) {
+    fn pack(&mut self, items: &[Item<'_>], mut taken: usize, body: &mut SmallVec<u8, 256>) {
         let mut added = SmallVec::<u8, 256>::new();
         let mut long = 0;
         for &item in items {
-            long += self.templates().pack(item, self.is_verbatim(), &mut added, body, |_| ());
+            let allocated = self.templates().pack(item, taken, self.is_verbatim(), &mut added, body, |_| ());
+            (long, taken) = (long + allocated, templates::most_bytes(item, allocated > 0));
         }
         if !added.is_empty() {
             let end = self.layout().items;
@@ -411,6 +401,10 @@ impl Leaf {
     /// How a number is stored. If it does not fit, the column is rewritten first, and loses the number of row `replaced`.
     #[inline(always)]
     fn code_of(&mut self, number: u64, replaced: Option<usize>) -> u64 {
+        // The rows of sets and hashes have no numbers.
+        if number == 0 && self.0.header()[WIDTHS] == 0 {
+            return 0;
+        }
         self.numbers().column().and_then(|column| column.code(number)).unwrap_or_else(|| self.refit(number, replaced))
     }
 
@@ -467,7 +461,13 @@ impl Leaf {
     /// Brings the start of the leaf towards the cache.
     #[inline]
     pub fn prefetch(&self) {
-        self.0.prefetch();
+        self.0.prefetch(4);
+    }
+
+    /// The same for as much as a typical page of IDs has, so that a lookup waits for memory once.
+    #[inline]
+    pub fn prefetch_page(&self) {
+        self.0.prefetch(8);
     }
 }
 

@@ -210,8 +210,15 @@ impl Listpack {
     }
 
     /// The bytes that an element would take. O(1), but a text that may be an integer is read as one.
+    #[inline]
     pub fn cost<'a>(item: impl Into<Item<'a>>) -> usize {
         entry::size(item.into())
+    }
+
+    /// Whether a listpack whose elements have these [costs](Listpack::cost) takes less than `memory`.
+    #[inline]
+    pub fn takes_less(mut costs: impl Iterator<Item = usize>, memory: usize) -> bool {
+        costs.try_fold(HEADER + 1, |len, cost| Some(len + cost).filter(|len| capacity(*len) < memory)).is_some()
     }
 
     /// The bytes of a listpack of `count` times the integer `value`.

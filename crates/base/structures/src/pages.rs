@@ -120,7 +120,7 @@ impl<const N: usize> Pages<N> {
     /// Requests the page of a hash for the CPU cache.
     #[inline]
     pub fn prefetch(&self, hash: u64) {
-        self.root.leaf(hash).prefetch();
+        self.root.leaf(hash);
     }
 
     /// Lets `f` insert, change or remove the element with this name.

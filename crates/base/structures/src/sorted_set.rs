@@ -28,6 +28,7 @@ mod elements;
 mod index;
 mod load;
 mod order;
+mod pairs;
 mod slab;
 mod small;
 mod snapshot;
@@ -41,6 +42,7 @@ pub use self::elements::Elements;
 use self::index::{Index, short_hash};
 pub use self::load::Loader;
 use self::order::{Cut, key_of, score_of};
+pub use self::pairs::parse_score;
 pub use self::small::SmallSortedSet;
 use self::snapshot::Snapshots;
 use self::tree::{LeafId, Side, Tree};
@@ -266,7 +268,7 @@ impl SortedSet {
 
     /// Moves the first or the last rows to a new leaf.
     fn split(&mut self, id: LeafId, side: Side, rows: Range<usize>) {
-        let moved = self.tree.edit(id, |leaf| leaf.extract(|row, _| rows.contains(&row)));
+        let moved = self.tree.edit(id, |leaf| leaf.extract_range(rows.clone()));
         let new = self.tree.attach(id, side, moved);
         self.index.set_leaves(new + 1);
         self.retarget(id, new, 0..rows.len());
@@ -371,13 +373,18 @@ impl SortedSet {
     ///
     /// A cursor is a reversed place in hash space, as in [`Table::scan`](crate::table::Table::scan), with the same guarantees.
     pub fn scan<'a>(&'a self, cursor: u64, count: usize, mut f: impl FnMut(Item<'a>, f64)) -> u64 {
+        if cursor == 0 && count >= self.len() {
+            self.iter().for_each(|(member, score)| f(member, score));
+            return 0;
+        }
         let next = self.index.scan((cursor as u32).reverse_bits(), count, |slots| {
             slots.iter().for_each(|&(_, id)| self.tree.leaf(id).prefetch());
             for &(wanted, id) in slots {
                 let leaf = self.tree.leaf(id);
-                let tagged: SmallVec<usize, 8> = memchr::memchr_iter(wanted as u8, leaf.tags()).collect();
-                for row in tagged.iter().map(|&row| leaf.row(row)) {
-                    if tagged.len() == 1 || row.key().with_bytes(|text| short_hash(hash(text))) == wanted {
+                let (mut tagged, mut is_first) = (leaf.tagged(wanted as u8).peekable(), true);
+                while let Some(row) = tagged.next().map(|row| leaf.row(row)) {
+                    let is_only = std::mem::take(&mut is_first) && tagged.peek().is_none();
+                    if is_only || row.key().with_bytes(|text| short_hash(hash(text))) == wanted {
                         f(row.key(), score_of(row.number()));
                     }
                 }

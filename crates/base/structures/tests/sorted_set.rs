@@ -344,6 +344,18 @@ fn a_load_is_as_compact_as_the_set_that_changed_during_its_snapshot() {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "slow")]
+fn a_load_is_as_compact_as_leaves_that_each_have_one_score() {
+    for group in 45..=64 {
+        let mut set = SortedSet::new();
+        (0..400).for_each(|i| _ = set.insert(format!("player:{}", 1000 + i).as_bytes(), f64::from(i / group) / 10.0));
+        let mut loader = Loader::default();
+        set.iter().rev().for_each(|(member, score)| assert!(loader.add(&member.text(), score)));
+        assert!(loader.finish().footprint() * 100 <= set.footprint() * 110, "{group}");
+    }
+}
+
+#[test]
 #[cfg_attr(any(miri, not(long_tests)), ignore = "long")]
 fn a_deep_tree_grows_and_shrinks() {
     // Leaves of 8 rows, three levels of nodes, and runs of equal scores that span leaves.

@@ -220,7 +220,9 @@ impl Hash {
                 AsMut::Pages(pages) => return pages.edit(field, write),
                 // A single page is far from full; see `outgrow_page`.
                 AsMut::Leaf(leaf) if leaf.flag() || small::has_room(leaf, field.len() + value.len()) => {
-                    break write(&mut place_in(leaf, field));
+                    let (footprint, met) = (leaf.footprint(), write(&mut place_in(leaf, field)));
+                    self.unpack_if_larger(footprint);
+                    break met;
                 }
                 AsMut::Leaf(_) => self.unpack(),
                 AsMut::Record(record) => match record.find(field).map(|(at, _)| at) {
@@ -252,7 +254,11 @@ impl Hash {
         match self.storage_mut() {
             AsMut::Listpack(pack) => Self::find_packed(pack, field).map(|pos| pack.remove_from(pos, 2)).is_some(),
             AsMut::Record(record) => record.remove(field),
-            AsMut::Leaf(leaf) => place_in(leaf, field).remove(),
+            AsMut::Leaf(leaf) => {
+                let (footprint, was_there) = (leaf.footprint(), place_in(leaf, field).remove());
+                self.unpack_if_larger(footprint);
+                was_there
+            }
             AsMut::Pages(pages) => pages.edit(field, |place| place.remove()),
         }
     }

@@ -10,7 +10,7 @@
 //! | [`List`] | `listpack`, `quicklist` | |
 //! | [`Set`] | `intset`, `listpack`, `hashtable` | |
 //! | [`struct@Hash`] | `listpack`, `hashtable` | fields may expire in the latter |
-//! | [`Zset`] | `listpack`, `skiplist` | Redis' names; they are a leaf and a B+tree |
+//! | [`Zset`] | `listpack`, `skiplist` | Redis' names; the latter is a B+tree |
 //! | [`Stream`] | `stream` | blocks of entries |
 //! | [`VectorSet`] | `raw` | Redis' name; it is an HNSW graph |
 //! | [`Array`] | `sliced-array` | packed slices in order |
@@ -222,7 +222,7 @@ impl Value {
             },
             Self::Set(set) => return set.listpack(),
             Self::Hash(hash) => return hash.listpack(),
-            Self::Zset(zset) => return zset.listpack().map(std::borrow::Cow::Owned),
+            Self::Zset(zset) => return zset.listpack(),
         };
         stored.map(std::borrow::Cow::Borrowed)
     }

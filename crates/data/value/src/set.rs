@@ -212,6 +212,13 @@ impl Set {
         }
     }
 
+    /// After a change of a leaf that had this `footprint`.
+    fn unpack_if_larger(&mut self, footprint: usize) {
+        if matches!(self.view(), As::Leaf(leaf) if small::is_time_to_unpack(leaf, footprint)) {
+            self.repr = Repr::small(small::listpack(self.iter()).into());
+        }
+    }
+
     // --- members
 
     /// Whether `member` is in the set.
@@ -268,7 +275,9 @@ impl Set {
                     }
                 }
                 AsMut::Leaf(leaf) if fits(leaf.len()) && small::has_room(leaf, member.len()) => {
-                    return insert(&mut Place::new(leaf, member, false));
+                    let (footprint, is_new) = (leaf.footprint(), insert(&mut Place::new(leaf, member, false)));
+                    self.unpack_if_larger(footprint);
+                    return is_new;
                 }
                 AsMut::Leaf(leaf) if fits(leaf.len()) => self.repr = Repr::small(small::listpack(self.iter()).into()),
                 AsMut::Packed(pack) if fits(pack.len()) && crate::has_room(pack, member.len()) => {
@@ -300,7 +309,11 @@ impl Set {
                 }
                 None => false,
             },
-            AsMut::Leaf(leaf) => Place::<1>::new(leaf, member, false).remove(),
+            AsMut::Leaf(leaf) => {
+                let (footprint, was_there) = (leaf.footprint(), Place::<1>::new(leaf, member, false).remove());
+                self.unpack_if_larger(footprint);
+                was_there
+            }
             AsMut::Pages(pages) => pages.edit(member, |place| place.remove()),
         }
     }

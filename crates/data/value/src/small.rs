@@ -1,9 +1,10 @@
 //! Conversions between the two forms of a set or hash with the encoding `listpack`. Both keep the order of insertion.
 //!
 //! A listpack becomes a leaf if it has IDs, and is smaller that way. This is tried when it is made or loaded, and when its length
-//! has doubled. A leaf that is full, which takes raised limits or 512 long fields, becomes a listpack again.
+//! has doubled. A leaf becomes a listpack again if that is smaller when the leaf changes its size class, or if the leaf is full,
+//! which takes raised limits or 512 long fields.
 //!
-//! A leaf stays one when its last ID is removed, and it stores wide integers in fewer bytes. So a load also tries it for those.
+//! A leaf also stores wide integers in fewer bytes, and so may stay one without IDs. So a load tries it for those too.
 
 use structures::codec::is_id;
 use structures::footprint::Footprint;
@@ -40,9 +41,9 @@ fn has_id(item: Item<'_>) -> bool {
     matches!(item, Item::Bytes(text) if is_id(text))
 }
 
-/// Whether it is an integer that takes ten bytes in a listpack.
+/// Whether it is an integer whose packed form saves more than one byte of its entry in a listpack.
 fn is_wide(item: Item<'_>) -> bool {
-    matches!(item, Item::Int(value) if i32::try_from(value).is_err())
+    matches!(item, Item::Int(value) if matches!(i64::BITS - value.max(!value).leading_zeros(), 16 | 24 | 32..))
 }
 
 /// Whether to try [`leaf`] after a row of `N` items was appended.
@@ -56,7 +57,15 @@ pub(crate) fn leaf<const N: usize>(pack: &Listpack, arrival: Arrival) -> Option<
     let may_shrink = |item| has_id(item) || arrival == Arrival::Loaded && is_wide(item);
     let leaf = (pack.byte_len() <= MOST_FOOTPRINT && pack.iter().any(may_shrink))
         .then(|| leaf_of(rows::<N>(pack), false))??;
-    (leaf.size() < pack.byte_len() && leaf.footprint() <= pack.memory()).then_some(leaf)
+    leaf.is_smaller_than(pack).then_some(leaf)
+}
+
+/// Whether a change has left a `listpack` in a leaf with another than its former `footprint`, and a real listpack would take less.
+#[inline]
+pub(crate) fn is_time_to_unpack(leaf: &Leaf, footprint: usize) -> bool {
+    leaf.footprint() != footprint
+        && !leaf.flag()
+        && Listpack::takes_less(leaf.iter().map(|row| row.items().map(Listpack::cost).sum()), leaf.footprint())
 }
 
 /// The listpack of these items.

@@ -1,8 +1,7 @@
-//! Sorted sets: the rows of one leaf while small, and a tree of leaves when large ([`structures::sorted_set`]).
+//! Sorted sets: a listpack or one leaf while small, and a tree of leaves when large ([`structures::sorted_set`]).
 //!
 //! The encodings have Redis' names and limits. A `listpack` becomes a `skiplist` when a member is added beyond
-//! `zset-max-listpack-entries`, or one longer than `zset-max-listpack-value`; [`Zset::compact`] goes the other way. A real listpack
-//! is built only for files ([`Zset::listpack`]). If the limits allow more than a leaf holds, a tree still counts as a `listpack`.
+//! `zset-max-listpack-entries`, or one longer than `zset-max-listpack-value`; [`Zset::compact`] goes the other way.
 //!
 //! As in Redis, a `listpack` stores -0 as 0.
 //!
@@ -10,12 +9,13 @@
 //! covers ([`Zset::ranks_by_score`], [`Zset::ranks_by_lex`]); its length is the count; then [`Zset::range`] walks it from either end and
 //! [`Zset::remove_range`] removes it.
 //!
-//! Costs: score O(1), the rest O(log n) and what is walked; a leaf O(n) within its limits.
+//! Costs: score O(1), the rest O(log n) and what is walked; a `listpack` O(n) within its limits.
 
 #[cfg(test)]
 mod tests;
 mod tree;
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use structures::defrag::Defrag;
@@ -23,10 +23,9 @@ use structures::dual::{Dual, DualMut, DualRef};
 use structures::footprint::Footprint;
 use structures::hash::{self, State};
 use structures::listpack::{self, Listpack};
-use structures::number;
 use structures::packed::size_class;
 pub use structures::sorted_set::{Change, Elements, Loader};
-use structures::sorted_set::{SmallSortedSet, SortedSet};
+use structures::sorted_set::{SmallSortedSet, SortedSet, parse_score};
 
 use self::tree::Tree;
 use crate::random::{Selection, below};
@@ -70,19 +69,8 @@ impl Zset {
         Self { repr: Dual::small(SmallSortedSet::default()) }
     }
 
-    /// A `listpack` of elements that are in order.
-    fn listed<'a>(elements: impl Iterator<Item = (Item<'a>, f64)> + Clone) -> Self {
-        match SmallSortedSet::from_ordered(elements.clone()) {
-            Some(small) => Self { repr: Dual::small(small) },
-            None => {
-                let longest = elements.clone().map(|(member, _)| member.len()).max();
-                Self::of_tree(SortedSet::from_ordered(elements), longest)
-            }
-        }
-    }
-
-    fn of_tree(set: SortedSet, listed: Option<usize>) -> Self {
-        Self { repr: Dual::big(Box::new(Tree { set, listed, log: Default::default() })) }
+    fn of_tree(set: SortedSet) -> Self {
+        Self { repr: Dual::big(Box::new(Tree { set, log: Default::default() })) }
     }
 
     /// The sorted set of a listpack that was read from a file, if it has pairs of different members and scores in order. O(n).
@@ -90,10 +78,7 @@ impl Zset {
         let (mut items, mut elements) = (pack.iter(), Vec::<(Item<'_>, f64)>::with_capacity(pack.len() / 2));
         let mut longest = 0;
         while let Some(member) = items.next() {
-            let score = match items.next()? {
-                Item::Int(value) => value as f64,
-                text => text.with_bytes(number::parse_f64)?,
-            };
+            let score = parse_score(items.next()?)?;
             if elements.last().is_some_and(|&(last, before)| before > score || before == score && last >= member) {
                 return None;
             }
@@ -106,15 +91,15 @@ impl Zset {
             return None;
         }
         Some(if fits(elements.len(), longest, limits) {
-            Self::listed(elements.iter().copied())
+            Self { repr: Dual::small(SmallSortedSet::from_listpack(pack, elements.into_iter())) }
         } else {
-            Self::of_tree(SortedSet::from_ordered(elements.into_iter()), None)
+            Self::of_tree(SortedSet::from_ordered(elements.into_iter()))
         })
     }
 
     /// The members of a loader, in the encoding that the limits give them.
     pub fn from_loader(loader: &mut Loader, limits: &Limits) -> Zset {
-        let mut zset = Self::of_tree(loader.finish(), None);
+        let mut zset = Self::of_tree(loader.finish());
         zset.compact(limits);
         zset
     }
@@ -130,9 +115,10 @@ impl Zset {
         limits: &Limits,
     ) -> Zset {
         if all_fit(elements.clone(), limits) {
-            Self::listed(elements.map(|(member, score)| (member, unsigned_zero(score))))
+            let elements = elements.map(|(member, score)| (member, unsigned_zero(score)));
+            Self { repr: Dual::small(SmallSortedSet::from_ordered(elements)) }
         } else {
-            Self::of_tree(SortedSet::from_ordered(elements), None)
+            Self::of_tree(SortedSet::from_ordered(elements))
         }
     }
 
@@ -153,7 +139,7 @@ impl Zset {
     /// Whether its encoding is `skiplist`.
     #[inline]
     pub fn is_skiplist(&self) -> bool {
-        matches!(self.repr.get(), DualRef::Big(Tree { listed: None, .. }))
+        matches!(self.repr.get(), DualRef::Big(_))
     }
 
     /// `listpack` or `skiplist`.
@@ -168,15 +154,13 @@ impl Zset {
     #[inline]
     pub fn prepare(&mut self, count: usize, longest: usize, limits: &Limits) {
         if count > limits.zset_listpack_entries || longest > limits.zset_listpack_value {
-            self.make_tree().listed = None;
+            self.make_tree();
         }
     }
 
-    /// Makes a leaf a tree, which is still a `listpack`.
     fn make_tree(&mut self) -> &mut Tree {
         if let DualRef::Small(_) = self.repr.get() {
-            let longest = self.iter().map(|(member, _)| member.len()).max().unwrap_or(0);
-            *self = Self::of_tree(SortedSet::from_ordered(self.iter()), Some(longest));
+            *self = Self::of_tree(SortedSet::from_ordered(self.iter()));
         }
         match self.repr.get_mut() {
             DualMut::Big(tree) => tree,
@@ -196,7 +180,7 @@ impl Zset {
     /// The score of `member`.
     pub fn score(&self, member: &[u8]) -> Option<f64> {
         match self.repr.get() {
-            DualRef::Small(small) => small.find(member).map(|(_, score)| score),
+            DualRef::Small(small) => small.score(member),
             DualRef::Big(tree) => tree.set.score(member),
         }
     }
@@ -236,43 +220,21 @@ impl Zset {
         limits: &Limits,
         choose: impl FnOnce(Option<f64>) -> Option<f64>,
     ) -> Change {
-        let count = self.len() + 1;
-        match self.repr.get_mut() {
-            DualMut::Big(tree) if tree.listed.is_none() => tree.update(member, choose),
-            DualMut::Small(small) if small.has_room() && fits(count, member.len(), limits) => {
-                small.update(member, |present| choose(present).map(unsigned_zero))
-            }
-            _ => {
-                let present = self.score(member);
-                choose(present).map_or(Change::Same, |score| self.set_at_limit(member, present, score, limits))
-            }
+        let small = match self.repr.get_mut() {
+            DualMut::Big(tree) => return tree.update(member, choose),
+            DualMut::Small(small) => small,
+        };
+        let is_within = small.len() < limits.zset_listpack_entries && member.len() <= limits.zset_listpack_value;
+        if is_within && small.has_room(member.len()) || small.rank(member).is_some() {
+            return small.update(member, |present| choose(present).map(unsigned_zero));
         }
-    }
-
-    /// Gives a score to a member of a `listpack` that is at a limit, or too large for a leaf.
-    fn set_at_limit(&mut self, member: &[u8], present: Option<f64>, score: f64, limits: &Limits) -> Change {
-        if let (DualMut::Small(small), Some(_)) = (self.repr.get_mut(), present)
-            && small.has_room()
-        {
-            return small.update(member, |_| Some(unsigned_zero(score)));
-        }
-        let tree = self.make_tree();
-        if present.is_none() {
-            let (count, longest) = (tree.set.len() + 1, tree.listed.map(|longest| longest.max(member.len())));
-            tree.listed = longest.filter(|&longest| fits(count, longest, limits));
-        }
-        let score = if tree.listed.is_some() { unsigned_zero(score) } else { score };
-        tree.update(member, |_| Some(score))
+        choose(None).map_or(Change::Same, |score| self.make_tree().update(member, |_| Some(score)))
     }
 
     /// Removes a member and answers its score.
     pub fn remove(&mut self, member: &[u8]) -> Option<f64> {
         match self.repr.get_mut() {
-            DualMut::Small(small) => {
-                let (rank, score) = small.find(member)?;
-                small.remove(rank..rank + 1);
-                Some(score)
-            }
+            DualMut::Small(small) => small.remove(member),
             DualMut::Big(tree) => tree.remove(member),
         }
     }
@@ -280,7 +242,7 @@ impl Zset {
     /// The rank of a member, from 0 for the lowest.
     pub fn rank(&self, member: &[u8]) -> Option<usize> {
         match self.repr.get() {
-            DualRef::Small(small) => small.find(member).map(|(rank, _)| rank),
+            DualRef::Small(small) => small.rank(member),
             DualRef::Big(tree) => tree.set.rank(member),
         }
     }
@@ -299,8 +261,8 @@ impl Zset {
     pub fn ranks_by_lex(&self, min: LexBound<'_>, max: LexBound<'_>) -> Range<usize> {
         let (Some(from), Some(to)) = (min.as_min(), max.as_max()) else { return 0..0 };
         match self.repr.get() {
-            DualRef::Big(Tree { set, listed: None, .. }) => set.ranks_by_lex(from, to),
-            DualRef::Small(small) if small.has_one_score() => small.ranks_by_lex(from, to),
+            DualRef::Big(tree) => tree.set.ranks_by_lex(from, to),
+            DualRef::Small(small) if let Some(ranks) = small.ranks_by_lex(from, to) => ranks,
             // From the first member that is not below the range to the next one above it, as in a listpack of Redis.
             _ => {
                 let start = self.iter().take_while(|(member, _)| !member.with_bytes(|it| min.is_before(it))).count();
@@ -331,7 +293,7 @@ impl Zset {
             _ if ranks.is_empty() => {}
             DualMut::Small(small) => {
                 small.range(ranks.clone()).for_each(|(member, score)| f(member, score));
-                small.remove(ranks.clone());
+                small.remove_range(ranks.clone());
             }
             DualMut::Big(tree) => tree.remove_range(ranks.clone(), |member, score| f(Item::Bytes(member), score)),
         }
@@ -360,7 +322,7 @@ impl Zset {
     /// Shows members to `f` and answers the next cursor, as ZSCAN does: a `skiplist` about `count` of them, a `listpack` all at
     /// once with cursor 0.
     pub fn scan(&self, cursor: u64, count: usize, mut f: impl FnMut(Item<'_>, f64)) -> u64 {
-        if let DualRef::Big(Tree { set, listed: None, .. }) = self.repr.get() {
+        if let DualRef::Big(Tree { set, .. }) = self.repr.get() {
             return set.scan(cursor, count, f);
         }
         self.iter().for_each(|(member, score)| f(member, score));
@@ -379,7 +341,7 @@ impl Zset {
     /// Shows `count` different members chosen at random, all if there are fewer, in no particular order.
     pub fn sample<'a>(&'a self, count: usize, rng: &mut dyn FnMut() -> u64, mut f: impl FnMut(Item<'a>, f64)) {
         match self.repr.get() {
-            DualRef::Big(Tree { set, listed: None, .. }) if count.saturating_mul(3) < set.len() => {
+            DualRef::Big(Tree { set, .. }) if count.saturating_mul(3) < set.len() => {
                 let mut seen = hash::Set::with_capacity_and_hasher(count, State);
                 let ranks = std::iter::repeat_with(|| below(rng, set.len())).filter(|rank| seen.insert(*rank));
                 ranks.take(count).map(|rank| set.get(rank)).for_each(|(member, score)| f(member, score));
@@ -393,22 +355,9 @@ impl Zset {
 
     // --- for codecs, snapshots and statistics
 
-    /// The listpack that Redis would store, unless the set is a `skiplist`. O(n).
-    pub fn listpack(&self) -> Option<Listpack> {
-        (!self.is_skiplist()).then(|| {
-            let mut writer = listpack::Writer::default();
-            self.iter().for_each(|(member, score)| {
-                member.with_bytes(|text| writer.push(text));
-                // Below 2^53 a whole number is printed as an integer.
-                let whole = score as i64;
-                if whole.unsigned_abs() < 1 << 53 && (whole as f64).to_bits() == score.to_bits() {
-                    writer.push(whole);
-                } else {
-                    writer.push(number::double(score).as_bytes());
-                }
-            });
-            writer.into_listpack()
-        })
+    /// The listpack that Redis would store, unless the set is a `skiplist`. It may have to be built.
+    pub fn listpack(&self) -> Option<Cow<'_, Listpack>> {
+        if let DualRef::Small(small) = self.repr.get() { Some(small.listpack()) } else { None }
     }
 
     /// Whether it has a [listpack](Zset::listpack), and every reader understands that.
@@ -434,10 +383,7 @@ impl Zset {
 
     /// The tree of a `skiplist`, which snapshots walk in place and scripts roll back by its log.
     pub(crate) fn tree(&mut self) -> Option<&mut Tree> {
-        match self.repr.get_mut() {
-            DualMut::Big(tree) if tree.listed.is_none() => Some(tree),
-            _ => None,
-        }
+        if let DualMut::Big(tree) = self.repr.get_mut() { Some(tree) } else { None }
     }
 
     /// Presents its allocations for defragmentation.

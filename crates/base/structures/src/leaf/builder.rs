@@ -7,8 +7,8 @@ use smallvec::SmallVec;
 use super::numbers::{Column, Span};
 use super::storage::{self, SIZE, Storage};
 use super::templates::{self, Templates};
-use super::{FLAGS, HAS_LONG, HEADER, Leaf, MARK, MAX_ROWS, MODES, ROWS, Row, TAGGED, VERBATIM, row_length};
-use crate::codec::{self, LAST_SHARED, OUTSIDE, Parts, SHARED};
+use super::{FLAGS, HAS_LONG, HEADER, Leaf, MARK, MAX_ROWS, MODES, ROWS, Row, VERBATIM, row_length};
+use crate::codec::{self, LAST_SHARED, OUTSIDE, OUTSIDE_SIZE, Parts, SHARED};
 use crate::footprint::Footprint;
 use crate::item::Item;
 use crate::packed::size_class;
@@ -16,7 +16,6 @@ use crate::packed::size_class;
 /// Collects the rows of a leaf on the stack.
 #[derive(Default)]
 pub struct Builder {
-    untagged: bool,
     modes: u8,
     tags: SmallVec<u8, 64>,
     lengths: SmallVec<u8, 64>,
@@ -34,13 +33,6 @@ impl Builder {
     /// No rows.
     pub fn new() -> Builder {
         Builder::default()
-    }
-
-    /// For leaves without tags.
-    pub fn untagged() -> Builder {
-        let mut builder = Builder::new();
-        builder.untagged = true;
-        builder
     }
 
     /// See [`Leaf::keep_verbatim`].
@@ -69,27 +61,32 @@ impl Builder {
             + self.bodies.len()
     }
 
+    /// The bytes of each row's number.
+    pub fn number_width(&self) -> usize {
+        Column::fit(self.span).width
+    }
+
     /// Whether any row can be added.
+    #[inline]
     pub fn has_room(&self) -> bool {
-        super::has_room(self.size(), self.len())
+        // The size is slow to compute, and so few rows cannot fill a leaf.
+        self.len() < 200 || super::has_room(self.size(), self.len())
     }
 
     /// Adds a row at the end.
     pub fn push(&mut self, tag: u8, number: u64, items: &[Item<'_>]) {
-        let start = self.bodies.len();
+        let (start, verbatim, mut taken) = (self.bodies.len(), self.modes & VERBATIM != 0, OUTSIDE_SIZE);
         for &item in items {
             let refused = |parts: &Parts<'_>| self.refused.push(parts.template_hash());
-            self.long +=
-                Templates(&[]).pack(item, self.modes & VERBATIM != 0, &mut self.templates, &mut self.bodies, refused);
+            let allocated = Templates(&[]).pack(item, taken, verbatim, &mut self.templates, &mut self.bodies, refused);
+            (self.long, taken) = (self.long + allocated, templates::most_bytes(item, allocated > 0));
         }
         self.end_row(tag, number, start);
     }
 
     #[inline(always)]
     fn end_row(&mut self, tag: u8, number: u64, start: usize) {
-        if !self.untagged {
-            self.tags.push(tag);
-        }
+        self.tags.push(tag);
         self.lengths.push(row_length(self.bodies.len() - start));
         self.numbers.push(number);
         self.span = self.span.with(number);
@@ -126,7 +123,11 @@ impl Builder {
             }
         }
         let other = self.take();
-        if other.len() == leaf.len() && other.size() < leaf.size() { other } else { leaf }
+        if other.len() == leaf.len() && (other.footprint(), other.size()) < (leaf.footprint(), leaf.size()) {
+            other
+        } else {
+            leaf
+        }
     }
 
     fn take(&mut self) -> Leaf {
@@ -148,7 +149,7 @@ impl Builder {
         column.write(&self.numbers, &mut numbers);
         let [low, high] = (self.len() as u16).to_le_bytes();
         let high = high | self.modes;
-        let mut header = [self.templates.len() as u8, MARK, low, high, 0, if self.untagged { 0 } else { TAGGED }];
+        let mut header = [self.templates.len() as u8, MARK, low, high, 0, 0];
         column.describe(&mut header);
         header[FLAGS] |= if long > 0 { HAS_LONG } else { 0 };
         let long = &(long as u64).to_le_bytes()[..8 * usize::from(long > 0)];
@@ -164,7 +165,7 @@ impl Builder {
     /// For rows of `leaf`.
     fn like(leaf: &Leaf) -> Builder {
         let mut builder = Builder::new();
-        (builder.untagged, builder.modes) = (!leaf.is_tagged(), leaf.0.header()[ROWS + 1] & MODES);
+        builder.modes = leaf.0.header()[ROWS + 1] & MODES;
         builder.templates.extend_from_slice_copy(leaf.templates().0);
         builder
     }
@@ -172,7 +173,7 @@ impl Builder {
     /// Adds rows whose templates have the same positions here. Their leaf still owns their long items.
     fn copy(&mut self, leaf: &Leaf, rows: Range<usize>) {
         let (bytes, numbers) = (leaf.0.bytes(), leaf.numbers());
-        self.tags.extend_from_slice_copy(leaf.tags().get(rows.clone()).unwrap_or_default());
+        self.tags.extend_from_slice_copy(&leaf.tags()[rows.clone()]);
         self.lengths.extend_from_slice_copy(&bytes[leaf.layout().lengths..][rows.clone()]);
         self.bodies.extend_from_slice_copy(&bytes[leaf.bodies(rows.clone())]);
         let mut span = self.span;
@@ -185,7 +186,7 @@ impl Builder {
         let (start, mut items) = (self.bodies.len(), row.items());
         while let (packed @ [head, ..], Some(item)) = (items.rest(), items.next()) {
             if (SHARED..=LAST_SHARED).contains(head) {
-                Templates(&[]).pack(item, false, &mut self.templates, &mut self.bodies, |_| ());
+                Templates(&[]).pack(item, 0, false, &mut self.templates, &mut self.bodies, |_| ());
             } else {
                 self.bodies.extend_from_slice_copy(&packed[..packed.len() - items.rest().len()]);
             }
@@ -217,7 +218,7 @@ impl Drop for Builder {
 impl Leaf {
     /// An empty leaf of the same kind.
     fn emptied(&self) -> Leaf {
-        let mut empty = Leaf::empty(self.0.header()[FLAGS] & TAGGED);
+        let mut empty = Leaf::new();
         empty.0.bytes_mut()[ROWS + 1] = self.0.header()[ROWS + 1] & MODES;
         empty
     }
@@ -225,12 +226,26 @@ impl Leaf {
     /// Moves the rows that `moves` chooses to a new leaf, in their order.
     pub fn extract(&mut self, mut moves: impl FnMut(usize, Row<'_>) -> bool) -> Leaf {
         let (mut kept, mut moved) = (Builder::like(self), Builder::like(self));
-        let sides: SmallVec<bool, 128> = self.iter().map(|row| moves(row.index(), row)).collect();
-        let mut start = 0;
-        for run in sides.chunk_by(bool::eq) {
-            if run[0] { &mut moved } else { &mut kept }.copy(self, start..start + run.len());
-            start += run.len();
+        let numbers = self.numbers();
+        for (row, &tag) in self.iter().zip(self.tags()) {
+            let part = if moves(row.index(), row) { &mut moved } else { &mut kept };
+            let start = part.bodies.len();
+            part.bodies.extend_from_slice_copy(row.items().rest());
+            part.end_row(tag, numbers.get(row.index()), start);
         }
+        self.divide(&kept, &moved)
+    }
+
+    /// The same for a range of rows.
+    pub fn extract_range(&mut self, rows: Range<usize>) -> Leaf {
+        let (mut kept, mut moved) = (Builder::like(self), Builder::like(self));
+        kept.copy(self, 0..rows.start);
+        kept.copy(self, rows.end..self.len());
+        moved.copy(self, rows);
+        self.divide(&kept, &moved)
+    }
+
+    fn divide(&mut self, kept: &Builder, moved: &Builder) -> Leaf {
         let (kept, moved) = (kept.build_part(self), moved.build_part(self));
         self.give_way_to(kept);
         moved

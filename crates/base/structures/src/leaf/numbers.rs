@@ -9,7 +9,7 @@ use crate::packed::byte_width;
 pub(super) struct Column {
     base: u64,
     shift: u8,
-    width: usize,
+    pub(super) width: usize,
 }
 
 /// What a column needs to know of its numbers.

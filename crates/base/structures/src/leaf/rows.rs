@@ -46,10 +46,10 @@ impl<'a> Row<'a> {
         self.leaf.numbers().get(self.index)
     }
 
-    /// The tag; 0 in an untagged leaf.
+    /// The tag.
     #[inline]
     pub fn tag(&self) -> u8 {
-        self.leaf.tags().get(self.index).copied().unwrap_or(0)
+        self.leaf.tags()[self.index]
     }
 }
 

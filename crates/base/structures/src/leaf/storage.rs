@@ -43,7 +43,10 @@ impl Storage {
 
     #[inline(always)]
     pub(super) fn size(&self) -> usize {
-        u16::from_le_bytes([self.head()[0], self.head()[1]]).into()
+        let size = u16::from_le_bytes([self.head()[0], self.head()[1]]).into();
+        // SAFETY: `checked_size` allows no other.
+        unsafe { std::hint::assert_unchecked(size >= SIZE + HEADER) };
+        size
     }
 
     #[inline(always)]
@@ -86,8 +89,8 @@ impl Storage {
     }
 
     #[inline]
-    pub(super) fn prefetch(&self) {
-        self.0.prefetch();
+    pub(super) fn prefetch(&self, lines: usize) {
+        crate::prefetch::lines(self.head().as_ptr(), lines);
     }
 }
 

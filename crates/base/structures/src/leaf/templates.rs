@@ -6,10 +6,14 @@ use std::collections::BTreeMap;
 use smallvec::SmallVec;
 
 use super::{Leaf, TEMPLATES_SIZE, storage};
-use crate::codec::{self, LAST_SHARED, MAX_TEXT, Parts, SHARED};
+use crate::codec::{self, LAST_SHARED, MAX_TEXT, OUTSIDE_SIZE, Parts, SHARED};
 use crate::item::Item;
+use crate::packed::size_class;
 
 const MOST: usize = (LAST_SHARED - SHARED) as usize + 1;
+
+/// The most bytes of an integer. Each row keeps room for one at its end.
+const INTEGER_SIZE: usize = 9;
 
 /// Templates, one after the other.
 #[derive(Clone, Copy, PartialEq)]
@@ -30,19 +34,20 @@ impl<'a> Iterator for Templates<'a> {
 impl Templates<'_> {
     /// Appends an item to `body`, and a new template to `added`, which continues these. Returns the bytes that it has allocated.
     /// A template that finds no room is shown to `refused`.
+    ///
+    /// The other item of the row may need `taken` bytes. For a first item that is [`OUTSIDE_SIZE`], so that any value can follow.
     #[inline]
     pub(super) fn pack<const N: usize>(
         self,
         item: Item<'_>,
+        taken: usize,
         verbatim: bool,
         added: &mut SmallVec<u8, 256>,
         body: &mut SmallVec<u8, N>,
         refused: impl FnOnce(&Parts<'_>),
     ) -> usize {
-        if let Item::Bytes(text) = item
-            && text.len() > MAX_TEXT
-        {
-            let (reference, allocated) = storage::allocate_long(text);
+        if is_long(item, taken) {
+            let (reference, allocated) = item.with_bytes(storage::allocate_long);
             body.extend_from_slice_copy(&reference);
             return allocated;
         }
@@ -75,6 +80,23 @@ impl Templates<'_> {
         let fits = position < MOST && self.0.len() + added.len() + parts.template_size() <= usize::from(u8::MAX);
         fits.then(|| parts.write_template(added)).map(|()| position)
     }
+}
+
+/// The most bytes that an item takes in a row, even if a merge leaves no room for its template.
+#[inline(always)]
+pub(super) fn most_bytes(item: Item<'_>, is_long: bool) -> usize {
+    match item {
+        Item::Int(_) => INTEGER_SIZE,
+        _ if is_long => OUTSIDE_SIZE,
+        text => text.len() + 3,
+    }
+}
+
+/// Whether an item gets its own allocation. If that wastes little, it is smaller than the item's share of a leaf's size class.
+#[inline(always)]
+fn is_long(item: Item<'_>, taken: usize) -> bool {
+    taken + most_bytes(item, false) > usize::from(u8::MAX) - INTEGER_SIZE && !matches!(item, Item::Int(_))
+        || matches!(item, Item::Bytes(text) if text.len() > MAX_TEXT && size_class(text.len()) <= text.len() * 17 / 16)
 }
 
 /// The templates that save the most in a leaf, whatever the order of its rows.

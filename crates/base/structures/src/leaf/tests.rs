@@ -10,19 +10,23 @@ fn items(row: &Plain) -> Vec<Item<'_>> {
     row.2.iter().map(Item::from).collect()
 }
 
-fn check(leaf: &Leaf, model: &[Plain], tagged: bool) {
+fn check(leaf: &Leaf, model: &[Plain]) {
     let plain = |row: Row<'_>| (row.tag(), row.number(), row.items().map(|item| item.to_vec()).collect::<Vec<_>>());
     assert_eq!(leaf.iter().map(plain).collect::<Vec<_>>(), model);
     let part = model.len() / 3..model.len() * 3 / 4;
     assert!(leaf.rows(part.clone()).rev().map(plain).eq(model[part].iter().rev().cloned()));
     for (index, (tag, _, texts)) in model.iter().enumerate() {
-        let first = model.iter().position(|row| (!tagged || row.0 == *tag) && row.2[0] == texts[0]);
+        let first = model.iter().position(|row| row.0 == *tag && row.2[0] == texts[0]);
         assert_eq!(leaf.find(*tag, &texts[0]).map(|(index, _)| index), first);
         assert_eq!(plain(leaf.row(index)), model[index]);
     }
     assert!(leaf.find(0, b"absent:123").is_none());
-    let long = model.iter().flat_map(|row| &row.2).map(Vec::len).filter(|len| *len > codec::MAX_TEXT);
-    assert_eq!(leaf.footprint(), size_class(leaf.size()) + long.map(size_class).sum::<usize>());
+    let is_outside = |text: &[u8]| !leaf.0.bytes().as_ptr_range().contains(&text.as_ptr()) && !text.is_empty();
+    let long = leaf.iter().flat_map(|row| row.items()).map(|item| match item {
+        Item::Bytes(text) if is_outside(text) => size_class(text.len()),
+        _ => 0,
+    });
+    assert_eq!(leaf.footprint(), size_class(leaf.size()) + long.sum::<usize>());
     let (mut used, mut copy) = (0, leaf.clone());
     copy.for_each_item(copy.all_bodies(), |item| used |= u32::from(templates::bit(item)));
     assert_eq!(used + 1, 1 << leaf.templates().count(), "each template is in use");
@@ -39,12 +43,10 @@ proptest! {
 
     #[test]
     fn a_leaf_is_a_vector_of_rows(
-        tagged: bool,
         steps in proptest::collection::vec((0..16u8, any::<usize>(), row()), 1..if cfg!(miri) { 20 } else { 120 }),
     ) {
-        let (mut leaf, mut model) = (if tagged { Leaf::new() } else { Leaf::untagged() }, Vec::<Plain>::new());
+        let (mut leaf, mut model) = (Leaf::new(), Vec::<Plain>::new());
         for (what, at, mut row) in steps {
-            row.0 *= u8::from(tagged);
             let (index, before) = (at % model.len().max(1), leaf.footprint());
             match if model.is_empty() { 15 } else { what } {
                 0 | 1 => {
@@ -67,15 +69,15 @@ proptest! {
                     let moves = |index: usize| at >> (index % 64) & 1 == 1;
                     let (mut other, mut next) = (leaf.extract(|index, _| moves(index)), 0..);
                     let moved: Vec<_> = model.extract_if(.., |_| next.next().is_some_and(moves)).collect();
-                    check(&leaf, &model, tagged);
-                    check(&other, &moved, tagged);
+                    check(&leaf, &model);
+                    check(&other, &moved);
                     let both = leaf.footprint() + other.footprint();
                     if leaf.try_append(&mut other, 0) {
                         assert!(leaf.footprint() <= both);
                     } else {
                         assert!(leaf.try_append(&mut other, usize::MAX));
                     }
-                    check(&other, &[], tagged);
+                    check(&other, &[]);
                     model.extend(moved);
                 }
                 5 => {
@@ -83,7 +85,7 @@ proptest! {
                     leaf.defrag(&mut Defrag::new(&MoveAll, Cursor::default(), 1));
                 }
                 6 => {
-                    let mut builder = if tagged { Builder::new() } else { Builder::untagged() };
+                    let mut builder = Builder::new();
                     model.iter().for_each(|row| builder.push(row.0, row.1, &items(row)));
                     leaf = builder.finish();
                     builder.push(row.0, row.1, &items(&row));
@@ -94,7 +96,7 @@ proptest! {
                     model.insert(index, row);
                 }
             }
-            check(&leaf, &model, tagged);
+            check(&leaf, &model);
         }
     }
 }
@@ -150,10 +152,30 @@ fn a_leaf_with_room_takes_any_row() {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "slow")]
+fn items_of_any_two_lengths_leave_room_for_an_integer_and_for_the_loss_of_their_templates() {
+    let text = |len: usize| format!("{:x>1$}", ":123", len).into_bytes();
+    let mut full = Builder::new();
+    ('a'..='p').for_each(|letter| full.push(0, 0, &[format!("{letter}_:123").as_bytes().into()]));
+    let full = full.finish();
+    let lengths = || [5, 9, 10, 60].into_iter().chain(110..135).chain(170..240);
+    for (name, value) in lengths().flat_map(|name| lengths().map(move |value| (text(name), text(value)))) {
+        let items = [(&name).into(), (&value).into(), Item::Int(i64::MIN)];
+        let (mut leaf, mut merged) = (Leaf::new(), full.clone());
+        leaf.insert(0, 0, 0, &items);
+        leaf.insert(1, 0, 0, &items[..1]);
+        leaf.replace_from(1, 1, &items[1..2]);
+        leaf.replace_from(1, 2, &items[2..]);
+        assert!(merged.try_append(&mut leaf, usize::MAX));
+        assert!(merged.rows(16..18).all(|row| row.items().eq(items)));
+    }
+}
+
+#[test]
 #[should_panic = "at most two items"]
 fn a_row_that_is_too_long_frees_nothing_twice() {
     let mut leaf = Leaf::new();
-    leaf.insert(0, 0, 0, &[Item::Bytes(&[b'x'; 200])]);
+    leaf.insert(0, 0, 0, &[Item::Bytes(&[b'x'; 300])]);
     leaf.replace(0, &[Item::Bytes(&[b'x'; 120]); 3]);
 }
 
@@ -161,7 +183,7 @@ fn a_row_that_is_too_long_frees_nothing_twice() {
 #[should_panic = "a leaf has room"]
 #[cfg_attr(miri, ignore = "slow")]
 fn more_rows_than_the_header_counts_are_refused() {
-    let mut builder = Builder::untagged();
+    let mut builder = Builder::new();
     (0..=MAX_ROWS).for_each(|_| builder.push(0, 0, &[Item::Int(0)]));
     builder.finish();
 }

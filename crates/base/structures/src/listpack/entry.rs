@@ -28,12 +28,6 @@ impl<'a> Encoded<'a> {
         self.head_len + self.data.len() + self.back_len
     }
 
-    pub(super) fn append(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.head[..self.head_len]);
-        self.data.with_bytes(|text| out.extend_from_slice(text));
-        out.extend_from_slice(&self.back[..self.back_len]);
-    }
-
     pub(super) fn write(&self, out: &mut [u8]) {
         let (head, rest) = out.split_at_mut(self.head_len);
         let (data, back) = rest.split_at_mut(self.data.len());
@@ -43,7 +37,36 @@ impl<'a> Encoded<'a> {
     }
 }
 
+/// Appends an element's entry.
+#[inline]
+pub(super) fn append(item: Item<'_>, out: &mut Vec<u8>) {
+    let (mut head, mut back) = ([0; 9], [0; 5]);
+    let len = match item.canonical() {
+        Item::Int(value) => {
+            let len = encode_int(value, &mut head);
+            // A copy of a fixed length needs no call.
+            out.extend_from_slice(&head);
+            out.truncate(out.len() - head.len() + len);
+            len
+        }
+        text => text.with_bytes(|text| {
+            let len = encode_text_len(text.len(), &mut head);
+            out.extend(head.into_iter().take(len));
+            out.extend_from_slice(text);
+            len + text.len()
+        }),
+    };
+    match len {
+        ..128 => out.push(len as u8),
+        _ => {
+            let back_len = encode_back(len, &mut back);
+            out.extend_from_slice(&back[..back_len]);
+        }
+    }
+}
+
 /// The bytes of an element's entry with all that surrounds it, without writing it.
+#[inline]
 pub(super) fn size(item: Item<'_>) -> usize {
     let entry = match item.canonical() {
         Item::Int(0..=127) => 1,
@@ -52,9 +75,11 @@ pub(super) fn size(item: Item<'_>) -> usize {
         Item::Int(-0x80_0000..=0x7F_FFFF) => 4,
         Item::Int(-0x8000_0000..=0x7FFF_FFFF) => 5,
         Item::Int(_) => 9,
-        text if text.len() < 64 => 1 + text.len(),
-        text if text.len() < 4096 => 2 + text.len(),
-        text => 5 + text.len(),
+        text => match text.len() {
+            len @ ..64 => 1 + len,
+            len @ ..4096 => 2 + len,
+            len => 5 + len,
+        },
     };
     entry + back_len(entry)
 }

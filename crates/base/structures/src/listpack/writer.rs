@@ -1,7 +1,6 @@
 //! A listpack written from its first element to its last, for files: one buffer, which is used again.
 
-use super::entry::Encoded;
-use super::{COUNT_UNKNOWN, END, HEADER};
+use super::{COUNT_UNKNOWN, END, HEADER, entry};
 use crate::item::Item;
 
 /// The bytes of a listpack in the making.
@@ -28,7 +27,7 @@ impl Writer {
 
     /// Appends an element.
     pub fn push<'a>(&mut self, item: impl Into<Item<'a>>) {
-        Encoded::new(item.into()).append(&mut self.bytes);
+        entry::append(item.into(), &mut self.bytes);
         self.count += 1;
     }
 

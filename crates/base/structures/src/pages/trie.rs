@@ -159,13 +159,16 @@ impl Drop for Node {
 }
 
 impl Slot {
-    /// The page of a hash.
+    /// The page of a hash, which is requested for the CPU cache.
     #[inline]
     pub fn leaf(&self, hash: u64) -> &Leaf {
         let (mut slot, mut bits) = (self, hash);
         loop {
             match &slot.content {
-                Content::Page(page) => return &page.leaf,
+                Content::Page(page) => {
+                    page.leaf.prefetch_page();
+                    return &page.leaf;
+                }
                 Content::Node(node) => (slot, bits) = (&node.slots[node.index(bits)], bits << DIGIT_BITS),
             }
         }
@@ -177,7 +180,10 @@ impl Slot {
         let (mut slot, mut bits) = (self, hash);
         loop {
             match &mut slot.content {
-                Content::Page(page) => return page,
+                Content::Page(page) => {
+                    page.leaf.prefetch_page();
+                    return page;
+                }
                 Content::Node(node) => {
                     let index = node.index(bits);
                     (slot, bits) = (&mut node.slots[index], bits << DIGIT_BITS);

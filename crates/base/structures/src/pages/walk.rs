@@ -39,8 +39,13 @@ impl<const N: usize> Pages<N> {
                 Content::Page(page) => return page.leaf.row(index),
                 Content::Node(node) => node,
             };
-            let has_it = |slot: &&Slot| index.checked_sub(slot.tally.len).map(|rest| index = rest).is_none();
-            slot = node.slots.iter().find(has_it).expect("the index is below the length");
+            // The search begins at the nearer end.
+            let from_back = index > slot.tally.len / 2;
+            let mut rest = if from_back { slot.tally.len - 1 - index } else { index };
+            let has_it = |slot: &&Slot| rest.checked_sub(slot.tally.len).map(|left| rest = left).is_none();
+            let found = if from_back { node.slots.iter().rfind(has_it) } else { node.slots.iter().find(has_it) };
+            slot = found.expect("the index is below the length");
+            index = if from_back { slot.tally.len - 1 - rest } else { rest };
         }
     }
 

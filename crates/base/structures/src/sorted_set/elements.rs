@@ -1,8 +1,9 @@
-//! Walking a range of ranks, a leaf at a time.
+//! Walking a range of ranks: a leaf at a time, or through a listpack.
 
 use std::ops::Range;
 
 use super::order::score_of;
+use super::pairs::Pairs;
 use super::tree::Tree;
 use crate::item::Item;
 use crate::leaf::{Leaf, Numbers, Row, Rows};
@@ -35,45 +36,51 @@ pub struct Elements<'a> {
     /// Some of them at one end, and whether that is the back.
     run: Option<Run<'a>>,
     is_at_back: bool,
+    /// All of them, if the set is a listpack.
+    pairs: Option<Pairs<'a>>,
 }
 
 impl<'a> Elements<'a> {
     #[inline]
     pub(super) fn of_tree(tree: &'a Tree, ranks: Range<usize>) -> Self {
-        Elements { tree: Some(tree), ranks: ranks.start..ranks.end.min(tree.len()), run: None, is_at_back: false }
+        let ranks = ranks.start..ranks.end.min(tree.len());
+        Elements { tree: Some(tree), ranks, run: None, is_at_back: false, pairs: None }
     }
 
+    /// The rows exist.
     #[inline(always)]
-    pub(super) fn of_leaf(leaf: &'a Leaf, rows: Range<usize>) -> Self {
-        let end = rows.end.min(leaf.len());
-        let ranks = rows.start.min(end)..end;
-        Elements { tree: None, run: Some(Run::new(leaf, ranks.clone())), ranks, is_at_back: false }
+    pub(super) fn of_leaf(leaf: &'a Leaf, ranks: Range<usize>) -> Self {
+        Elements { tree: None, run: Some(Run::new(leaf, ranks.clone())), ranks, is_at_back: false, pairs: None }
     }
 
-    /// The run at one end, where a rank remains. That of a single leaf serves both ends.
+    #[inline]
+    pub(super) fn of_pairs(pairs: Pairs<'a>, ranks: Range<usize>) -> Self {
+        Elements { tree: None, run: None, ranks, is_at_back: false, pairs: Some(pairs) }
+    }
+
+    /// Loads the run at one end, where a rank remains. That of a single leaf serves both ends.
     #[inline(always)]
-    fn run(&mut self, back: bool) -> Option<&mut Run<'a>> {
+    fn prepare(&mut self, back: bool) {
         if let Some(tree) = self.tree
             && (self.is_at_back != back || self.run.as_ref().is_none_or(|run| run.rows.len() == 0))
         {
             self.load(tree, back);
         }
-        self.run.as_mut()
     }
 
-    /// Takes all that is left of the run at one end.
+    /// Folds from one end, with each run in local variables. `f` is called in one place, so that it is inlined.
     #[inline(always)]
-    fn take_run(&mut self, back: bool) -> Option<Run<'a>> {
-        if self.ranks.is_empty() {
-            return None;
+    fn walk<B>(mut self, back: bool, mut sum: B, mut f: impl FnMut(B, (Item<'a>, f64)) -> B) -> B {
+        while !self.ranks.is_empty() {
+            self.prepare(back);
+            let mut run = self.run.take();
+            let len = run.as_ref().map_or(self.ranks.len(), |run| run.rows.len());
+            while let Some(element) = step(run.as_mut(), &mut self.pairs, back) {
+                sum = f(sum, element);
+            }
+            if back { self.ranks.end -= len } else { self.ranks.start += len }
         }
-        let len = self.run(back)?.rows.len();
-        if back {
-            self.ranks.end -= len
-        } else {
-            self.ranks.start += len
-        }
-        self.run.take()
+        sum
     }
 
     fn load(&mut self, tree: &'a Tree, back: bool) {
@@ -85,6 +92,19 @@ impl<'a> Elements<'a> {
     }
 }
 
+/// The next element of a run, or of the listpack if there is none.
+#[inline(always)]
+fn step<'a>(run: Option<&mut Run<'a>>, pairs: &mut Option<Pairs<'a>>, back: bool) -> Option<(Item<'a>, f64)> {
+    match run {
+        Some(run) => {
+            let row = if back { run.rows.next_back() } else { run.rows.next() }?;
+            Some(run.element(row))
+        }
+        None if back => pairs.as_mut()?.next_back(),
+        None => pairs.as_mut()?.next(),
+    }
+}
+
 impl<'a> Iterator for Elements<'a> {
     type Item = (Item<'a>, f64);
 
@@ -93,20 +113,14 @@ impl<'a> Iterator for Elements<'a> {
         if self.ranks.is_empty() {
             return None;
         }
-        let run = self.run(false)?;
-        let element = run.rows.next().map(|row| run.element(row));
+        self.prepare(false);
         self.ranks.start += 1;
-        element
+        step(self.run.as_mut(), &mut self.pairs, false)
     }
 
     #[inline]
-    fn fold<B, F: FnMut(B, Self::Item) -> B>(mut self, mut sum: B, mut f: F) -> B {
-        while let Some(mut run) = self.take_run(false) {
-            while let Some(row) = run.rows.next() {
-                sum = f(sum, run.element(row));
-            }
-        }
-        sum
+    fn fold<B, F: FnMut(B, Self::Item) -> B>(self, sum: B, f: F) -> B {
+        self.walk(false, sum, f)
     }
 
     #[inline]
@@ -121,20 +135,14 @@ impl DoubleEndedIterator for Elements<'_> {
         if self.ranks.is_empty() {
             return None;
         }
-        let run = self.run(true)?;
-        let element = run.rows.next_back().map(|row| run.element(row));
+        self.prepare(true);
         self.ranks.end -= 1;
-        element
+        step(self.run.as_mut(), &mut self.pairs, true)
     }
 
     #[inline]
-    fn rfold<B, F: FnMut(B, Self::Item) -> B>(mut self, mut sum: B, mut f: F) -> B {
-        while let Some(mut run) = self.take_run(true) {
-            while let Some(row) = run.rows.next_back() {
-                sum = f(sum, run.element(row));
-            }
-        }
-        sum
+    fn rfold<B, F: FnMut(B, Self::Item) -> B>(self, sum: B, f: F) -> B {
+        self.walk(true, sum, f)
     }
 }
 

@@ -11,6 +11,12 @@ use crate::item::Item;
 use crate::leaf::{Builder, Leaf};
 use crate::packed::size_class;
 
+/// Fewer rows are rarely worth a leaf.
+const FEW_ROWS: usize = 8;
+
+/// About what another leaf takes: its header, base and template, and its entries in the tree.
+const LEAF_OVERHEAD: usize = 64;
+
 /// A leaf and the hashes of its members.
 type Filled = (Leaf, SmallVec<u32, { ROWS + 1 }>);
 
@@ -20,34 +26,56 @@ struct Run {
     rows: Builder,
     hashes: SmallVec<u32, { ROWS + 1 }>,
     text_bytes: usize,
-    /// The size class of the rows.
-    allocation: usize,
+    /// The size of the rows' leaf.
+    size: usize,
+    /// The last score, and how many rows in a row have it.
+    score: f64,
+    same: usize,
 }
 
 impl Run {
-    /// Returns the earlier rows if this one starts another leaf.
+    /// Returns the earlier rows if this one, alone or with those of its score, starts another leaf.
+    ///
+    /// A leaf also ends where that makes its scores narrower. Insertions may have left such leaves, and a load must not grow them.
     #[inline]
     fn push(&mut self, side: Side, hash: u32, member: Item<'_>, score: f64) -> Option<Filled> {
+        let before = self.size;
+        self.add(hash, member, score);
+        let (rows, size) = (self.rows.len(), self.size);
+        if (FEW_ROWS..rows).contains(&self.same) && self.same * self.rows.number_width() > LEAF_OVERHEAD {
+            return Some(self.cut(side, self.same));
+        }
+        let has_widened = rows > FEW_ROWS && size > before + member.len() + LEAF_OVERHEAD;
+        (has_widened || starts_leaf(rows, size, self.text_bytes, size > size_class(before))).then(|| self.cut(side, 1))
+    }
+
+    #[inline]
+    fn add(&mut self, hash: u32, member: Item<'_>, score: f64) {
         self.rows.push(hash as u8, key_of(score), &[member]);
         self.hashes.push(hash);
         self.text_bytes += member.len();
-        let (rows, size) = (self.rows.len(), self.rows.size());
-        let has_grown = size > std::mem::replace(&mut self.allocation, size_class(size));
-        starts_leaf(rows, size, self.text_bytes, has_grown).then(|| {
-            let (mut leaf, mut hashes) = self.finish(side);
-            let newest = if side == Side::After { rows - 1 } else { 0 };
-            leaf.extract(|row, _| row == newest);
-            hashes.pop();
-            self.push(side, hash, member, score);
-            (leaf, hashes)
-        })
+        self.same = if score == self.score { self.same + 1 } else { 1 };
+        (self.size, self.score) = (self.rows.size(), score);
+    }
+
+    /// Returns all but the last `kept` rows.
+    fn cut(&mut self, side: Side, kept: usize) -> Filled {
+        let (mut leaf, mut hashes) = self.finish(side);
+        let first = leaf.len() - kept;
+        let rest = leaf.extract_range(if side == Side::After { first..first + kept } else { 0..kept });
+        for (at, &hash) in hashes[first..].iter().enumerate() {
+            let row = rest.row(if side == Side::After { at } else { kept - 1 - at });
+            self.add(hash, row.key(), score_of(row.number()));
+        }
+        hashes.truncate(first);
+        (leaf, hashes)
     }
 
     fn finish(&mut self, side: Side) -> Filled {
         if side == Side::Before {
             self.rows.reverse();
         }
-        (self.text_bytes, self.allocation) = (0, 0);
+        (self.text_bytes, self.size, self.same) = (0, 0, 0);
         (self.rows.finish(), std::mem::take(&mut self.hashes))
     }
 }
@@ -95,7 +123,7 @@ impl Loader {
             member.clone_into(&mut self.member);
         }
         if !is_lowest || self.run.hashes.contains(&hash) || self.set.find(hash, member).is_some() {
-            self.flush();
+            self.flush(FEW_ROWS);
             return self.set.insert(member, score) == Change::Added;
         }
         if let Some(filled) = self.run.push(Side::Before, hash, Item::Bytes(member), score) {
@@ -104,19 +132,19 @@ impl Loader {
         true
     }
 
-    fn flush(&mut self) {
-        if !self.run.rows.is_empty() {
-            let filled = self.run.finish(Side::Before);
-            self.attach(filled);
+    /// The rows of the run become a leaf if they are at least `fewest`.
+    fn flush(&mut self, fewest: usize) {
+        if self.run.rows.is_empty() {
+            return;
+        }
+        match self.run.finish(Side::Before) {
+            filled if filled.0.len() >= fewest => self.attach(filled),
+            (leaf, _) => leaf.iter().for_each(|row| _ = self.set.insert(&row.key().text(), score_of(row.number()))),
         }
     }
 
     fn attach(&mut self, (leaf, hashes): Filled) {
         let set = &mut self.set;
-        // A few rows are not worth a leaf.
-        if leaf.len() < 8 {
-            return leaf.iter().for_each(|row| _ = set.insert(&row.key().text(), score_of(row.number())));
-        }
         let first = if set.is_empty() { 0 } else { set.tree.select(0).0 };
         let id = set.tree.attach(first, Side::Before, leaf);
         set.index.set_leaves(id + 1);
@@ -125,7 +153,7 @@ impl Loader {
 
     /// The set. The loader is of no use afterwards.
     pub fn finish(&mut self) -> SortedSet {
-        self.flush();
+        self.flush(1);
         std::mem::take(&mut self.set)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::ops::{Bound, Range};
 
+use crate::item::Item;
 use crate::leaf::Leaf;
 
 const ZERO: u64 = 1 << 63;
@@ -64,6 +65,13 @@ impl<'a> Cut<'a> {
     #[inline]
     pub(super) fn follows_member(&self, member: &[u8]) -> bool {
         if self.after { member <= self.member } else { member < self.member }
+    }
+
+    /// Whether an element comes before it.
+    #[inline]
+    pub(super) fn follows(&self, member: Item<'_>, score: f64) -> bool {
+        let key = key_of(score);
+        key < self.low || key <= self.high && member.with_bytes(|member| self.follows_member(member))
     }
 
     /// The rows that come before it.

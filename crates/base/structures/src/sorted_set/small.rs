@@ -1,111 +1,244 @@
-//! A small sorted set: the rows of one leaf, without a tree or an index.
+//! A small sorted set in one block: a listpack, or the rows of a leaf if that is smaller.
+//!
+//! A leaf is tried when a set is made or loaded, and when the length of a listpack has doubled. It becomes a listpack again when
+//! it is full, or when a change has made the listpack the smaller one.
 
+use std::borrow::Cow;
 use std::ops::{Bound, Range};
 
 use super::index::short_hash;
 use super::order::{self, Cut, key_of, score_of};
+use super::pairs::{self, Pairs};
 use super::{Change, Elements};
+use crate::codec::is_id;
 use crate::defrag::Defrag;
+use crate::dual::{SmallZset, SmallZsetMut as AsMut, SmallZsetRef as As};
 use crate::footprint::Footprint;
 use crate::hash::hash;
 use crate::item::Item;
-use crate::leaf::{Builder, Leaf};
+use crate::leaf::{Builder, Leaf, Row};
+use crate::listpack::{self, Listpack};
 
-/// A sorted set of up to 64 kB, in one word. Its methods are those of [`SortedSet`](super::SortedSet); a change is O(n).
-#[derive(Clone, Default)]
+/// A sorted set in one word. Its methods are those of [`SortedSet`](super::SortedSet), and are O(n).
+#[derive(Clone)]
 #[repr(transparent)]
-pub struct SmallSortedSet(Leaf);
+pub struct SmallSortedSet(SmallZset);
 
-// SAFETY: transparent over a leaf, which is a handle.
+// SAFETY: transparent over a handle.
 unsafe impl crate::dual::Handle for SmallSortedSet {}
+
+impl Default for SmallSortedSet {
+    fn default() -> Self {
+        Self(Listpack::new().into())
+    }
+}
 
 #[inline]
 fn tag(member: &[u8]) -> u8 {
     short_hash(hash(member)) as u8
 }
 
+#[inline(always)]
+fn find_row(leaf: &Leaf, tag: u8, member: &[u8]) -> Option<(usize, f64)> {
+    leaf.find(tag, member).map(|(rank, row)| (rank, score_of(row.number())))
+}
+
+/// The leaf of these elements, unless they are too many.
+fn leaf_of<'a>(elements: impl Iterator<Item = (Item<'a>, f64)>) -> Option<Leaf> {
+    let mut builder = Builder::new();
+    for (member, score) in elements {
+        builder.has_room().then(|| builder.push(member.with_bytes(tag), key_of(score), &[member]))?;
+    }
+    Some(builder.finish())
+}
+
+/// Whether a leaf may store this element in fewer bytes than a listpack.
+fn may_shrink(member: &[u8], score: f64) -> bool {
+    pairs::score_size(score) > 4 || is_id(member)
+}
+
 impl SmallSortedSet {
-    /// A set of these members, which differ and are in order; `None` if they do not fit.
-    pub fn from_ordered<'a>(members: impl Iterator<Item = (Item<'a>, f64)>) -> Option<Self> {
-        let mut builder = Builder::new();
-        for (member, score) in members {
-            if !builder.has_room() {
-                return None;
-            }
-            builder.push(member.with_bytes(tag), key_of(score), &[member]);
-        }
-        Some(Self(builder.finish()))
+    /// A set of these members, which differ and are in order. Their listpack stays below its greatest size.
+    pub fn from_ordered<'a>(members: impl Iterator<Item = (Item<'a>, f64)> + Clone) -> Self {
+        let Some(leaf) = leaf_of(members.clone()) else { return Self(pairs::listpack(members).into()) };
+        let mut set = Self(leaf.into());
+        set.unpack_if_larger();
+        set
+    }
+
+    /// The same if their listpack is known.
+    pub fn from_listpack<'a>(pack: &Listpack, members: impl Iterator<Item = (Item<'a>, f64)>) -> Self {
+        Self(smaller_leaf(pack, members).map_or_else(|| pack.clone().into(), Into::into))
     }
 
     /// The number of members.
     #[inline]
     pub fn len(&self) -> usize {
-        self.0.len()
+        match self.0.get() {
+            As::Listpack(pack) => pack.len() / 2,
+            As::Leaf(leaf) => leaf.len(),
+        }
     }
 
     /// Whether there are no members.
     #[inline]
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.len() == 0
     }
 
-    /// Whether [`SmallSortedSet::update`] may be called.
+    /// Whether its listpack stays below its greatest size with a new member of `len` bytes.
     #[inline]
-    pub fn has_room(&self) -> bool {
-        self.0.has_room()
+    pub fn has_room(&self, len: usize) -> bool {
+        match self.0.get() {
+            As::Listpack(pack) => pack.byte_len() + len <= listpack::MAX_BYTES,
+            // Unpacking its rows adds a few megabytes at most.
+            As::Leaf(leaf) => leaf.footprint() + len <= listpack::MAX_BYTES / 2,
+        }
     }
 
-    #[inline(always)]
-    fn find_tagged(&self, tag: u8, member: &[u8]) -> Option<(usize, f64)> {
-        self.0.find(tag, member).map(|(rank, row)| (rank, score_of(row.number())))
+    /// The score of a member.
+    pub fn score(&self, member: &[u8]) -> Option<f64> {
+        match self.0.get() {
+            As::Listpack(pack) => pairs::find(pack, member).map(|(_, score)| score),
+            As::Leaf(leaf) => find_row(leaf, tag(member), member).map(|(_, score)| score),
+        }
     }
 
-    /// The rank and the score of a member.
-    pub fn find(&self, member: &[u8]) -> Option<(usize, f64)> {
-        self.find_tagged(tag(member), member)
+    /// The rank of a member.
+    pub fn rank(&self, member: &[u8]) -> Option<usize> {
+        match self.0.get() {
+            As::Listpack(pack) => pairs::find(pack, member).map(|(pos, _)| pack.iter_to(pos).count() / 2),
+            As::Leaf(leaf) => leaf.find(tag(member), member).map(|(rank, _)| rank),
+        }
     }
 
     /// Gives a member the score, if any, that `choose` makes of the present one.
     #[inline]
     pub fn update(&mut self, member: &[u8], choose: impl FnOnce(Option<f64>) -> Option<f64>) -> Change {
-        let tag = tag(member);
-        let found = self.find_tagged(tag, member);
-        let old = found.map(|(_, score)| score);
-        let Some(score) = choose(old).filter(|score| Some(*score) != old) else { return Change::Same };
-        let row = Cut::element(score, member, true).position(&self.0);
-        match found {
-            Some((from, _)) => self.0.move_row(from, row - usize::from(row > from), key_of(score)),
-            None => self.0.insert(row, tag, key_of(score), &[Item::Bytes(member)]),
+        if matches!(self.0.get(), As::Leaf(leaf) if !leaf.has_room()) {
+            self.unpack();
         }
+        let choose = |old| choose(old).filter(|score| Some(*score) != old);
+        let old = match self.0.get_mut() {
+            AsMut::Listpack(pack) => {
+                let (pos, old) = pairs::find(pack, member).unzip();
+                let Some(score) = choose(old) else { return Change::Same };
+                if let Some(pos) = pos {
+                    pack.remove_from(pos, 2);
+                }
+                pairs::insert(pack, member, score);
+                let has_doubled = old.is_none() && pack.len() > 2 && pack.len().is_power_of_two();
+                if has_doubled
+                    && may_shrink(member, score)
+                    && let Some(leaf) = smaller_leaf(pack, Pairs(pack.iter()))
+                {
+                    self.0 = leaf.into();
+                }
+                old
+            }
+            AsMut::Leaf(leaf) => {
+                let (tag, footprint) = (tag(member), leaf.footprint());
+                let (from, old) = find_row(leaf, tag, member).unzip();
+                let Some(score) = choose(old) else { return Change::Same };
+                let row = Cut::element(score, member, true).position(leaf);
+                match from {
+                    Some(from) => leaf.move_row(from, row - usize::from(row > from), key_of(score)),
+                    None => leaf.insert(row, tag, key_of(score), &[Item::Bytes(member)]),
+                }
+                let is_shorter = |old| pairs::score_size(score) < pairs::score_size(old);
+                if leaf.footprint() != footprint || old.is_some_and(is_shorter) {
+                    self.unpack_if_larger();
+                }
+                old
+            }
+        };
         old.map_or(Change::Added, |old| Change::Updated { old })
     }
 
+    /// Removes a member and returns its score.
+    pub fn remove(&mut self, member: &[u8]) -> Option<f64> {
+        match self.0.get_mut() {
+            AsMut::Listpack(pack) => {
+                let (pos, score) = pairs::find(pack, member)?;
+                pack.remove_from(pos, 2);
+                Some(score)
+            }
+            AsMut::Leaf(leaf) => {
+                let (rank, score) = find_row(leaf, tag(member), member)?;
+                self.remove_range(rank..rank + 1);
+                Some(score)
+            }
+        }
+    }
+
     /// Removes the elements of these ranks, which exist.
-    pub fn remove(&mut self, ranks: Range<usize>) {
-        self.0.remove(ranks);
+    pub fn remove_range(&mut self, ranks: Range<usize>) {
+        match self.0.get_mut() {
+            AsMut::Listpack(pack) => pack.remove_range(2 * ranks.start, 2 * ranks.len()),
+            AsMut::Leaf(leaf) => {
+                let footprint = leaf.footprint();
+                leaf.remove(ranks);
+                if leaf.footprint() != footprint {
+                    self.unpack_if_larger();
+                }
+            }
+        }
+    }
+
+    fn unpack_if_larger(&mut self) {
+        let As::Leaf(leaf) = self.0.get() else { return };
+        let size = |(row, key): (Row<'_>, u64)| Listpack::cost(row.key()) + pairs::score_size(score_of(key));
+        if Listpack::takes_less(leaf.iter().zip(leaf.numbers().iter()).map(size), leaf.footprint()) {
+            self.unpack();
+        }
+    }
+
+    #[cold]
+    fn unpack(&mut self) {
+        self.0 = pairs::listpack(self.iter()).into();
+    }
+
+    /// The listpack that Redis would store.
+    pub fn listpack(&self) -> Cow<'_, Listpack> {
+        match self.0.get() {
+            As::Listpack(pack) => Cow::Borrowed(pack),
+            As::Leaf(_) => Cow::Owned(pairs::listpack(self.iter())),
+        }
+    }
+
+    fn count_before(&self, cut: &Cut<'_>) -> usize {
+        match self.0.get() {
+            As::Listpack(pack) => Pairs(pack.iter()).take_while(|&(member, score)| cut.follows(member, score)).count(),
+            As::Leaf(leaf) => cut.position(leaf),
+        }
     }
 
     /// The ranks of the elements with scores between two bounds.
     pub fn ranks_by_score(&self, min: Bound<f64>, max: Bound<f64>) -> Range<usize> {
-        order::ranks_by_score(self.len(), min, max, |cut| cut.position(&self.0))
+        order::ranks_by_score(self.len(), min, max, |cut| self.count_before(cut))
     }
 
-    /// Whether it has members, and all have the same score.
-    pub fn has_one_score(&self) -> bool {
-        let score = |row| score_of(self.0.numbers().get(row));
-        !self.is_empty() && score(0) == score(self.len() - 1)
-    }
-
-    /// The ranks of the members between two bounds, if it [has one score](SmallSortedSet::has_one_score).
-    pub fn ranks_by_lex(&self, min: Bound<&[u8]>, max: Bound<&[u8]>) -> Range<usize> {
-        let score = score_of(self.0.numbers().get(0));
-        order::ranks(self.len(), min, max, |member, after| Cut::element(score, member, after).position(&self.0))
+    /// The ranks of the members between two bounds, if it has members and all have the same score.
+    pub fn ranks_by_lex(&self, min: Bound<&[u8]>, max: Bound<&[u8]>) -> Option<Range<usize>> {
+        let (lowest, highest) = (self.iter().next()?.1, self.iter().next_back()?.1);
+        let count = |member, after| self.count_before(&Cut::element(lowest, member, after));
+        (lowest == highest).then(|| order::ranks(self.len(), min, max, count))
     }
 
     /// The elements of these ranks, as far as they exist, from either end.
     #[inline]
     pub fn range(&self, ranks: Range<usize>) -> Elements<'_> {
-        Elements::of_leaf(&self.0, ranks)
+        let end = ranks.end.min(self.len());
+        let ranks = ranks.start.min(end)..end;
+        match self.0.get() {
+            As::Listpack(pack) => Elements::of_pairs(Pairs(pack.range(2 * ranks.start..2 * ranks.end)), ranks),
+            As::Leaf(leaf) => Elements::of_leaf(leaf, ranks),
+        }
+    }
+
+    #[inline]
+    fn iter(&self) -> Elements<'_> {
+        self.range(0..self.len())
     }
 
     /// Brings the start of the set towards the cache.
@@ -120,9 +253,17 @@ impl SmallSortedSet {
     }
 }
 
+/// The leaf with the elements of a listpack, if it is smaller.
+fn smaller_leaf<'a>(pack: &Listpack, elements: impl Iterator<Item = (Item<'a>, f64)>) -> Option<Leaf> {
+    leaf_of(elements).filter(|leaf| leaf.is_smaller_than(pack))
+}
+
 impl Footprint for SmallSortedSet {
     #[inline]
     fn footprint(&self) -> usize {
-        self.0.footprint()
+        match self.0.get() {
+            As::Listpack(pack) => pack.memory(),
+            As::Leaf(leaf) => leaf.footprint(),
+        }
     }
 }

@@ -5,7 +5,7 @@ use structures::dual::{DualMut, DualRef, SmallHashMut, SmallHashRef};
 use structures::footprint::Footprint;
 use structures::leaf::Leaf;
 use structures::listpack::Listpack;
-use structures::pages::{Element, Pages, Place, leaf_of};
+use structures::pages::{Pages, Place, leaf_of};
 use structures::record::{Arrival, MOST_NAMES, NameTable, Record};
 
 use super::{Hash, Repr};
@@ -14,8 +14,9 @@ use crate::{Item, Limits, small};
 /// A single page has room for any hash that can become a record: [`MOST_NAMES`] fields, and so many bytes.
 const PAGE_FOOTPRINT: usize = 8 * 1024;
 
-/// A single page has no count of its expiries, so only one with up to so many fields may have any.
-const EXPIRING_PAGE_FIELDS: usize = 8;
+/// A single page has no count of its expiries, so only one with up to so many fields may have any, and it is marked.
+/// With more fields, the box of [`Pages`] takes less than their rows save over a listpack.
+const EXPIRING_PAGE_FIELDS: usize = 24;
 
 pub(super) enum As<'a> {
     Listpack(&'a Listpack),
@@ -33,7 +34,7 @@ pub(super) enum AsMut<'a> {
 
 #[inline]
 pub(super) fn may_expire(leaf: &Leaf) -> bool {
-    leaf.flag() && leaf.len() <= EXPIRING_PAGE_FIELDS
+    leaf.is_marked()
 }
 
 #[inline]
@@ -225,6 +226,13 @@ impl Hash {
         }
     }
 
+    /// After a change of a leaf that had this `footprint`.
+    pub(super) fn unpack_if_larger(&mut self, footprint: usize) {
+        if matches!(self.storage(), As::Leaf(leaf) if small::is_time_to_unpack(leaf, footprint)) {
+            self.unpack();
+        }
+    }
+
     /// Converts a single page that has just changed to pages, if it is beyond its limits.
     #[inline]
     pub(super) fn outgrow_page(&mut self) {
@@ -232,7 +240,7 @@ impl Hash {
             && page.flag()
             && (page.len() > MOST_NAMES
                 || page.footprint() > PAGE_FOOTPRINT
-                || page.len() == EXPIRING_PAGE_FIELDS + 1 && Element::<2>::expiries(page).0 > 0)
+                || may_expire(page) && page.len() > EXPIRING_PAGE_FIELDS)
         {
             self.split_page();
         }
@@ -259,8 +267,9 @@ impl Hash {
             As::Record(_) => self.become_page(false),
             _ => self.pass_limits(),
         }
-        if !self.admits_expiries() {
-            self.split_page();
+        match self.storage_mut() {
+            AsMut::Leaf(page) if page.len() <= EXPIRING_PAGE_FIELDS => page.mark(),
+            _ => self.split_page(),
         }
     }
 

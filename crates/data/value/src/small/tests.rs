@@ -2,10 +2,11 @@
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
+use structures::listpack::Listpack;
 use structures::record::{Arrival, NameTable};
 
 use crate::random::test_rng;
-use crate::{Hash, Limits, Set};
+use crate::{Hash, Item, Limits, Set};
 
 const SHAPES: u8 = 10;
 
@@ -53,6 +54,40 @@ fn hashes_of_urls_under_the_same_timestamps_keep_their_size() {
     }
     let loads = Vec::from_iter((0..40).flat_map(|_| reloaded(&hash, &limits, &table)));
     assert_eq!(loads.iter().map(Hash::memory).max(), Some(hash.memory()));
+}
+
+#[test]
+fn a_set_or_hash_that_begins_with_ids_takes_no_more_than_its_listpack() {
+    let (limits, table, mut set, mut hash) = (Limits::default(), NameTable::default(), Set::new(), Hash::new());
+    for name in [text(4, 0), text(4, 1)].into_iter().chain((300..420).map(|n| text(0, n))) {
+        set.add(&name, &limits);
+        hash.set(&name, b"20", &limits);
+        hash.pack(&table, Arrival::Written);
+        assert!(set.memory() <= set.listpack().unwrap().memory(), "{set:?}");
+        assert!(hash.memory() <= hash.listpack().unwrap().memory(), "{hash:?}");
+    }
+}
+
+#[test]
+fn a_hash_with_field_ttls_takes_no_more_than_a_listpack_with_their_times() {
+    let (limits, mut hash, mut pack) = (Limits::default(), Hash::new(), Listpack::new());
+    for n in 0..24 {
+        let (name, expire) = (text(8, 1000 + n), 1_900_000_000_000 + n as i64);
+        hash.set_expiring_at(0, &name, b"value", expire, &limits);
+        [Item::Bytes(&name), Item::Bytes(b"value"), Item::Int(expire)].into_iter().for_each(|it| pack.push_back(it));
+        assert!(hash.memory() <= pack.memory() && hash.expiring() == hash.len(), "{n}");
+    }
+}
+
+#[test]
+fn a_load_packs_the_integers_of_a_hash_that_has_lost_its_ids() {
+    let (limits, table, mut hash) = (Limits::default(), NameTable::default(), Hash::new());
+    for name in [text(4, 0), text(4, 1)].into_iter().chain((40_000..40_100).map(|n| text(0, n))) {
+        hash.set(&name, b"50000", &limits);
+        hash.pack(&table, Arrival::Written);
+    }
+    (0..2).for_each(|n| _ = hash.remove(&text(4, n)));
+    assert!(reloaded(&hash, &limits, &table).iter().all(|loaded| loaded.memory() <= hash.memory()));
 }
 
 proptest! {

@@ -1,6 +1,7 @@
 //! Sorted sets against a sorted vector.
 
 use proptest::prelude::*;
+use structures::number;
 
 use super::*;
 use crate::random::test_rng;
@@ -79,15 +80,49 @@ fn listpacks_of_others_are_checked() {
 fn a_listpack_may_be_larger_than_a_leaf() {
     let limits = Limits { zset_listpack_entries: 1500, ..Limits::default() };
     let (mut zset, name) = (Zset::new(), |i: i32| format!("{i:x<60}-{:x<3}", i % 7).into_bytes());
-    (0..1500).for_each(|i| _ = zset.insert(&name(i), -f64::from(i % 9), &limits));
-    assert!(matches!(zset.repr.get(), DualRef::Big(_)) && zset.tree().is_none());
-    assert_eq!(zset.insert(&name(1), 2.5, &limits), Change::Updated { old: -1.0 });
+    (0..1500).for_each(|i| _ = zset.insert(&name(i), -f64::from(i % 9) * 1e10, &limits));
+    assert!(zset.memory() > 64 << 10 && zset.tree().is_none());
+    assert_eq!(zset.insert(&name(1), 2.5, &limits), Change::Updated { old: -1e10 });
     assert_eq!((zset.encoding(), zset.score(&name(1494)).map(f64::to_bits)), ("listpack", Some(0)));
     assert_eq!(zset.scan(0, 1, |_, _| ()), 0);
     let loaded = Zset::from_listpack(&zset.listpack().unwrap(), &limits).unwrap();
     assert_eq!((loaded.encoding(), elements(loaded.iter())), ("listpack", elements(zset.iter())));
     zset.insert(b"one more", -0.0, &limits);
     assert!(zset.is_skiplist() && zset.score(b"one more").unwrap().is_sign_negative());
+}
+
+#[test]
+fn a_small_set_takes_no_more_than_its_listpack() {
+    let members: [fn(i32) -> String; _] = [
+        |i| format!("{}", 20 + i),
+        |i| format!("{}{}", char::from(b'a' + (i % 26) as u8), char::from(b'a' + (i / 26) as u8)),
+        |i| format!("player:{}", 1000 + i),
+        |i| if i < 4 { format!("a:long:common:prefix:{}", 1000 + i) } else { format!("{}", 20 + i) },
+    ];
+    let scores: [fn(i32) -> f64; _] = [
+        |i| (i % 10).into(),
+        |i| f64::from(i % 10) / 10.0,
+        |i| 1.8e12 + f64::from(i),
+        |i| if i == 70 { 0.1 } else { (i << 16).into() },
+    ];
+    let limits = Limits::default();
+    let listpack = |zset: &Zset| zset.listpack().unwrap().into_owned();
+    for (member, score) in members.into_iter().flat_map(|member| scores.map(|score| (member, score))) {
+        let mut zset = Zset::new();
+        for (i, score) in (0..128).map(|i| (i, score(i))).chain((0..128).map(|i| (i, 1.0))) {
+            zset.insert(member(i).as_bytes(), score, &limits);
+            assert!(zset.memory() <= listpack(&zset).memory(), "{zset:?}");
+            if i % 25 == 0 {
+                assert!(Zset::from_listpack(&listpack(&zset), &limits).unwrap().memory() <= zset.memory(), "{zset:?}");
+                assert!(Zset::from_elements(zset.iter(), &limits).memory() <= zset.memory(), "{zset:?}");
+            }
+        }
+        (0..127).for_each(|i| _ = zset.remove(member(i).as_bytes()));
+        assert!(zset.memory() <= listpack(&zset).memory(), "{zset:?}");
+    }
+    let mut zset = Zset::new();
+    (0..100).for_each(|i| _ = zset.insert(members[2](i).as_bytes(), scores[2](i), &limits));
+    assert!(2 * zset.memory() < listpack(&zset).memory());
 }
 
 #[test]
