@@ -220,7 +220,9 @@ mod tests {
             let [ours, plain] = [sparse.clone(), RawString::from_bytes(&bytes)].map(|string| {
                 Records::Rdb(form).in_steps(b"k", Meta::default(), string.into()).unwrap().collect::<Vec<_>>()
             });
-            assert!(ours == plain, "{len} bytes");
+            // The LZF form is made from the offsets, so its bytes differ. The load below compares what they expand to.
+            let is_as_short = 10 * ours.concat().len() <= 11 * plain.concat().len();
+            assert!(ours == plain || compress && is_as_short, "{len} bytes");
             let mut header = Vec::new();
             form.header(&mut header);
             let mut decoder = rdb::Decoder::new(rdb::decode::Options::default());

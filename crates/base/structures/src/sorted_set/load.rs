@@ -28,7 +28,7 @@ struct Run {
     text_bytes: usize,
     /// The size of the rows' leaf.
     size: usize,
-    /// The last score, and how many rows in a row have it.
+    /// The last score, and how many of the last rows have it.
     score: f64,
     same: usize,
 }

@@ -163,7 +163,7 @@ impl Form {
         match value {
             Value::Raw(raw) => match raw.sparse() {
                 // Producing it twice costs little if it has few bits.
-                Some(string) if raw.len() > WHOLE || string.memory() < raw.len() / 64 => {
+                Some(string) if raw.len() > WHOLE || self.compress && string.memory() < raw.len() / 64 => {
                     self.produced(out, &mut string.parts(PIECE), pieces).await;
                 }
                 _ => self.long_item(out, Item::Bytes(&raw.bytes()), pieces).await,
