@@ -97,6 +97,8 @@ mod tests {
     // SAFETY: `raw` is an allocation with an alignment of 8, allocators give addresses below 2^48 in user space, the bytes never
     // change, and copies of the pointer are harmless.
     unsafe impl Thin for Blob {
+        type Key<'a> = &'a [u8];
+
         #[inline]
         fn into_raw(self) -> NonNull<u8> {
             ManuallyDrop::new(self).raw

@@ -1,4 +1,4 @@
-//! The packed form of members, fields and short values.
+//! The packed form of keys, members, fields and short values.
 //!
 //! Question: most names are an ID with some fixed text around it, such as `player:48213` or `session:<32 hex digits>`. How are
 //! they stored in a third of their length, so that any bytes come back exactly?
@@ -16,25 +16,26 @@
 //! alone, and includes the template only if the result is smaller than the text.
 //!
 //! Invariants:
-//! 1. The split is a function of the text alone. There is no global table of templates, so no size depends on other keys, on
-//!    other threads or on what the process has stored before.
+//! 1. The split is a function of the text alone, so the size of a collection does not depend on other keys, on other threads or on
+//!    what the process has stored before. Only keys share [templates](crate::templates) across the process.
 //! 2. [`encode`] takes no more than the text and its length.
 //! 3. A canonical integer comes back as [`Item::Int`], and never as [`Item::Packed`].
 //! 4. Hashes and order are those of the text. Packed bytes never leave the process.
 //!
 //! Costs: linear in the text, without allocation. A text above [`MAX_TEXT`] bytes is not examined.
 
-mod id;
+mod hex;
+pub(crate) mod id;
 #[cfg(test)]
 pub(crate) mod tests;
 mod words;
 
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 
 use smallvec::SmallVec;
 
-use self::id::Id;
-use self::words::are_same;
+pub use self::id::Id;
+pub(crate) use self::words::are_same;
 use crate::hash::hash;
 use crate::item::{Item, are_equal};
 use crate::{number, varint};
@@ -91,9 +92,34 @@ impl<'a> Packed<'a> {
     #[inline(always)]
     pub(crate) fn is(&self, text: &[u8]) -> bool {
         let (prefix, suffix) = affixes(self.template);
-        let Some((start, rest)) = text.split_at_checked(prefix.len()) else { return false };
-        let Some((middle, end)) = rest.split_at_checked(rest.len().wrapping_sub(suffix.len())) else { return false };
-        are_same(start, prefix) && are_same(end, suffix) && id::is(self.id, middle)
+        strip(prefix, suffix, text).is_some_and(|place| id::is(self.id, &text[place]))
+    }
+}
+
+/// Where a text has its ID, if it has this prefix and this suffix.
+#[inline(always)]
+pub(crate) fn strip(prefix: &[u8], suffix: &[u8], text: &[u8]) -> Option<Range<usize>> {
+    let end = text.len().checked_sub(suffix.len()).filter(|end| *end >= prefix.len())?;
+    let has_both = are_same(&text[..prefix.len()], prefix) && (suffix.is_empty() || are_same(&text[end..], suffix));
+    has_both.then_some(prefix.len()..end)
+}
+
+/// A borrowed [`Id`]: a whole text in its binary form, in two words.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct IdRef<'a>(pub(crate) &'a [u8]);
+
+impl<'a> IdRef<'a> {
+    /// The text.
+    #[inline]
+    pub fn item(self) -> Item<'a> {
+        id::integer(self.0).map_or(Item::Packed(Packed { template: &[], id: self.0 }), Item::Int)
+    }
+}
+
+impl<'a> From<&'a Id> for IdRef<'a> {
+    #[inline]
+    fn from(id: &'a Id) -> Self {
+        IdRef(id)
     }
 }
 
@@ -145,6 +171,17 @@ impl Default for Text {
 }
 
 impl Text {
+    /// Becomes the text of a key. Its prefix is the first `prefix_len` bytes of `padded`, which is copied without a call.
+    #[inline(always)]
+    pub(crate) fn write_key(&mut self, padded: &[u8; 64], prefix_len: usize, id: &[u8], suffix: &[u8]) {
+        self.bytes[..64].copy_from_slice(padded);
+        let end = prefix_len + id::write(id, &mut self.bytes[prefix_len..]);
+        if !suffix.is_empty() {
+            self.bytes[end..end + suffix.len()].copy_from_slice(suffix);
+        }
+        self.len = (end + suffix.len()) as u8;
+    }
+
     /// Becomes the text of an integer.
     #[inline]
     pub(crate) fn write_integer(&mut self, value: i64) -> &[u8] {
@@ -172,9 +209,9 @@ impl std::fmt::Debug for Text {
 
 /// An item that has an ID, before it is written.
 pub(crate) struct Parts<'a> {
-    prefix: &'a [u8],
-    suffix: &'a [u8],
-    id: Id,
+    pub prefix: &'a [u8],
+    pub suffix: &'a [u8],
+    pub id: Id,
 }
 
 impl<'a> Parts<'a> {
@@ -183,16 +220,19 @@ impl<'a> Parts<'a> {
     pub(crate) fn of(item: Item<'a>) -> Option<Self> {
         match item.canonical() {
             Item::Int(value) => Some(Self { prefix: &[], suffix: &[], id: Id::integer(value) }),
-            Item::Bytes(text) if text.len() > MAX_TEXT => None,
-            Item::Bytes(text) => {
-                let (place, id) = id::find(text)?;
-                Some(Self { prefix: &text[..place.start], suffix: &text[place.end..], id })
-            }
+            Item::Bytes(text) => Self::of_text(text),
             Item::Packed(packed) => {
                 let (prefix, suffix) = affixes(packed.template);
                 Some(Self { prefix, suffix, id: Id::copy_of(packed.id) })
             }
         }
+    }
+
+    /// Like [`Parts::of`], but the sign of an integer is a prefix.
+    #[inline(always)]
+    pub(crate) fn of_text(text: &'a [u8]) -> Option<Self> {
+        let (place, id) = (text.len() <= MAX_TEXT).then(|| id::find(text))??;
+        Some(Self { prefix: &text[..place.start], suffix: &text[place.end..], id })
     }
 
     pub(crate) fn id(&self) -> &[u8] {
@@ -286,7 +326,7 @@ pub fn split(bytes: &[u8]) -> (Item<'_>, &[u8]) {
         LONG => split_long(rest),
         _ => {
             let (id, rest) = split_id(bytes);
-            (id::integer(id).map_or(Item::Packed(Packed { template: &[], id }), Item::Int), rest)
+            (IdRef(id).item(), rest)
         }
     }
 }

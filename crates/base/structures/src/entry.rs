@@ -1,15 +1,17 @@
 //! An entry of the keyspace: key, expiry and a small value in one allocation.
 //!
 //! ```text
-//!  ┌───────┬──────┬─────────┬──────┬──────────────┬───────────────────────────────┐
-//!  │ flags │ mark │ key len │ key  │ expiry       │ integer: 8 bytes              │
-//!  │  1    │  1   │ 1,2,9   │      │ 0, 6, 8      │ bytes:   len (1,2,9) │ bytes  │
-//!  └───────┴──────┴─────────┴──────┴──────────────┤ value:   pad to 8    │ V      │
-//!                                                 └───────────────────────────────┘
-//!  flags, from the low bit:  kind (2 bits) │ raw │ expiry (2 bits: none, 6 bytes, 8 bytes) │ tags (3 bits)
+//!  ┌───────┬──────┬──────────────────────────────┬─────────┬──────────────────────────────┐
+//!  │ flags │ mark │ plain:  len (1,2,9) │ bytes  │ expiry  │ integer: 4 or 8 bytes        │
+//!  │  1    │  1   │ packed: template (2) │ ID    │ 0, 6, 8 │ bytes:   len (1,2,9) │ bytes │
+//!  └───────┴──────┴──────────────────────────────┴─────────┤ ID:      its binary form     │
+//!                   the key                                │ value:   pad to 8    │ V     │
+//!                                                          └──────────────────────────────┘
+//!  flags, from the low bit:  kind (2 bits) │ raw or wide │ expiry (2 bits: none, 6 bytes, 8 bytes) │ packed │ tags (2 bits)
 //! ```
 //!
-//! 1. The key stands at the same place whatever follows, so a lookup reads one byte more than the key.
+//! 1. The key stands at the same place whatever follows. It is [packed](crate::templates) only if that makes the allocation smaller,
+//!    and then stays packed. Its hash is that of its text, so both forms share a table.
 //! 2. An allocation has exactly the size class (in steps of jemalloc) of what it holds. So its size need not be stored, and a
 //!    value may be overwritten in place as long as the class stays the same; at most a fifth is unused.
 //! 3. Lengths below 128 take one byte, below 16384 two, others nine.
@@ -21,15 +23,22 @@
 //! beside the embedded key or value, and since 8.2 and Valkey 9 also embeds both; big strings and all collections are a `V`
 //! here, chosen by the caller.
 
+mod key;
 mod payload;
+#[cfg(test)]
+mod tests;
 
-pub use payload::{Payload, PayloadMut};
+pub use payload::{Content, Payload, PayloadMut};
 
+use crate::codec::{Id, IdRef, id};
 use crate::defrag::Defrag;
 use crate::footprint::Footprint;
-use crate::packed::{length_size, read_length, size_class, slice, write_bytes, write_length};
+use crate::item::ItemText;
+use crate::packed::{read_length, size_class, slice, write_bytes};
+use crate::record::Arrival;
 use crate::table::{Found, FoundMut, Thin};
-use payload::Content;
+use crate::templates::Packer;
+use key::StoredKey;
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 use std::marker::PhantomData;
 use std::mem::ManuallyDrop;
@@ -41,15 +50,16 @@ const KIND: u8 = 0b11;
 const KIND_INT: u8 = 0;
 const KIND_BYTES: u8 = 1;
 const KIND_VALUE: u8 = 2;
+const KIND_ID: u8 = 3;
 const RAW: u8 = 1 << 2;
+/// The same bit in an integer, which is also the number of its further bytes.
+const WIDE: u8 = 4;
 const EXPIRY_SHIFT: u8 = 3;
 const EXPIRY_6: u8 = 1 << EXPIRY_SHIFT;
 const EXPIRY_8: u8 = 2 << EXPIRY_SHIFT;
-const TAGS_SHIFT: u8 = 5;
-const TAGS: u8 = 0b111 << TAGS_SHIFT;
-
-/// Where the length of the key stands.
-const KEY_LEN: usize = 2;
+const PACKED: u8 = 1 << 5;
+const TAGS_SHIFT: u8 = 6;
+const TAGS: u8 = 0b11 << TAGS_SHIFT;
 
 /// An owned entry of the keyspace; as big as a pointer.
 #[repr(transparent)]
@@ -66,6 +76,11 @@ unsafe impl<V: Sync> Sync for Entry<V> {}
 // SAFETY: `raw` is an allocation with an alignment of 8, allocators give addresses below 2^48 in user space, the key is never
 // changed while the entry is borrowed by a table, and copies of the pointer are harmless.
 unsafe impl<V: Footprint> Thin for Entry<V> {
+    type Key<'a>
+        = ItemText<'a>
+    where
+        V: 'a;
+
     #[inline]
     fn into_raw(self) -> NonNull<u8> {
         ManuallyDrop::new(self).raw
@@ -77,61 +92,89 @@ unsafe impl<V: Footprint> Thin for Entry<V> {
     }
 
     #[inline]
-    fn key(&self) -> &[u8] {
-        // SAFETY: the entry is alive as long as the borrow of `self`.
-        unsafe { key_of(self.raw) }
+    fn key(&self) -> ItemText<'_> {
+        self.stored_key().text()
+    }
+
+    #[inline]
+    fn hash(&self) -> u64 {
+        self.stored_key().hash()
+    }
+
+    #[inline(always)]
+    fn has_key(&self, key: &[u8]) -> bool {
+        // SAFETY: the entry is alive while it is borrowed.
+        unsafe { key::is_in(self.raw, key) }
     }
 }
 
 impl<V: Footprint> Footprint for Entry<V> {
     #[inline]
     fn footprint(&self) -> usize {
-        self.allocation_size() + if let Payload::Value(value) = self.payload() { value.footprint() } else { 0 }
+        match self.kind() {
+            // SAFETY: a living value stands here.
+            KIND_VALUE => self.allocation_size() + unsafe { self.value_pointer().as_ref() }.footprint(),
+            _ => self.allocation_size(),
+        }
     }
 }
 
 impl<V> Entry<V> {
-    /// An integer; `expire` is in milliseconds of Unix time, here and below.
+    /// An entry with a plain key; `expire` is in milliseconds of Unix time, here and below.
+    #[inline]
+    pub fn new(key: &[u8], content: Content<'_, V>, expire: Option<i64>) -> Entry<V> {
+        Entry::build(StoredKey::Plain(key), 0, expire, content)
+    }
+
+    /// The same with a packed key, if that makes it smaller.
+    #[inline]
+    pub fn packed(
+        key: &[u8],
+        content: Content<'_, V>,
+        expire: Option<i64>,
+        packer: &mut Packer,
+        arrival: Arrival,
+    ) -> Entry<V> {
+        let room = StoredKey::Plain(key).room_for_id(expire.map_or(0, expiry_width) + content.end(0));
+        packer.pack(key, arrival, room, |packed| {
+            let key = packed.map_or(StoredKey::Plain(key), |(template, id)| StoredKey::Packed(template, id));
+            Entry::build(key, 0, expire, content)
+        })
+    }
+
+    /// An integer.
     pub fn new_int(key: &[u8], value: i64, expire: Option<i64>) -> Entry<V> {
-        Entry::build(key, 0, expire, Content::Int(value))
+        Entry::new(key, Content::Int(value), expire)
     }
 
     /// A string inside the allocation.
     pub fn new_bytes(key: &[u8], bytes: &[u8], raw: bool, expire: Option<i64>) -> Entry<V> {
-        Entry::build(key, 0, expire, Content::Bytes(bytes, raw))
+        Entry::new(key, Content::Bytes(bytes, raw), expire)
     }
 
     /// Any other value.
     pub fn new_value(key: &[u8], value: V, expire: Option<i64>) -> Entry<V> {
-        Entry::build(key, 0, expire, Content::Value(value))
+        Entry::new(key, Content::Value(value), expire)
     }
 
-    fn build(key: &[u8], mark: u8, expire: Option<i64>, content: Content<'_, V>) -> Entry<V> {
-        const { assert!(align_of::<V>() <= ALIGN) };
+    fn build(key: StoredKey<'_>, mark: u8, expire: Option<i64>, content: Content<'_, V>) -> Entry<V> {
+        // Size classes are multiples of the alignment too, so the padding before a value never changes its class.
+        const { assert!(align_of::<V>() <= ALIGN && size_of::<V>().is_multiple_of(ALIGN)) };
         let width = expire.map_or(0, expiry_width);
-        let expiry_at = KEY_LEN + length_size(key.len()) + key.len();
+        let expiry_at = key.end();
         let start = expiry_at + width;
         let layout = layout(content.end(start));
         // SAFETY: the layout has a size above zero.
         let Some(raw) = NonNull::new(unsafe { alloc(layout) }) else { handle_alloc_error(layout) };
-        let flags = content.flags() | expiry_flags(width);
-        // SAFETY: the layout was made for these parts, one behind the other; the source bytes are borrowed from elsewhere.
+        // SAFETY: the layout was made for these parts, one after the other; the source bytes are borrowed from elsewhere.
         unsafe {
-            raw.write(flags);
+            raw.write(content.flags() | expiry_flags(width) | key.flags());
             raw.add(1).write(mark);
-            let key_at = write_length(raw, KEY_LEN, key.len());
-            write_bytes(raw, key_at, key);
+            key.write(raw);
             if let Some(expire) = expire {
-                write_bytes(raw, expiry_at, &expire.to_le_bytes()[..width]);
+                write_expiry(raw, expiry_at, expire, width);
             }
-            match content {
-                Content::Int(value) => write_bytes(raw, start, &value.to_le_bytes()),
-                Content::Bytes(bytes, _) => {
-                    let bytes_at = write_length(raw, start, bytes.len());
-                    write_bytes(raw, bytes_at, bytes);
-                }
-                Content::Value(value) => raw.add(start.next_multiple_of(ALIGN)).cast::<V>().write(value),
-            }
+            content.write(raw, start);
         }
         Entry { raw, owned: PhantomData }
     }
@@ -151,8 +194,7 @@ impl<V> Entry<V> {
     #[inline]
     fn expiry_at(&self) -> usize {
         // SAFETY: the entry is alive.
-        let (key_at, len) = unsafe { read_length(self.raw, KEY_LEN) };
-        key_at + len
+        unsafe { key::end_in(self.raw) }
     }
 
     /// Offset of the payload, before any padding.
@@ -167,10 +209,13 @@ impl<V> Entry<V> {
         unsafe { self.raw.add(self.start().next_multiple_of(ALIGN)).cast() }
     }
 
+    #[inline(always)]
     fn end(&self) -> usize {
         let start = self.start();
         match self.kind() {
-            KIND_INT => start + 8,
+            KIND_INT => start + 4 + usize::from(self.flags() & WIDE),
+            // SAFETY: the entry is alive and holds an ID.
+            KIND_ID => start + id::size(unsafe { self.raw.add(start).read() }),
             KIND_BYTES => {
                 // SAFETY: the entry is alive and holds bytes.
                 let (at, len) = unsafe { read_length(self.raw, start) };
@@ -188,14 +233,25 @@ impl<V> Entry<V> {
     }
 
     /// Bytes of the allocation; what a `V` owns elsewhere is not included.
+    #[inline(always)]
     pub fn allocation_size(&self) -> usize {
         size_class(self.end())
     }
 
     #[inline]
-    pub fn key(&self) -> &[u8] {
+    pub fn key(&self) -> ItemText<'_> {
+        self.stored_key().text()
+    }
+
+    #[inline(always)]
+    fn stored_key(&self) -> StoredKey<'_> {
         // SAFETY: the entry is alive while it is borrowed.
-        unsafe { key_of(self.raw) }
+        unsafe { StoredKey::read(self.raw) }
+    }
+
+    /// Where the allocation is.
+    pub fn address(&self) -> *const u8 {
+        self.raw.as_ptr()
     }
 
     /// A byte for the caller's own use; 0 in a new entry.
@@ -211,7 +267,7 @@ impl<V> Entry<V> {
         unsafe { self.raw.add(1).write(mark) }
     }
 
-    /// Three bits for the caller's own use; 0 with a new payload.
+    /// Two bits for the caller's own use; 0 with a new payload.
     #[inline]
     pub fn tags(&self) -> u8 {
         self.flags() >> TAGS_SHIFT
@@ -249,7 +305,7 @@ impl<V> Entry<V> {
             self.rebuild(None, expire);
         } else if let Some(expire) = expire {
             // SAFETY: the entry has an expiry of this width, and is borrowed mutably.
-            unsafe { write_bytes(self.raw, self.expiry_at(), &expire.to_le_bytes()[..width]) }
+            unsafe { write_expiry(self.raw, self.expiry_at(), expire, width) }
         }
     }
 
@@ -261,12 +317,19 @@ impl<V> Entry<V> {
 
     /// # Safety
     /// The entry is alive and not changed for `'a`.
-    #[inline]
+    #[inline(always)]
     unsafe fn payload_for<'a>(&self) -> Payload<'a, V> {
         let start = self.start();
         match self.kind() {
-            // SAFETY: an integer takes eight bytes.
-            KIND_INT => Payload::Int(i64::from_le_bytes(unsafe { self.raw.add(start).cast::<[u8; 8]>().read() })),
+            // SAFETY: the integer has the width that the flags give.
+            KIND_INT => Payload::Int(unsafe {
+                match self.flags() & WIDE {
+                    0 => self.raw.add(start).cast::<i32>().read_unaligned().into(),
+                    _ => self.raw.add(start).cast::<i64>().read_unaligned(),
+                }
+            }),
+            // SAFETY: an ID stands here, whose first byte gives its size.
+            KIND_ID => Payload::Id(IdRef(unsafe { slice(self.raw, start, id::size(self.raw.add(start).read())) })),
             KIND_BYTES => {
                 // SAFETY: a length and as many bytes stand here.
                 let bytes = unsafe {
@@ -284,6 +347,7 @@ impl<V> Entry<V> {
         let raw = self.flags() & RAW != 0;
         match self.payload() {
             Payload::Int(value) => PayloadMut::Int(value),
+            Payload::Id(_) => PayloadMut::Id,
             Payload::Bytes { .. } => {
                 // SAFETY: a length and as many bytes stand here, and the entry is borrowed mutably.
                 let bytes = unsafe {
@@ -297,46 +361,43 @@ impl<V> Entry<V> {
         }
     }
 
-    /// Makes the payload an integer, in place if it is one; answers the value that was there before, if it was a `V`.
-    pub fn set_int(&mut self, value: i64) -> Option<V> {
-        if self.kind() == KIND_INT {
-            // SAFETY: an integer takes eight bytes, and the entry is borrowed mutably.
-            unsafe { write_bytes(self.raw, self.start(), &value.to_le_bytes()) };
-            return None;
+    /// Replaces the payload, in place if its size class stays the same. Returns the former one if that was a `V`.
+    #[inline(always)]
+    pub fn set(&mut self, content: Content<'_, V>) -> Option<V> {
+        let (flags, start) = (self.flags(), self.start());
+        let (end, former_end) = (content.end(start), self.end());
+        if end != former_end && size_class(end) != size_class(former_end) {
+            return self.replace(content);
         }
-        self.replace(Content::Int(value))
-    }
-
-    /// Makes the payload a string, in place if that wastes nothing; answers the value that was there before, if it was a `V`.
-    pub fn set_bytes(&mut self, bytes: &[u8], raw: bool) -> Option<V> {
-        if self.try_set_bytes_in_place(bytes, raw) { None } else { self.replace(Content::Bytes(bytes, raw)) }
-    }
-
-    /// Makes the payload a `V`; answers the value that was there before, if it was a `V`, too.
-    pub fn set_value(&mut self, value: V) -> Option<V> {
-        if self.kind() == KIND_VALUE {
-            self.set_tags(0);
-            // SAFETY: a living value stands here, and the entry is borrowed mutably.
-            return Some(std::mem::replace(unsafe { self.value_pointer().as_mut() }, value));
-        }
-        self.replace(Content::Value(value))
-    }
-
-    /// Overwrites an integer or a string with a string if the allocation has just the right size class for it; answers
-    /// whether it did.
-    pub fn try_set_bytes_in_place(&mut self, bytes: &[u8], raw: bool) -> bool {
-        let start = self.start();
-        let content = Content::<V>::Bytes(bytes, raw);
-        if self.kind() == KIND_VALUE || size_class(content.end(start)) != self.allocation_size() {
-            return false;
-        }
-        // SAFETY: the new end is inside the allocation; the old payload needs no drop, and `bytes` is borrowed from elsewhere.
+        // SAFETY: a former value is moved out before it is overwritten. The new payload ends inside the allocation, which is
+        // borrowed mutably, and its bytes are borrowed from elsewhere.
         unsafe {
-            self.raw.write(self.flags() & !(KIND | RAW | TAGS) | content.flags());
-            let at = write_length(self.raw, start, bytes.len());
-            write_bytes(self.raw, at, bytes);
+            let former = (self.kind() == KIND_VALUE).then(|| self.value_pointer().read());
+            self.raw.write(flags & !(KIND | RAW | TAGS) | content.flags());
+            content.write(self.raw, start);
+            former
         }
-        true
+    }
+
+    /// [`Entry::set`] with an integer.
+    pub fn set_int(&mut self, value: i64) -> Option<V> {
+        self.set(Content::Int(value))
+    }
+
+    /// [`Entry::set`] with a string.
+    pub fn set_bytes(&mut self, bytes: &[u8], raw: bool) -> Option<V> {
+        self.set(Content::Bytes(bytes, raw))
+    }
+
+    /// [`Entry::set`] with a `V`.
+    pub fn set_value(&mut self, value: V) -> Option<V> {
+        self.set(Content::Value(value))
+    }
+
+    /// Another payload in another allocation, the rest as it is.
+    fn replace(&mut self, content: Content<'_, V>) -> Option<V> {
+        let new = Entry::build(self.stored_key(), self.mark(), self.expire(), content);
+        std::mem::replace(self, new).into_value()
     }
 
     /// Says whether the string counts as changed in place; nothing happens to other payloads.
@@ -349,7 +410,18 @@ impl<V> Entry<V> {
 
     /// Gives the entry another key. Not for an entry in a table.
     pub fn rename(&mut self, key: &[u8]) {
-        self.rebuild(Some(key), self.expire());
+        self.rebuild(Some(StoredKey::Plain(key)), self.expire());
+    }
+
+    /// Packs a plain key, if that makes the entry smaller.
+    pub fn pack_key(&mut self, packer: &mut Packer, arrival: Arrival) {
+        let plain @ StoredKey::Plain(key) = self.stored_key() else { return };
+        let payload = if self.kind() == KIND_VALUE { size_of::<V>() } else { self.end() - self.start() };
+        let room = plain.room_for_id(width_of(self.flags()) + payload);
+        let packed = packer.pack(key, arrival, room, |packed| packed.map(|(template, id)| (template, Id::copy_of(id))));
+        if let Some((template, id)) = packed {
+            self.rebuild(Some(StoredKey::Packed(template, &id)), self.expire());
+        }
     }
 
     /// The value, if there is a `V`; the rest goes.
@@ -363,21 +435,16 @@ impl<V> Entry<V> {
         }
     }
 
-    /// Another payload, the rest as it is.
-    fn replace(&mut self, content: Content<'_, V>) -> Option<V> {
-        let new = Entry::build(self.key(), self.mark(), self.expire(), content);
-        std::mem::replace(self, new).into_value()
-    }
-
     /// Another key or expiry, the payload as it is.
-    fn rebuild(&mut self, key: Option<&[u8]>, expire: Option<i64>) {
+    fn rebuild(&mut self, key: Option<StoredKey<'_>>, expire: Option<i64>) {
         let content = match self.payload() {
             Payload::Int(value) => Content::Int(value),
             Payload::Bytes { bytes, raw } => Content::Bytes(bytes, raw),
+            Payload::Id(id) => Content::Id(id),
             // SAFETY: the value is moved to the new allocation; the old one is freed without a drop of it.
             Payload::Value(_) => Content::Value(unsafe { self.value_pointer().read() }),
         };
-        let mut new = Entry::build(key.unwrap_or(self.key()), self.mark(), expire, content);
+        let mut new = Entry::build(key.unwrap_or(self.stored_key()), self.mark(), expire, content);
         new.set_tags(self.tags());
         let old = ManuallyDrop::new(std::mem::replace(self, new));
         // SAFETY: nothing refers to the old allocation any more.
@@ -409,9 +476,9 @@ impl<V> Drop for Entry<V> {
 /// What an entry in a table lends for as long as the table is borrowed.
 impl<'a, V: Footprint> Found<'a, Entry<V>> {
     #[inline]
-    pub fn key(&self) -> &'a [u8] {
+    pub fn key(&self) -> ItemText<'a> {
         // SAFETY: entries of a table stay as they are while the table is borrowed.
-        unsafe { key_of(self.raw()) }
+        unsafe { StoredKey::read(self.raw()) }.text()
     }
 
     /// Writes the caller's byte. Like the access word it may be written by readers: one of them wins.
@@ -484,14 +551,12 @@ fn expiry_flags(width: usize) -> u8 {
 }
 
 /// # Safety
-/// The entry is alive and its key is not changed for `'a`.
-#[inline]
-unsafe fn key_of<'a>(raw: NonNull<u8>) -> &'a [u8] {
-    // SAFETY: an entry has its key behind the key's length.
-    unsafe {
-        let (at, len) = read_length(raw, KEY_LEN);
-        slice(raw, at, len)
-    }
+/// The allocation has `width` bytes at `at`, 6 or 8.
+#[inline(always)]
+unsafe fn write_expiry(raw: NonNull<u8>, at: usize, expire: i64, width: usize) {
+    let bytes = expire.to_le_bytes();
+    // SAFETY: the caller's promise. A width that is known makes the copy a store.
+    unsafe { if width == 6 { write_bytes(raw, at, &bytes[..6]) } else { write_bytes(raw, at, &bytes) } }
 }
 
 impl<V> Entry<V> {
@@ -500,163 +565,5 @@ impl<V> Entry<V> {
         let layout = layout(self.end());
         // SAFETY: allocated with this layout, and owned exclusively.
         unsafe { defrag.raw(&mut self.raw, layout) }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proptest::prelude::*;
-    use std::rc::Rc;
-
-    type Plain = Entry<u64>;
-
-    #[test]
-    fn sizes_are_as_drawn() {
-        assert_eq!(Plain::new_bytes(b"12345678", &[0; 16], false, None).allocation_size(), 32);
-        assert_eq!(Plain::new_bytes(b"12345678", &[0; 100], false, None).allocation_size(), 112);
-        assert_eq!(Plain::new_bytes(b"12345678", &[0; 10], false, Some(1 << 41)).allocation_size(), 32);
-        assert_eq!(Plain::new_int(b"12345678", 7, None).allocation_size(), 24);
-        assert_eq!(Plain::new_value(b"1234", 7, None).allocation_size(), 16);
-        assert_eq!(size_of::<Option<Plain>>(), 8);
-    }
-
-    #[test]
-    fn values_are_dropped_once() {
-        let value = Rc::new(());
-        let mut entry = Entry::new_value(b"key", value.clone(), None);
-        entry.set_expire(Some(5));
-        entry.rename(&[b'k'; 300]);
-        assert_eq!(Rc::strong_count(&value), 2);
-        assert!(entry.set_value(value.clone()).is_some());
-        assert_eq!(Rc::strong_count(&value), 2);
-        assert_eq!((entry.key(), entry.expire()), (&[b'k'; 300][..], Some(5)));
-        assert!(entry.set_bytes(b"text", true).is_some());
-        assert_eq!(Rc::strong_count(&value), 1);
-        assert!(entry.set_value(value.clone()).is_none());
-        assert_eq!(Rc::strong_count(&entry.into_value().expect("a value")), 2);
-        drop(Entry::new_value(b"other", value.clone(), Some(i64::MAX)));
-        assert_eq!(Rc::strong_count(&value), 1);
-    }
-
-    #[test]
-    fn long_keys_and_strings() {
-        for len in [0, 1, 127, 128, 16383, 16384, 100_000] {
-            let bytes = vec![b'x'; len];
-            let entry = Plain::new_bytes(&bytes, &bytes, false, Some(-1));
-            assert_eq!(entry.key(), bytes);
-            assert_eq!(entry.payload(), Payload::Bytes { bytes: &bytes, raw: false });
-            assert_eq!(entry.expire(), Some(-1));
-        }
-    }
-
-    #[derive(Clone, Debug)]
-    enum Change {
-        Int(i64),
-        Bytes(Vec<u8>, bool),
-        InPlace(Vec<u8>, bool),
-        Value(u64),
-        Expire(Option<i64>),
-        Rename(Vec<u8>),
-        Raw(bool),
-        Mark(u8),
-        Flip,
-    }
-
-    fn change() -> impl Strategy<Value = Change> {
-        let bytes = || prop::collection::vec(any::<u8>(), 0..300);
-        prop_oneof![
-            any::<i64>().prop_map(Change::Int),
-            (bytes(), any::<bool>()).prop_map(|(bytes, raw)| Change::Bytes(bytes, raw)),
-            (bytes(), any::<bool>()).prop_map(|(bytes, raw)| Change::InPlace(bytes, raw)),
-            any::<u64>().prop_map(Change::Value),
-            prop::option::of(any::<i64>()).prop_map(Change::Expire),
-            prop::option::of(-(1i64 << 47)..1 << 47).prop_map(Change::Expire),
-            bytes().prop_map(Change::Rename),
-            any::<bool>().prop_map(Change::Raw),
-            any::<u8>().prop_map(Change::Mark),
-            Just(Change::Flip),
-        ]
-    }
-
-    #[derive(Clone, Debug, PartialEq)]
-    enum Held {
-        Int(i64),
-        Bytes(Vec<u8>, bool),
-        Value(u64),
-    }
-
-    proptest! {
-        #![proptest_config(ProptestConfig { cases: if cfg!(miri) { 4 } else { 256 }, failure_persistence: None, ..Default::default() })]
-
-        #[test]
-        fn an_entry_is_its_parts(changes in prop::collection::vec(change(), 1..40)) {
-            let mut entry = Plain::new_int(b"k", 0, None);
-            let (mut key, mut expire, mut mark, mut held) = (b"k".to_vec(), None, 0, Held::Int(0));
-            for change in changes {
-                match change {
-                    Change::Int(value) => {
-                        entry.set_int(value);
-                        held = Held::Int(value);
-                    }
-                    Change::Bytes(bytes, raw) => {
-                        entry.set_bytes(&bytes, raw);
-                        held = Held::Bytes(bytes, raw);
-                    }
-                    Change::InPlace(bytes, raw) => {
-                        let size = entry.allocation_size();
-                        let fitting = Plain::new_bytes(&key, &bytes, raw, expire).allocation_size() == size;
-                        let done = entry.try_set_bytes_in_place(&bytes, raw);
-                        prop_assert_eq!(done, fitting && !matches!(held, Held::Value(_)));
-                        if done {
-                            held = Held::Bytes(bytes, raw);
-                        }
-                    }
-                    Change::Value(value) => {
-                        let old = entry.set_value(value);
-                        prop_assert_eq!(old, if let Held::Value(old) = held { Some(old) } else { None });
-                        held = Held::Value(value);
-                    }
-                    Change::Expire(at) => {
-                        entry.set_expire(at);
-                        expire = at;
-                    }
-                    Change::Rename(name) => {
-                        entry.rename(&name);
-                        key = name;
-                    }
-                    Change::Raw(to) => {
-                        entry.set_raw(to);
-                        if let Held::Bytes(_, raw) = &mut held {
-                            *raw = to;
-                        }
-                    }
-                    Change::Mark(byte) => {
-                        entry.set_mark(byte);
-                        mark = byte;
-                    }
-                    Change::Flip => match (entry.payload_mut(), &mut held) {
-                        (PayloadMut::Int(value), Held::Int(expected)) => prop_assert_eq!(value, *expected),
-                        (PayloadMut::Bytes { bytes, .. }, Held::Bytes(expected, _)) => {
-                            bytes.iter_mut().for_each(|byte| *byte = !*byte);
-                            expected.iter_mut().for_each(|byte| *byte = !*byte);
-                        }
-                        (PayloadMut::Value(value), Held::Value(expected)) => {
-                            *value = !*value;
-                            *expected = !*expected;
-                        }
-                        (payload, held) => prop_assert!(false, "{:?} is not {:?}", payload, held),
-                    },
-                }
-                prop_assert_eq!(entry.key(), &key[..]);
-                prop_assert_eq!((entry.expire(), entry.mark()), (expire, mark));
-                let is = match entry.payload() {
-                    Payload::Int(value) => Held::Int(value),
-                    Payload::Bytes { bytes, raw } => Held::Bytes(bytes.to_vec(), raw),
-                    Payload::Value(value) => Held::Value(*value),
-                };
-                prop_assert_eq!(&is, &held);
-            }
-        }
     }
 }

@@ -54,6 +54,18 @@ impl AsRef<[u8]> for ItemText<'_> {
     }
 }
 
+impl PartialEq<&[u8]> for ItemText<'_> {
+    fn eq(&self, other: &&[u8]) -> bool {
+        **self == **other
+    }
+}
+
+impl From<ItemText<'_>> for Box<[u8]> {
+    fn from(text: ItemText<'_>) -> Self {
+        Box::from(&*text)
+    }
+}
+
 impl<'a> Item<'a> {
     /// The bytes of the element.
     #[inline]

@@ -26,6 +26,7 @@
 //! - [`runs`]: a long sorted sequence whose clones share what has not changed.
 //! - [`sealed`]: large immutable strings, for zero-copy sends.
 //! - [`sorted_set`]: a B+tree of leaves with counts, and an index of its members.
+//! - [`templates`]: the prefixes and suffixes that keys share.
 //! - [`trim`]: releases the spare capacity of standard collections after a burst.
 //! - [`undo`]: the interface of structures that record their own changes for a rollback.
 //! - [`varint`]: numbers of variable length.
@@ -71,6 +72,7 @@ pub mod sealed;
 mod shortest;
 pub mod sorted_set;
 pub mod table;
+pub mod templates;
 pub mod trim;
 pub mod undo;
 pub mod varint;

@@ -24,6 +24,13 @@ pub const fn size_class(bytes: usize) -> usize {
     (last | usize::MAX >> 3 >> last.leading_zeros() | (QUANTUM - 1)) + 1
 }
 
+/// The largest size class below that of `bytes`, which is above zero; or else 0.
+#[inline]
+pub(crate) const fn class_below(bytes: usize) -> usize {
+    let last = bytes - 1;
+    last & !(usize::MAX >> 3 >> (last | 1).leading_zeros() | (QUANTUM - 1))
+}
+
 /// The bytes of a number without its leading zeros.
 #[inline]
 pub(crate) const fn byte_width(number: u64) -> usize {
@@ -114,6 +121,8 @@ mod tests {
     fn size_classes_are_those_of_the_allocator() {
         let mut classes: Vec<usize> = (1..=1024).map(size_class).collect();
         classes.dedup();
+        assert!((9..=1024).all(|bytes| size_class(class_below(bytes) + 1) == size_class(bytes)));
+        assert!((9..=1024).all(|bytes| size_class(class_below(bytes)) < size_class(bytes)));
         assert_eq!(
             classes,
             [

@@ -68,6 +68,7 @@ use directory::Directory;
 use segment::Segment;
 use std::marker::PhantomData;
 use std::mem::ManuallyDrop;
+use std::ops::Deref;
 use std::ptr::NonNull;
 
 /// Bits of a cursor: a cursor is the top part of a hash.
@@ -85,6 +86,11 @@ pub const OWN_BITS: u32 = 14;
 ///   copied like this (no `Box`, no interior mutability outside the allocation).
 /// - `key` answers the same bytes as long as the entry is in a table.
 pub unsafe trait Thin: Footprint + Sized {
+    /// The bytes of a key, borrowed or on the stack.
+    type Key<'a>: Deref<Target = [u8]>
+    where
+        Self: 'a;
+
     /// Gives the allocation away.
     fn into_raw(self) -> NonNull<u8>;
 
@@ -95,12 +101,18 @@ pub unsafe trait Thin: Footprint + Sized {
     unsafe fn from_raw(raw: NonNull<u8>) -> Self;
 
     /// The bytes by which the entry is found.
-    fn key(&self) -> &[u8];
+    fn key(&self) -> Self::Key<'_>;
+
+    /// Whether those are `key`.
+    #[inline(always)]
+    fn has_key(&self, key: &[u8]) -> bool {
+        *self.key() == *key
+    }
 
     /// The hash under which the entry is found; its low [`OWN_BITS`] may be any.
     #[inline]
     fn hash(&self) -> u64 {
-        crate::hash::hash(self.key())
+        crate::hash::hash(&self.key())
     }
 }
 

@@ -46,7 +46,7 @@ impl Watch<Plain> for Taken {
     }
 
     fn hand_over(&mut self, snapshot: u8, entry: &Plain, _access: u16) {
-        self.given[snapshot as usize].push((number(entry.key()), value(entry)));
+        self.given[snapshot as usize].push((number(&entry.key()), value(entry)));
     }
 }
 
@@ -169,7 +169,7 @@ impl World {
         let given = &mut self.taken.given[k as usize];
         let before = given.len();
         let next =
-            self.table.walk(k, running.cursor, budget, |entry, _| given.push((number(entry.key()), value(entry))));
+            self.table.walk(k, running.cursor, budget, |entry, _| given.push((number(&entry.key()), value(entry))));
         assert!(given.len() - before <= budget + 7);
         if let Some(cursor) = next {
             assert!(cursor > running.cursor);
@@ -189,7 +189,7 @@ impl World {
             self.scan.take().unwrap_or_else(|| (0, self.model.keys().copied().collect(), HashSet::new()));
         for _ in 0..calls {
             let next = self.table.scan(cursor, |found| {
-                seen.insert(number(found.key()));
+                seen.insert(number(&found.key()));
             });
             if next == 0 {
                 assert!(steady.is_subset(&seen), "the scan missed {:?}", steady.difference(&seen));
@@ -206,7 +206,7 @@ impl World {
         let mut shown = Vec::new();
         let start = self.cycle;
         self.cycle = self.table.next_flagged(start, now, budget, |entry| {
-            let number = number(entry.key());
+            let number = number(&entry.key());
             shown.push(number);
             due[&number]
         });
@@ -229,7 +229,7 @@ impl World {
                 assert_eq!(found.payload(), Payload::Int(self.model[&number]));
             }
         }
-        let all: HashMap<u32, i64> = self.table.iter().map(|found| (number(found.key()), value(&found))).collect();
+        let all: HashMap<u32, i64> = self.table.iter().map(|found| (number(&found.key()), value(&found))).collect();
         assert_eq!(all, self.model);
     }
 }
@@ -366,7 +366,7 @@ fn a_scan_of_a_table_at_rest_sees_each_entry_once() {
         let table = filled(0..count);
         let (mut seen, mut cursor, mut last) = (Vec::new(), 0, None);
         loop {
-            let next = table.scan(cursor, |found| seen.push((number(found.key()), hash(found.key()))));
+            let next = table.scan(cursor, |found| seen.push((number(&found.key()), hash(&found.key()))));
             assert!(last.is_none_or(|last| last < next) || next == 0);
             last = Some(next);
             cursor = next;
@@ -397,7 +397,7 @@ fn random_entries_are_uniform() {
         let rounds = 400 * count;
         for _ in 0..rounds {
             let found = table.random(&mut || rng.random()).expect("not empty");
-            hits[number(found.key()) as usize] += 1;
+            hits[number(&found.key()) as usize] += 1;
         }
         // Six standard deviations of a binomial with mean 400.
         assert!(hits.iter().all(|hits| (280..520).contains(hits)), "{count}: {hits:?}");
@@ -413,7 +413,7 @@ fn samples_are_distinct_and_complete() {
     let table = filled(0..500);
     for (draw, n) in [(0, 5), (u64::MAX, 16), (1 << 63, 500), (12345 << 40, 1000)] {
         let mut seen = HashSet::new();
-        table.sample(draw, n, |found| assert!(seen.insert(number(found.key()))));
+        table.sample(draw, n, |found| assert!(seen.insert(number(&found.key()))));
         assert_eq!(seen.len(), n.min(500));
     }
 }

@@ -18,6 +18,7 @@ use keyspace::{Changed, Changes, DbIndex, Shard, View};
 use rdb::Version;
 use rdb::encode::Form;
 use structures::number;
+use value::ItemText;
 
 use crate::cluster::notes::Note;
 use crate::feature::Event;
@@ -108,7 +109,7 @@ pub fn discard_slots(executor: &mut Executor<'_>, slots: &SlotSet, propagates: b
                     Layer::Keys => {}
                     Layer::Shadows(db) if logs_keys => {
                         let log = |view: View<'_>| {
-                            scratch.log(db, &journal::Record::command(&shadow::Note::removal(view.key())), false)
+                            scratch.log(db, &journal::Record::command(&shadow::Note::removal(&view.key())), false)
                         };
                         return keys.views().for_each(log);
                     }
@@ -116,13 +117,13 @@ pub fn discard_slots(executor: &mut Executor<'_>, slots: &SlotSet, propagates: b
                 }
                 scratch.count_dirty(keys.len() as u64);
                 if logs_keys {
-                    keys.views().for_each(|view| scratch.log(db, &[b"UNLINK", view.key()], false));
+                    keys.views().for_each(|view| scratch.log(db, &[b"UNLINK", &view.key()], false));
                 }
                 if server.engine.tells_all() || !watched.tracked.is_empty() {
-                    let changed = keys.views().map(|view| (watched.tracked.take(view.key()), view));
+                    let changed = keys.views().map(|view| (watched.tracked.take(&view.key()), view));
                     let changed = changed.filter(|(readers, _)| server.engine.tells_all() || !readers.is_empty());
                     changes.keys.extend(changed.map(|(readers, view)| Changed {
-                        name: view.key().into(),
+                        name: (*view.key()).into(),
                         readers,
                         by_itself: true,
                     }));
@@ -242,15 +243,15 @@ pub fn set_aside(executor: &mut Executor<'_>, slot: Slot, owner: Option<NodeId>,
         if let Some(keys) = shard.take_slot(db, slot.number()) {
             if !shard.watched.tracked.is_empty() {
                 for view in keys.views() {
-                    let readers = shard.watched.tracked.take(view.key());
-                    changes.keys.push(Changed { name: view.key().into(), readers, by_itself: true });
+                    let readers = shard.watched.tracked.take(&view.key());
+                    changes.keys.push(Changed { name: (*view.key()).into(), readers, by_itself: true });
                 }
             }
             if logs && count == 0 {
                 log_note(&mut scratch, db, &Note::SetAside(slot, owner));
             }
             if logs {
-                keys.views().for_each(|view| scratch.log(db, &[b"DEL", view.key()], false));
+                keys.views().for_each(|view| scratch.log(db, &[b"DEL", &view.key()], false));
             }
             count += keys.len();
             garbage.extend(node.aside.put(slot, db, keys, now, owner));
@@ -359,7 +360,7 @@ pub fn drop_aside(executor: &mut Executor<'_>) {
 
 /// The names of the keys that a slot has in one database. On an active-active site deleted keys are among them until their
 /// tombstones are collected, so that a resharding moves those too. The lease holds the slot's shard.
-pub fn slot_names<'e>(executor: &'e Executor<'_>, db: DbIndex, slot: Slot) -> impl Iterator<Item = &'e [u8]> {
+pub fn slot_names<'e>(executor: &'e Executor<'_>, db: DbIndex, slot: Slot) -> impl Iterator<Item = ItemText<'e>> {
     let shard = executor.lease.shard(executor.server.engine.map.of_slot(slot.number()));
     let keys = shard.into_iter().flat_map(move |shard| shard.db(db).slot_views(slot.number()));
     let deleted = shard
@@ -399,13 +400,13 @@ fn log_note(scratch: &mut Scratch, db: DbIndex, note: &Note) {
 
 /// Logs a key with its value and its expiry, in place of whatever a replica has under its name.
 fn log_restore(scratch: &mut Scratch, db: DbIndex, view: &View<'_>) {
-    let mut payload = Vec::new();
+    let (name, mut payload) = (&*view.key(), Vec::new());
     // Every value that can be held has a payload in the newest version.
-    let subject = value::extension::Subject::stored(view.key());
+    let subject = value::extension::Subject::stored(name);
     if rdb::dump::write_for(Form { version: Version::NEWEST, compress: true }, &mut payload, subject, view.payload())
         .is_ok()
     {
         let at = number::int(view.expire().map_or(0, |at| at.0));
-        scratch.log(db, &[b"RESTORE", view.key(), at.as_bytes(), &payload, b"ABSTTL", b"REPLACE"], false);
+        scratch.log(db, &[b"RESTORE", name, at.as_bytes(), &payload, b"ABSTTL", b"REPLACE"], false);
     }
 }

@@ -209,13 +209,14 @@ impl Sink {
     }
 
     fn add_key(&mut self, db: DbIndex, entry: &Entry<Value>, access: u32) {
+        let key = &*entry.key();
         if matches!(entry.payload(), Payload::Value(value) if self.spool.refuses(value)) {
-            return self.spool.note(db, entry.key(), false);
+            return self.spool.note(db, key, false);
         }
         self.select(db);
         let meta = self.spool.accesses.meta(entry.expire(), access);
-        let written = self.spool.form.record(&mut self.chunk, entry.key(), &meta, entry.payload());
-        self.spool.note(db, entry.key(), written.is_ok());
+        let written = self.spool.form.record(&mut self.chunk, key, &meta, entry.payload());
+        self.spool.note(db, key, written.is_ok());
     }
 
     fn flush(&mut self) {
@@ -235,7 +236,7 @@ impl HandOver for Sink {
             Layer::Keys => self.add_key(db, entry, access),
             Layer::Shadows(db) => {
                 self.select(db);
-                self.spool.form.shadow(&mut self.chunk, entry.key(), entry.payload());
+                self.spool.form.shadow(&mut self.chunk, &entry.key(), entry.payload());
             }
             Layer::Indexes => {}
         }

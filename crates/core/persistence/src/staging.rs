@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use keyspace::compression::Compression;
-use keyspace::{Db, DbIndex, Shard, ShardId, ShardMap, Space, UnixMillis};
+use keyspace::{Db, DbIndex, Packer, Shard, ShardId, ShardMap, Space, Templates, UnixMillis};
 use structures::record::NameTable;
 
 /// See the head of this file.
@@ -34,6 +34,12 @@ impl Staging {
     /// Makes it compress what is loaded, like the keyspace that it is to replace.
     pub fn with_compression(mut self, compression: &Arc<Compression>) -> Self {
         self.shards.iter_mut().for_each(|shard| shard.compression = compression.clone());
+        self
+    }
+
+    /// Makes it pack keys with the templates of the keyspace that it is to replace.
+    pub fn with_templates(mut self, templates: &Templates) -> Self {
+        self.shards.iter_mut().for_each(|shard| shard.packer = Packer::new(templates));
         self
     }
 

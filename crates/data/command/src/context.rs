@@ -411,6 +411,7 @@ impl<'a> Context<'a, '_> {
             },
             StringRef::Bytes(bytes) => self.reply.bulk(bytes),
             StringRef::Int(n) => self.reply.bulk_int(n),
+            StringRef::Id(id) => answer_id(self.reply, id),
             StringRef::Compressed(string) => answer_compressed(self.reply, string),
             StringRef::Sparse(string) => answer_sparse(self.reply, string),
         }
@@ -432,6 +433,11 @@ impl<'a> Context<'a, '_> {
 fn answer_compressed(reply: &mut Reply, string: &std::sync::Arc<value::compression::Compressed>) {
     string.note_read();
     reply.bulk_packed(string.clone());
+}
+
+#[inline(never)]
+fn answer_id(reply: &mut Reply, id: structures::codec::IdRef<'_>) {
+    id.item().with_bytes(|text| reply.bulk(text));
 }
 
 #[cold]

@@ -8,6 +8,7 @@ use command::context::Random;
 use keyspace::compression::Compression;
 use keyspace::{AccessClock, Counts, DbIndex, Ledger, Shard, ShardId, ShardMap, Tally, TrackedTotals, UnixMillis};
 use structures::record::NameTable;
+use structures::templates::{Packer, Templates};
 
 use crate::gate::Gate;
 use crate::hot::HotLock;
@@ -75,6 +76,8 @@ pub struct Engine {
     pub ledger: Arc<Ledger>,
     /// The state of `value-compression`.
     pub compression: Arc<Compression>,
+    /// The templates of packed keys.
+    pub templates: Templates,
     clock: Arc<dyn Clock>,
     latest: Latest,
     latest_micros: Latest,
@@ -98,11 +101,13 @@ impl Engine {
         let compression: Arc<Compression> = Arc::default();
         let names = NameTable::default();
         ledger.count_names(&names);
+        let templates = Templates::default();
         let shards_of_keys = Shards::new(shards, |_| {
             let mut shard = Shard::new(databases, map);
             shard.watched.tracked.count_in(tracked.clone());
             shard.declare_in(&ledger);
             shard.keep_names_in(&names);
+            shard.packer = Packer::new(&templates);
             shard.compression = compression.clone();
             counts.push(shard.counts());
             watched.push(shard.watched.count());
@@ -119,6 +124,7 @@ impl Engine {
             tracked,
             ledger,
             compression,
+            templates,
             tells_all: AtomicBool::new(false),
             map,
             latest: Latest(AtomicI64::new(clock.unix_millis())),

@@ -1,14 +1,16 @@
 //! Changing many shards on several threads: a [`Space`] is divided, and a load builds its entries before it has their shards.
 
 use smallvec::SmallVec;
-use structures::entry::{Entry, Payload, PayloadMut};
-use structures::table::Probe;
+use structures::entry::{Content, Entry, Payload, PayloadMut};
+use structures::record::Arrival;
+use structures::table::{Probe, Thin};
 use value::{RawString, Value};
 
 use crate::mutation::EMBED_MAX;
+use crate::packing::id_of;
 use crate::rdb_features::RdbFeatures;
 use crate::timed::first_due;
-use crate::{DbIndex, Key, Removed, ShardId, ShardMap, Space};
+use crate::{DbIndex, Key, Packer, Removed, ShardId, ShardMap, Space};
 
 /// This many entries and their buckets are prefetched together.
 const PREFETCHED: usize = 32;
@@ -34,16 +36,25 @@ pub enum NewValue<'v> {
 impl NewEntry {
     /// `expire` is in Unix milliseconds, and `access` is a word of the [`AccessClock`](crate::AccessClock).
     #[inline(always)]
-    pub fn new(db: DbIndex, key: &Key<'_>, value: NewValue<'_>, expire: Option<i64>, access: u32) -> Self {
-        let mut entry = match value {
-            NewValue::Int(n) => Entry::new_int(key.bytes, n, expire),
-            NewValue::Bytes(bytes) if bytes.len() <= EMBED_MAX => Entry::new_bytes(key.bytes, bytes, false, expire),
-            NewValue::Bytes(bytes) => {
-                let string = RawString::sparse_from(bytes).unwrap_or_else(|| RawString::from_bytes(bytes));
-                Entry::new_value(key.bytes, Value::Raw(string), expire)
-            }
-            NewValue::Value(value) => Entry::new_value(key.bytes, value, expire),
+    pub fn new(
+        db: DbIndex,
+        key: &Key<'_>,
+        value: NewValue<'_>,
+        expire: Option<i64>,
+        access: u32,
+        packer: &mut Packer,
+    ) -> Self {
+        let id = if let NewValue::Bytes(bytes) = value { id_of(bytes) } else { None };
+        let content = match value {
+            NewValue::Int(n) => Content::Int(n),
+            NewValue::Bytes(_) if let Some(id) = &id => Content::Id(id.into()),
+            NewValue::Bytes(bytes) if bytes.len() <= EMBED_MAX => Content::Bytes(bytes, false),
+            NewValue::Bytes(bytes) => Content::Value(Value::Raw(
+                RawString::sparse_from(bytes).unwrap_or_else(|| RawString::from_bytes(bytes)),
+            )),
+            NewValue::Value(value) => Content::Value(value),
         };
+        let mut entry = Entry::packed(key.bytes, content, expire, packer, Arrival::Loaded);
         entry.set_mark((access >> 16) as u8);
         NewEntry { entry, hash: key.hash, db, access }
     }
@@ -134,17 +145,22 @@ impl Space<'_> {
     #[inline]
     pub fn insert_new(&mut self, NewEntry { mut entry, hash, db, access }: NewEntry) {
         let selected = self.select(db);
+        // The hash is enough to find the shard. The name is unpacked only where it is needed.
+        let key = Key::hashed(&[], hash);
         if let PayloadMut::Value(value) = entry.payload_mut() {
-            self.share_names_of(&Key::hashed(&[], hash), value);
+            self.share_names_of(&key, value);
         }
-        let key = Key::hashed(entry.key(), hash);
         let (expire, mut is_timed) = (entry.expire(), false);
         if let Payload::Value(value) = entry.payload() {
             self.note_features(&key, RdbFeatures::of(value));
             is_timed = first_due(entry.payload()).is_some();
         }
-        let (table, mut observers) = self.change(&key);
-        let unusual = match table.probe(hash, entry.key(), &mut observers) {
+        let (has_undo, shard) = (self.undo.is_some(), self.shard(&key));
+        let (table, mut observers) = match has_undo || shard.feed.is_some() || shard.in_snapshot() {
+            true => self.change(&Key::hashed(&entry.key(), hash)),
+            false => shard.parts(db, hash),
+        };
+        let unusual = match table.probe_by(hash, |other| other.has_key(&entry.key()), &mut observers) {
             Probe::Vacant(vacant) if !is_timed => {
                 let mut found = vacant.insert(entry, &mut observers);
                 found.set_access(access as u16);

@@ -11,7 +11,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use resp::error::{self, Error};
-use structures::entry::{Entry, Payload, PayloadMut};
+use structures::entry::{Content, Entry, Payload, PayloadMut};
 use structures::number;
 use structures::record::NameTable;
 use structures::table::{FoundMut, Probe};
@@ -19,6 +19,7 @@ use value::{RawString, StringRef, Value};
 
 use crate::compression::note_edit;
 use crate::feed::ChangeKind;
+use crate::packing::id_of;
 use crate::rdb_features::RdbFeatures;
 use crate::shadow;
 use crate::snapshot::Observers;
@@ -94,15 +95,16 @@ impl Space<'_> {
         if features != RdbFeatures::NONE && !self.shard(key).dbs[db].features.has(features) && !self.alive(key) {
             self.note_features(key, features);
         }
-        let access = self.access(key);
-        let (table, mut observers) = self.change(key);
+        let (db, access, arrival) = (self.db, self.access(key), self.arrival());
+        let (table, mut observers, packer) =
+            self.prepare(key, ChangeKind::Value, Extent::Part).parts_to_insert(db, key.hash);
         let found = match table.probe(key.hash, key.bytes, &mut observers) {
             Probe::Found(mut found) => {
                 access.note(&mut found);
                 found
             }
             Probe::Vacant(vacant) => {
-                let entry = Entry::new_value(key.bytes, T::default().wrap(), None);
+                let entry = Entry::packed(key.bytes, Content::Value(T::default().wrap()), None, packer, arrival);
                 let mut found = vacant.insert(entry, &mut observers);
                 access.begin(&mut found);
                 found
@@ -143,10 +145,17 @@ impl Space<'_> {
     /// Stores a string, overwriting any value. A canonical integer is stored as an integer, a short string is embedded
     /// in the entry, and a long one gets its own allocation.
     pub fn set_string(&mut self, key: &Key<'_>, bytes: &[u8], expiry: Expiry) {
+        let id = id_of(bytes);
         let new = match number::parse_i64(bytes) {
-            Some(n) => New::Int(n),
+            Some(n) => Content::Int(n),
             None if bytes.len() > EMBED_MAX => return self.set_long(key, bytes, expiry),
-            None => New::Bytes(bytes, false),
+            // The bytes of a shadow are borrowed.
+            None if let Some(id) = &id
+                && self.db.index() < self.databases() =>
+            {
+                Content::Id(id.into())
+            }
+            None => Content::Bytes(bytes, false),
         };
         self.replace(key, new, expiry);
     }
@@ -154,7 +163,7 @@ impl Space<'_> {
     #[inline(never)]
     fn set_long(&mut self, key: &Key<'_>, bytes: &[u8], expiry: Expiry) {
         let string = self.replicated_sparse(bytes).unwrap_or_else(|| RawString::from_bytes(bytes));
-        self.replace(key, New::Value(Value::Raw(string)), expiry);
+        self.replace(key, Content::Value(Value::Raw(string)), expiry);
     }
 
     /// Like [`Space::set_string`] for a string from a file or a payload, which is stored sparse if that is worthwhile.
@@ -176,27 +185,27 @@ impl Space<'_> {
     /// Stores a long string without copying it. Other references to `bytes` stay valid and unchanged.
     pub fn set_shared(&mut self, key: &Key<'_>, bytes: Bytes, expiry: Expiry) {
         let string = self.replicated_sparse(&bytes).unwrap_or_else(|| RawString::from_shared(bytes));
-        self.replace(key, New::Value(Value::Raw(string)), expiry);
+        self.replace(key, Content::Value(Value::Raw(string)), expiry);
     }
 
     /// Stores a modified string, whose encoding is reported as `raw` (`APPEND`, `SETRANGE`, `SETBIT`).
     pub fn set_raw(&mut self, key: &Key<'_>, raw: RawString, expiry: Expiry) {
         if raw.len() <= EMBED_MAX {
-            self.replace(key, New::Bytes(&raw.bytes(), true), expiry);
+            self.replace(key, Content::Bytes(&raw.bytes(), true), expiry);
         } else {
-            self.replace(key, New::Value(Value::Raw(raw)), expiry);
+            self.replace(key, Content::Value(Value::Raw(raw)), expiry);
         }
     }
 
     /// Stores a string with the `int` encoding.
     pub fn set_int(&mut self, key: &Key<'_>, n: i64, expiry: Expiry) {
-        self.replace(key, New::Int(n), expiry);
+        self.replace(key, Content::Int(n), expiry);
     }
 
     /// Stores a value of any type, overwriting any existing one.
     pub fn insert_value(&mut self, key: &Key<'_>, mut value: Value, expiry: Expiry) {
         self.share_names_of(key, &mut value);
-        self.replace(key, New::Value(value), expiry);
+        self.replace(key, Content::Value(value), expiry);
     }
 
     /// Modifies a string, and creates the key if it does not exist. `f` gets the current bytes as a growable buffer,
@@ -221,6 +230,7 @@ impl Space<'_> {
             let mut grown = match found.get().payload() {
                 Payload::Int(n) => RawString::from_bytes(&number::int(n)),
                 Payload::Bytes { bytes, .. } => RawString::from_bytes(bytes),
+                Payload::Id(id) => id.item().with_bytes(RawString::from_bytes),
                 Payload::Value(_) => {
                     note_edit(&mut found);
                     let PayloadMut::Value(Value::Raw(raw)) = found.into_payload_mut() else {
@@ -393,6 +403,7 @@ impl Space<'_> {
         let entry = match view.payload() {
             Payload::Int(n) => Entry::new_int(to, n, expire),
             Payload::Bytes { bytes, raw } => Entry::new_bytes(to, bytes, raw, expire),
+            Payload::Id(id) => Entry::new(to, Content::Id(id), expire),
             Payload::Value(value) => Entry::new_value(to, value.clone(), expire),
         };
         Some(Removed { entry, notes: false })
@@ -408,6 +419,7 @@ impl Space<'_> {
         if entry.key() != key.bytes {
             entry.rename(key.bytes);
         }
+        self.pack_key(key, &mut entry);
         let timed = first_due(entry.payload()).is_some();
         if let Payload::Value(value) = entry.payload() {
             self.note_features(key, RdbFeatures::of(value));
@@ -529,14 +541,16 @@ impl Space<'_> {
 
     /// Overwrites or creates an entry, with one hash table lookup. An expired key is treated as missing, so its TTL is
     /// not kept. Under [`OnExpired::Delete`], its deletion is propagated first.
-    fn replace(&mut self, key: &Key<'_>, new: New<'_>, expiry: Expiry) {
+    fn replace(&mut self, key: &Key<'_>, new: Content<'_, Value>, expiry: Expiry) {
         let (db, now, policy, access) = (self.db, self.now, self.on_expired, self.access(key));
         let mut over = false;
-        let timed = matches!(&new, New::Value(Value::Hash(hash)) if hash.expiring() > 0);
-        if let New::Value(value) = &new {
+        let timed = matches!(&new, Content::Value(Value::Hash(hash)) if hash.expiring() > 0);
+        if let Content::Value(value) = &new {
             self.note_features(key, RdbFeatures::of(value));
         }
-        let (table, mut observers) = self.change_as(key, ChangeKind::Value, Extent::Whole);
+        let arrival = self.arrival();
+        let (table, mut observers, packer) =
+            self.prepare(key, ChangeKind::Value, Extent::Whole).parts_to_insert(db, key.hash);
         let (mut found, old, expire, made) = match table.probe(key.hash, key.bytes, &mut observers) {
             Probe::Found(mut found) => {
                 let present = found.get().expire();
@@ -544,11 +558,7 @@ impl Space<'_> {
                 let expire = after(expiry, present.filter(|_| !over));
                 access.note(&mut found);
                 let entry = found.get_mut();
-                let old = match new {
-                    New::Int(n) => entry.set_int(n),
-                    New::Bytes(bytes, raw) => entry.set_bytes(bytes, raw),
-                    New::Value(value) => entry.set_value(value),
-                };
+                let old = entry.set(new);
                 if expire != present {
                     entry.set_expire(expire);
                 }
@@ -556,11 +566,7 @@ impl Space<'_> {
             }
             Probe::Vacant(vacant) => {
                 let expire = after(expiry, None);
-                let entry = match new {
-                    New::Int(n) => Entry::new_int(key.bytes, n, expire),
-                    New::Bytes(bytes, raw) => Entry::new_bytes(key.bytes, bytes, raw, expire),
-                    New::Value(value) => Entry::new_value(key.bytes, value, expire),
-                };
+                let entry = Entry::packed(key.bytes, new, expire, packer, arrival);
                 let mut found = vacant.insert(entry, &mut observers);
                 access.begin(&mut found);
                 (found, None, expire, true)
@@ -602,6 +608,12 @@ impl Space<'_> {
 
     #[inline(always)]
     fn change_as(&mut self, key: &Key<'_>, kind: ChangeKind, extent: Extent) -> (&mut KeyTable, Observers<'_>) {
+        let db = self.db;
+        self.prepare(key, kind, extent).parts(db, key.hash)
+    }
+
+    #[inline(always)]
+    fn prepare(&mut self, key: &Key<'_>, kind: ChangeKind, extent: Extent) -> &mut Shard {
         if self.undo.is_some() {
             self.remember(key, extent);
         }
@@ -613,7 +625,7 @@ impl Space<'_> {
         if shard.in_snapshot() {
             shard.before_change(db, key.hash, key.bytes);
         }
-        shard.parts(db, key.hash)
+        shard
     }
 
     fn discard(&mut self, key: &Key<'_>, entry: Entry<Value>, deletion: Deletion) {
@@ -762,13 +774,6 @@ impl Access {
         }
         found.set_access(word as u16);
     }
-}
-
-/// The new value of a key.
-enum New<'n> {
-    Int(i64),
-    Bytes(&'n [u8], bool),
-    Value(Value),
 }
 
 /// A key's expiry time after a write, given its `present` one.

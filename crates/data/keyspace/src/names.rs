@@ -6,7 +6,7 @@ use structures::entry::PayloadMut;
 use structures::record::{Arrival, NameTable};
 use value::{Hash, Limits, Value};
 
-use crate::{Key, OnExpired, Space};
+use crate::{Key, Space};
 
 impl Space<'_> {
     /// A command has added fields to a hash that had names of its own, or to a new one.
@@ -30,8 +30,7 @@ impl Space<'_> {
     }
 
     fn edit_with_names(&mut self, key: &Key<'_>, is_new: bool, edit: impl FnOnce(&mut Hash, &NameTable, Arrival)) {
-        // Commands that are obeyed come from an AOF, a primary or a slot migration.
-        let arrival = if is_new && self.on_expired == OnExpired::Obey { Arrival::Loaded } else { Arrival::Written };
+        let arrival = if is_new { self.arrival() } else { Arrival::Written };
         let db = self.db;
         let shard = self.shard(key);
         let names = shard.names.take().unwrap_or_default();

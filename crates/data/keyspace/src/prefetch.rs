@@ -36,7 +36,7 @@ fn finish(lookups: &mut [Option<Lookup<'_>>]) {
     lookups.iter_mut().flatten().for_each(Lookup::entry);
     for lookup in lookups.iter().flatten() {
         lookup.owned(|entry| match entry.payload() {
-            Payload::Int(_) => {}
+            Payload::Int(_) | Payload::Id(_) => {}
             Payload::Bytes { bytes, .. } => structures::prefetch::bytes(bytes),
             Payload::Value(value) => value.prefetch(),
         });

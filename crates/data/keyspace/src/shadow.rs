@@ -20,7 +20,7 @@ mod packed;
 use newtypes::Slot;
 use structures::entry::{Entry, Payload, PayloadMut};
 use structures::table::FoundMut;
-use value::{Hash, Item, Limits, RawString, Set, Value, Zset};
+use value::{Hash, Item, ItemText, Limits, RawString, Set, Value, Zset};
 
 pub use self::note::{AUX_FIELD, FOLDED, Fields, Note, NoteWriter};
 use self::packed::Packer;
@@ -91,7 +91,7 @@ impl<'s> Shadow<'s> {
             Payload::Bytes { bytes, .. } => Some(bytes),
             // Hidden databases are never compressed.
             Payload::Value(Value::Raw(raw)) if let value::StringRef::Bytes(bytes) = raw.string() => Some(bytes),
-            Payload::Int(_) | Payload::Value(_) => None,
+            Payload::Int(_) | Payload::Id(_) | Payload::Value(_) => None,
         }
     }
 
@@ -185,7 +185,7 @@ impl Shard {
     }
 
     /// The keys of a cluster slot that have only a shadow.
-    pub fn deleted_keys(&self, db: DbIndex, slot: Slot) -> impl Iterator<Item = &[u8]> {
+    pub fn deleted_keys(&self, db: DbIndex, slot: Slot) -> impl Iterator<Item = ItemText<'_>> {
         let names = self.db(shadows_of(db)).slot_views(slot.number()).map(|view| view.key());
         names.filter(move |name| self.db(db).tables.find(&self.map.key(name)).is_none())
     }

@@ -3,8 +3,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use structures::entry::Entry;
 use structures::record::NameTable;
 use structures::table::walk_cost;
+use structures::templates::Packer;
 use value::{RawString, Value};
 
 use crate::compression::Compression;
@@ -40,6 +42,8 @@ pub struct Shard {
     pub(crate) counts: Counter,
     /// The field names of small hashes. A shard that was given no table makes its own.
     pub(crate) names: Option<NameTable>,
+    /// Packs new keys, with the templates that the shards of a server share.
+    pub packer: Packer,
     /// The state of compression, which the shards of a server share.
     pub compression: Arc<Compression>,
     pub(crate) sinks: Sinks,
@@ -65,6 +69,7 @@ impl Shard {
             last_time: 0,
             counts: Counter::default(),
             names: None,
+            packer: Packer::default(),
             compression: Arc::default(),
             sinks: [None, None],
             bigs: VecDeque::new(),
@@ -221,7 +226,7 @@ impl Shard {
     /// Answers the next cursor, 0 at the end. The caller deletes all that it got.
     /// Keys that a long script has locked are left out, and stay due.
     pub fn due(&mut self, db: DbIndex, now: UnixMillis, cursor: u64, budget: usize, out: &mut Vec<Box<[u8]>>) -> u64 {
-        self.due_by(db, (now, |_| now), cursor, budget, out)
+        self.due_if(db, (now, |_: &Entry<Value>, at| now.is_past(at)), cursor, budget, out)
     }
 
     /// [`Shard::due`] with a time for each key, which `time_of` returns. None is after `latest`.
@@ -233,10 +238,25 @@ impl Shard {
         budget: usize,
         out: &mut Vec<Box<[u8]>>,
     ) -> u64 {
+        self.due_if(db, (latest, |entry: &Entry<Value>, at| time_of(&entry.key()).is_past(at)), cursor, budget, out)
+    }
+
+    fn due_if(
+        &mut self,
+        db: DbIndex,
+        (latest, is_due): (UnixMillis, impl Fn(&Entry<Value>, i64) -> bool),
+        cursor: u64,
+        budget: usize,
+        out: &mut Vec<Box<[u8]>>,
+    ) -> u64 {
         let tables = &mut self.dbs[db.index()].tables;
         tables.next_flagged(cursor, latest.0.max(0) as u64, budget, |entry| match entry.expire() {
-            Some(at) if time_of(entry.key()).is_past(at) && !self.kept.has(self.map, entry.key()) => {
-                out.push(entry.key().into());
+            Some(at)
+                if is_due(entry, at)
+                    && let key = entry.key()
+                    && !self.kept.has(self.map, &key) =>
+            {
+                out.push(key.into());
                 u64::MAX
             }
             Some(at) => at.max(0) as u64,
@@ -352,12 +372,19 @@ impl Shard {
     /// The table in which a key with this hash is or will be, to be changed, and those who must see it first.
     #[inline]
     pub(crate) fn parts(&mut self, db: DbIndex, hash: u64) -> (&mut KeyTable, Observers<'_>) {
+        let (table, observers, _) = self.parts_to_insert(db, hash);
+        (table, observers)
+    }
+
+    /// The same with the packer, for a key that may be new.
+    #[inline(always)]
+    pub(crate) fn parts_to_insert(&mut self, db: DbIndex, hash: u64) -> (&mut KeyTable, Observers<'_>, &mut Packer) {
         self.counts.note(db);
         let db = &mut self.dbs[db.index()];
         let table = db.tables.of_mut(hash);
         let (at_cut, walking) = (db.at_cut, table.walking());
         let observers = Observers { sinks: &mut self.sinks, noted: &mut self.noted, at_cut, walking };
-        (table, observers)
+        (table, observers, &mut self.packer)
     }
 
     /// Whether a snapshot is under way here.

@@ -15,7 +15,7 @@ use smallvec::SmallVec;
 use structures::entry::{Entry, Payload};
 use structures::hint::unlikely;
 use structures::table::Found;
-use value::{StringRef, Typed, Value};
+use value::{ItemText, StringRef, Typed, Value};
 
 use crate::{Changes, DbIndex, Deletion, Key, Shard, ShardId, ShardMap, UnixMillis};
 
@@ -179,9 +179,15 @@ impl std::ops::AddAssign for SpaceStats {
 pub struct View<'s>(pub(crate) Found<'s, Entry<Value>>);
 
 impl<'s> View<'s> {
-    /// The key's name.
-    pub fn key(&self) -> &'s [u8] {
+    /// The key's name. A packed one is written to the stack on each call.
+    #[inline]
+    pub fn key(&self) -> ItemText<'s> {
         self.0.key()
+    }
+
+    /// Where the entry is. It stays there as long as its value is changed in place.
+    pub fn address(&self) -> *const u8 {
+        self.0.address()
     }
 
     /// Whether the key has expired at `now`.
@@ -209,7 +215,7 @@ impl<'s> View<'s> {
     /// The type's name, as `TYPE` reports it.
     pub fn type_name(&self) -> &'static str {
         match self.payload() {
-            Payload::Int(_) | Payload::Bytes { .. } => "string",
+            Payload::Int(_) | Payload::Bytes { .. } | Payload::Id(_) => "string",
             Payload::Value(v) => v.type_name(),
         }
     }
@@ -220,6 +226,7 @@ impl<'s> View<'s> {
         match self.payload() {
             Payload::Int(n) => of(StringRef::Int(n), false),
             Payload::Bytes { bytes, raw } => of(StringRef::Bytes(bytes), raw),
+            Payload::Id(id) => of(StringRef::Id(id), false),
             Payload::Value(Value::Raw(raw)) => of(raw.string(), !raw.is_compressed()),
             Payload::Value(value) => value.encoding(),
         }
@@ -278,6 +285,7 @@ fn string_of(payload: Payload<'_, Value>) -> Result<StringRef<'_>, Error> {
     match payload {
         Payload::Int(n) => Ok(StringRef::Int(n)),
         Payload::Bytes { bytes, .. } => Ok(StringRef::Bytes(bytes)),
+        Payload::Id(id) => Ok(StringRef::Id(id)),
         Payload::Value(Value::Raw(raw)) => Ok(raw.string()),
         Payload::Value(_) => Err(error::common::WRONGTYPE),
     }

@@ -38,15 +38,16 @@ fn has_terms(features: RdbFeatures) -> bool {
 
 impl Terms {
     fn update(&mut self, view: &View<'_>) {
-        let Payload::Value(Value::Extension(value)) = view.payload() else { return self.remove(view.key()) };
-        let mut known = self.by_key.get(view.key()).map_or(&[][..], |terms| terms).iter();
+        let name = &*view.key();
+        let Payload::Value(Value::Extension(value)) = view.payload() else { return self.remove(name) };
+        let mut known = self.by_key.get(name).map_or(&[][..], |terms| terms).iter();
         let mut is_same = true;
         value.terms(&mut |term| is_same &= known.next() == Some(&hash(term)));
         if is_same && known.next().is_none() {
             return;
         }
-        self.remove(view.key());
-        let (key, mut terms) = (Name::from(view.key()), Vec::new());
+        self.remove(name);
+        let (key, mut terms) = (Name::from(name), Vec::new());
         value.terms(&mut |term| terms.push(hash(term)));
         if !terms.is_empty() {
             self.by_term.extend(terms.iter().map(|term| (*term, Some(key.clone()))));

@@ -106,7 +106,8 @@ impl TimedHashes {
             for found in table {
                 let at = first_due(found.payload());
                 if at.is_some() {
-                    let key = map.key(found.key());
+                    let name = found.key();
+                    let key = map.key(&name);
                     self.forget(&key);
                     gone.note(&key, at);
                 }
@@ -121,7 +122,7 @@ impl TimedHashes {
         if gone.len() < due.len() {
             return gone.iter().for_each(|table| drop(self.split_off(table, map)));
         }
-        let is_gone = |name: &&[u8]| gone.find(&map.key(name)).is_some();
+        let is_gone = |name: &[u8]| gone.find(&map.key(name)).is_some();
         let names: Vec<Box<[u8]>> =
             due.iter().filter(|found| is_gone(&found.key())).map(|found| found.key().into()).collect();
         names.iter().for_each(|name| self.forget(&map.key(name)));
@@ -137,7 +138,7 @@ impl TimedHashes {
     /// Takes others in.
     pub fn join(&mut self, others: TimedHashes, map: ShardMap) {
         for found in others.due.iter().flat_map(|due| due.iter()) {
-            self.note(&map.key(found.key()), found.expire());
+            self.note(&map.key(&found.key()), found.expire());
         }
     }
 }
@@ -161,7 +162,7 @@ impl Shard {
     ) -> u64 {
         let Some(due) = &mut self.dbs[db.index()].timed.due else { return 0 };
         due.next_flagged(cursor, now.0.max(0) as u64, budget, |entry| match entry.expire() {
-            Some(at) if now.is_past(at) && !self.kept.has(self.map, entry.key()) => {
+            Some(at) if now.is_past(at) && !self.kept.has(self.map, &entry.key()) => {
                 out.push(entry.key().into());
                 u64::MAX
             }

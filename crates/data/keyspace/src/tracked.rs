@@ -62,7 +62,7 @@ fn readers_of(entry: &Entry<Several>) -> Readers {
     match entry.payload() {
         Payload::Int(reader) => SmallVec::inline([reader.cast_unsigned()]),
         Payload::Value(Several(readers)) => readers[..].into(),
-        Payload::Bytes { .. } => Readers::new(),
+        Payload::Bytes { .. } | Payload::Id(_) => Readers::new(),
     }
 }
 
@@ -144,7 +144,7 @@ impl Tracked {
     /// Some key, chosen by `coin`: it gives its place to others. `None` without any.
     pub fn take_any(&mut self, coin: u64) -> Option<Changed> {
         let mut random = Random::new(coin);
-        let name: Arc<[u8]> = self.table.as_ref()?.random(&mut || random.draw())?.key().into();
+        let name = Arc::<[u8]>::from(&*self.table.as_ref()?.random(&mut || random.draw())?.key());
         let readers = self.take(&name);
         Some(Changed { name, readers, by_itself: true })
     }

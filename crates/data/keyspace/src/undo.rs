@@ -17,7 +17,8 @@
 //! intset that changes. All other values record their changes ([`Value::recorder`]), so the cost does not depend on their size.
 
 use hashbrown::HashTable;
-use structures::entry::{Entry, Payload, PayloadMut};
+use structures::entry::{Content, Entry, Payload, PayloadMut};
+use structures::table::Thin;
 use structures::undo::Meter;
 use value::Value;
 
@@ -80,16 +81,16 @@ enum Was {
 }
 
 impl Step {
-    fn key(&self) -> &[u8] {
+    fn has_key(&self, name: &[u8]) -> bool {
         match &self.was {
-            Was::Small(entry, _) => entry.key(),
+            Was::Small(entry, _) => entry.has_key(name),
             Was::Absent(key)
             | Was::Elsewhere { key, .. }
             | Was::Counted(key, _)
             | Was::Left(key, _)
             | Was::Lent(key, _)
             | Was::Taken(key)
-            | Was::Came(key) => key,
+            | Was::Came(key) => **key == *name,
         }
     }
 
@@ -100,7 +101,7 @@ impl Step {
     /// Whether it restores all of this key.
     #[inline(always)]
     fn knows(&self, db: DbIndex, key: &Key<'_>) -> bool {
-        self.hash == key.hash && self.db == db && self.restores_whole_key() && *self.key() == *key.bytes
+        self.hash == key.hash && self.db == db && self.restores_whole_key() && self.has_key(key.bytes)
     }
 
     fn table_hash(&self) -> u64 {
@@ -206,6 +207,7 @@ impl Space<'_> {
         let copy = match (found.get().payload(), extent) {
             (Payload::Int(n), _) => Entry::new_int(key.bytes, n, expire),
             (Payload::Bytes { bytes, raw }, _) => Entry::new_bytes(key.bytes, bytes, raw, expire),
+            (Payload::Id(id), _) => Entry::new(key.bytes, Content::Id(id), expire),
             (Payload::Value(_), Extent::Whole) => {
                 undo.is_owed = true;
                 return elsewhere(false);
@@ -359,7 +361,8 @@ impl Space<'_> {
     }
 
     /// Puts an entry under its key, which is absent.
-    fn insert(&mut self, key: &Key<'_>, entry: Entry<Value>, access: u32) {
+    fn insert(&mut self, key: &Key<'_>, mut entry: Entry<Value>, access: u32) {
+        self.pack_key(key, &mut entry);
         let (expire, is_timed) = (entry.expire(), first_due(entry.payload()).is_some());
         let (table, mut observers) = self.change(key);
         drop(table.insert(key.hash, entry, &mut observers));
@@ -405,7 +408,7 @@ mod tests {
     use super::*;
     use crate::{DefragCounts, DefragCursor, Expiry, OnExpired, Shard, ShardId, ShardMap, UnixMillis, WatchFlag};
 
-    const KEYS: [&[u8]; 4] = [b"a", b"b", b"c", b"d"];
+    const KEYS: [&[u8]; 4] = [b"a", b"b", b"a packed key:1234", b"a packed key:1235"];
 
     /// All that can be seen of the data: every key with its expiry, its access word and its value.
     fn state(shard: &Shard) -> Vec<String> {
@@ -425,8 +428,9 @@ mod tests {
                 Payload::Value(value) => format!("{value:?}"),
                 Payload::Int(n) => n.to_string(),
                 Payload::Bytes { bytes, raw } => format!("{bytes:?} {raw}"),
+                Payload::Id(id) => format!("{id:?}"),
             };
-            format!("{:?} {:?} {:x} {} {value}", view.key(), view.expire(), view.access(), view.type_name())
+            format!("{:?} {:?} {:x} {} {value}", &*view.key(), view.expire(), view.access(), view.type_name())
         };
         let mut all: Vec<String> = Vec::new();
         for (number, db) in shard.present() {
@@ -442,6 +446,7 @@ mod tests {
         let (key, other) = (space.key(KEYS[a]), space.key(KEYS[b]));
         let name = [b'e', n % 16];
         match what {
+            0 if n % 4 == 0 => space.set_string(&key, format!("{n:032x}").as_bytes(), Expiry::Keep),
             0 => space.set_string(&key, &[b'0' + n % 10], Expiry::Keep),
             1 => space.set_string(&key, &vec![n; 40 * usize::from(n)], Expiry::None),
             2 => {

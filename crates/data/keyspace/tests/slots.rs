@@ -44,7 +44,7 @@ impl Node {
     fn slot(&self, slot: u16) -> BTreeSet<String> {
         let db = self.shards[self.map.of_slot(slot).index()].db(DB);
         let names: BTreeSet<_> =
-            db.slot_views(slot).map(|view| String::from_utf8_lossy(view.key()).into_owned()).collect();
+            db.slot_views(slot).map(|view| String::from_utf8_lossy(&view.key()).into_owned()).collect();
         assert_eq!(names.len(), db.slot_len(slot));
         names
     }
@@ -55,7 +55,7 @@ impl Node {
             let mut position = 0;
             loop {
                 position =
-                    shard.db(DB).scan(position, |view| names.push(String::from_utf8_lossy(view.key()).into_owned()));
+                    shard.db(DB).scan(position, |view| names.push(String::from_utf8_lossy(&view.key()).into_owned()));
                 assert_eq!(self.map.of_cursor(self.map.cursor(ShardId(0), position)), (ShardId(0), position));
                 if position == 0 {
                     break;
@@ -186,7 +186,7 @@ proptest! {
             let db: &mut Db = &mut db;
             let mut cursor = 0;
             while let Some(next) = db.walk_detached(SnapshotId(0), cursor, budget, &mut Vec::new(), |entry, _| {
-                given.lock().push(String::from_utf8_lossy(entry.key()).into_owned());
+                given.lock().push(String::from_utf8_lossy(&entry.key()).into_owned());
             }) {
                 cursor = next;
             }
@@ -201,7 +201,7 @@ struct Gather(Arc<Mutex<Vec<String>>>, Arc<Mutex<Vec<Db>>>);
 
 impl HandOver for Gather {
     fn hand_over(&mut self, _db: DbIndex, entry: &Entry<Value>, _access: u32) {
-        self.0.lock().push(String::from_utf8_lossy(entry.key()).into_owned());
+        self.0.lock().push(String::from_utf8_lossy(&entry.key()).into_owned());
     }
 
     fn take(&mut self, _db: DbIndex, table: Db) {

@@ -39,6 +39,7 @@ fn elements(payload: Payload<'_, Value>) -> Elements {
     let mut all: Elements = match payload {
         Payload::Int(n) => vec![n.to_string()],
         Payload::Bytes { bytes, .. } => vec![text(bytes)],
+        Payload::Id(id) => vec![text(&id.item().text())],
         Payload::Value(Value::Raw(raw)) => vec![text(&raw.bytes())],
         Payload::Value(Value::List(list)) => {
             let mut all = Vec::new();
@@ -255,7 +256,7 @@ impl Node {
 }
 
 fn content(db: u16, part: &Db) -> impl Iterator<Item = ((u16, String), Elements)> {
-    part.views().map(move |view| ((db, text(view.key())), elements(view.payload())))
+    part.views().map(move |view| ((db, text(&view.key())), elements(view.payload())))
 }
 
 /// Names with the numbers of their elements, to be shown when two states differ.
@@ -267,7 +268,7 @@ struct Gather(Arc<Mutex<Given>>);
 
 impl HandOver for Gather {
     fn hand_over(&mut self, db: DbIndex, entry: &Entry<Value>, _access: u32) {
-        self.0.lock().entries.push(((db.0, text(entry.key())), elements(entry.payload())));
+        self.0.lock().entries.push(((db.0, text(&entry.key())), elements(entry.payload())));
     }
 
     fn take(&mut self, db: DbIndex, table: Db) {

@@ -48,10 +48,11 @@ fn digest(entries: &[(u64, Entry<Value>)]) -> String {
             db = Some(*index);
         }
         let mut key = Digest::default();
-        key.mix(entry.key());
+        key.mix(&entry.key());
         match entry.payload() {
             Payload::Int(value) => key.string(Item::Int(value)),
             Payload::Bytes { bytes, .. } => key.string(Item::Bytes(bytes)),
+            Payload::Id(id) => key.string(id.item()),
             Payload::Value(value) => key.value(value, 0),
         }
         if entry.expire().is_some() {
@@ -73,7 +74,7 @@ fn write(form: Form, entries: &[(u64, Entry<Value>)]) -> Vec<u8> {
             db = Some(*index);
         }
         let meta = Meta { expire: entry.expire(), ..Meta::default() };
-        form.record(&mut out, entry.key(), &meta, entry.payload()).unwrap();
+        form.record(&mut out, &entry.key(), &meta, entry.payload()).unwrap();
     }
     Form::eof(&mut out);
     let mut sum = Checksum::new(true);
@@ -245,7 +246,7 @@ fn payloads_go_both_ways() {
         let mut client = server.connect();
         let mut seen = 0;
         for (_, entry) in entries.iter().filter(|(db, _)| *db == 0).take(200) {
-            let theirs = client.call(&[b"DUMP", entry.key()]).unwrap();
+            let theirs = client.call(&[b"DUMP", &*entry.key()]).unwrap();
             let theirs = theirs.bytes().expect("the key is there");
             let read = dump::read(theirs, &Limits::default(), Acceptance::Relaxed, true).unwrap();
             assert_eq!(common::plain(&read), common::plain_payload(entry.payload()));
@@ -254,7 +255,7 @@ fn payloads_go_both_ways() {
             let reply = client.call(&[b"RESTORE", &b"copy"[..], b"0", &ours, b"REPLACE"]).unwrap();
             assert_eq!(reply.to_string(), "OK");
             let digests =
-                [entry.key(), b"copy"].map(|key| client.call(&[b"DEBUG", &b"DIGEST-VALUE"[..], key]).unwrap());
+                [&*entry.key(), b"copy"].map(|key| client.call(&[b"DEBUG", &b"DIGEST-VALUE"[..], key]).unwrap());
             if entry.expire().is_none() {
                 assert_eq!(digests[0], digests[1]);
             }

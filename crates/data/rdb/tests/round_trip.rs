@@ -246,7 +246,7 @@ fn what_stands_before_a_key_is_of_that_key_alone() {
     let bytes = file(Form::COMMON, |out| {
         for (i, entry) in entries.iter().enumerate() {
             let meta = Meta { expire: entry.expire(), idle: Some(1), freq: Some(2) };
-            Form::COMMON.record(out, entry.key(), &meta, entry.payload()).unwrap();
+            Form::COMMON.record(out, &entry.key(), &meta, entry.payload()).unwrap();
             Form::COMMON.record(out, &[b'a' + i as u8], &Meta::default(), entry.payload()).unwrap();
         }
     });

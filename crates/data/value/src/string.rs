@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use structures::codec::IdRef;
+
 use crate::compression::Compressed;
 use crate::{Bitmap, Item, Sparse};
 
@@ -14,6 +16,8 @@ pub enum StringRef<'a> {
     /// These bytes.
     Bytes(&'a [u8]),
     /// Never an integer or a HyperLogLog.
+    Id(IdRef<'a>),
+    /// Likewise.
     Compressed(&'a Arc<Compressed>),
     /// Likewise.
     Sparse(&'a Arc<Sparse>),
@@ -26,6 +30,7 @@ impl<'a> StringRef<'a> {
         match *self {
             Self::Int(value) => Cow::Owned(Item::Int(value).to_vec()),
             Self::Bytes(bytes) => Cow::Borrowed(bytes),
+            Self::Id(id) => Cow::Owned(id.item().to_vec()),
             Self::Compressed(string) => Cow::Owned(string.to_vec()),
             Self::Sparse(string) => Cow::Owned(string.part(0..string.len())),
         }
@@ -38,6 +43,7 @@ impl<'a> StringRef<'a> {
         f(match *self {
             Self::Int(value) => Item::Int(value),
             Self::Bytes(bytes) => Item::Bytes(bytes),
+            Self::Id(id) => id.item(),
             Self::Compressed(_) | Self::Sparse(_) => {
                 plain = self.to_vec();
                 Item::Bytes(&plain)
@@ -57,7 +63,7 @@ impl<'a> StringRef<'a> {
         match *self {
             Self::Sparse(string) => return Bitmap::Sparse(string),
             Self::Compressed(string) => string.note_read(),
-            Self::Int(_) | Self::Bytes(_) => {}
+            Self::Int(_) | Self::Bytes(_) | Self::Id(_) => {}
         }
         Bitmap::Plain(self.bytes())
     }
@@ -73,6 +79,7 @@ impl<'a> StringRef<'a> {
         match *self {
             Self::Int(value) => Item::Int(value).len(),
             Self::Bytes(bytes) => bytes.len(),
+            Self::Id(id) => id.item().len(),
             Self::Compressed(string) => string.len(),
             Self::Sparse(string) => string.len(),
         }
@@ -88,7 +95,7 @@ impl<'a> StringRef<'a> {
         match *self {
             Self::Int(value) => Some(value),
             Self::Bytes(bytes) => Item::Bytes(bytes).int(),
-            Self::Compressed(_) | Self::Sparse(_) => None,
+            Self::Id(_) | Self::Compressed(_) | Self::Sparse(_) => None,
         }
     }
 }

@@ -42,25 +42,29 @@ impl Scan {
 
     /// Passes the next few wanted keys of the next shard, which is locked, to `apply`. That returns the time that the step has taken.
     /// Returns how many keys it has seen.
-    pub fn step<'d>(
+    pub fn step(
         &self,
-        db: &'d Db,
+        db: &Db,
         is_wanted: impl Fn(&[u8]) -> bool,
-        apply: impl FnOnce(&[KeyChange<'d>]) -> u64,
+        apply: impl FnOnce(&[KeyChange<'_>]) -> u64,
     ) -> usize {
-        let (mut place, mut found, mut seen) = (*self.place.lock(), Vec::new(), 0);
+        let (mut place, mut keys, mut found, mut seen) = (*self.place.lock(), Vec::new(), Vec::new(), 0);
         for _ in 0..STEP_BUCKETS {
             place.cursor = db.scan_all(place.cursor, |view| {
                 seen += 1;
-                if is_wanted(view.key()) {
-                    found.push(KeyChange { key: view.key(), view: Some(view), kind: ChangeKind::Value });
+                let key = view.key();
+                if is_wanted(&key) {
+                    keys.push(key);
+                    found.push(view);
                 }
             });
             if place.cursor == 0 || found.len() >= STEP_DOCUMENTS {
                 break;
             }
         }
-        place.nanos += apply(&found);
+        let changes =
+            keys.iter().zip(found).map(|(key, view)| KeyChange { key, view: Some(view), kind: ChangeKind::Value });
+        place.nanos += apply(&Vec::from_iter(changes));
         place.shard += u16::from(place.cursor == 0);
         *self.place.lock() = place;
         seen

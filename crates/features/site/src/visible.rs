@@ -13,7 +13,7 @@ use crate::whole;
 /// The kind of a value; `None` if it cannot be merged.
 pub(crate) fn kind(view: &View<'_>) -> Option<Kind> {
     match view.payload() {
-        Payload::Int(_) | Payload::Bytes { .. } | Payload::Value(Value::Raw(_)) => Some(Kind::String),
+        Payload::Int(_) | Payload::Bytes { .. } | Payload::Id(_) | Payload::Value(Value::Raw(_)) => Some(Kind::String),
         Payload::Value(Value::Hash(_)) => Some(Kind::Hash),
         Payload::Value(Value::Set(_)) => Some(Kind::Set),
         Payload::Value(Value::Zset(_)) => Some(Kind::SortedSet),

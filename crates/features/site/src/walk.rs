@@ -57,7 +57,7 @@ impl Walk {
         for _ in 0..STEP {
             let Some(range) = self.positions.last_mut() else { break };
             range.start = table(db).scan(range.start, |view| {
-                if self.slots.of_key(view.key()) {
+                if self.slots.of_key(&view.key()) {
                     keys.push((DbIndex(db), view.key().into()));
                 }
             });

@@ -11,7 +11,7 @@
 
 use std::ops::{Deref, Range};
 
-use super::words;
+use super::{hex, words};
 use crate::number;
 use crate::packed::{byte_width, read_uint};
 
@@ -29,26 +29,28 @@ const MAX_HEX: usize = 64;
 const MAX_DIGITS: usize = 40;
 const UUID_LEN: usize = 36;
 
-const ALPHABETS: [&[u8; 16]; 3] = [b"0123456789abcdef", b"0123456789ABCDEF", b"0123456789-.:_TZ"];
+/// A shorter ID needs text around it.
+const MIN_ALONE: usize = 3;
 
-/// For each alphabet, the two characters of a byte.
-static PAIRS: [[[u8; 2]; 256]; 3] = {
-    let mut pairs = [[[0; 2]; 256]; 3];
-    let mut at = 0;
-    while at < 3 * 256 {
-        let (alphabet, byte) = (ALPHABETS[at / 256], at % 256);
-        pairs[at / 256][byte] = [alphabet[byte >> 4], alphabet[byte & 15]];
-        at += 1;
+const ALPHABET: &[u8; 16] = b"0123456789-.:_TZ";
+
+/// The two characters of a byte of the last kind.
+static PAIRS: [[u8; 2]; 256] = {
+    let mut pairs = [[0; 2]; 256];
+    let mut byte = 0;
+    while byte < 256 {
+        pairs[byte] = [ALPHABET[byte >> 4], ALPHABET[byte & 15]];
+        byte += 1;
     }
     pairs
 };
 
-/// The values of the last alphabet, and 16 for other characters.
+/// The values of that alphabet, and 16 for other characters.
 static NIBBLES: [u8; 256] = {
     let mut nibbles = [16; 256];
     let mut value = 0;
     while value < 16 {
-        nibbles[ALPHABETS[2][value] as usize] = value as u8;
+        nibbles[ALPHABET[value] as usize] = value as u8;
         value += 1;
     }
     nibbles
@@ -71,12 +73,12 @@ static SIZES: [u8; 256] = {
 
 /// The bytes of an ID that begins with `head`.
 #[inline]
-pub(super) fn size(head: u8) -> usize {
+pub(crate) fn size(head: u8) -> usize {
     SIZES[usize::from(head)].into()
 }
 
 /// The binary form of an ID, on the stack.
-pub(super) struct Id([u8; 1 + MAX_HEX / 2]);
+pub struct Id([u8; 1 + MAX_HEX / 2]);
 
 impl Deref for Id {
     type Target = [u8];
@@ -88,7 +90,7 @@ impl Deref for Id {
 }
 
 impl Id {
-    pub(super) fn copy_of(bytes: &[u8]) -> Id {
+    pub(crate) fn copy_of(bytes: &[u8]) -> Id {
         let mut id = Id([0; _]);
         id.0[..bytes.len()].copy_from_slice(bytes);
         id
@@ -103,12 +105,129 @@ impl Id {
         id
     }
 
+    /// The ID of 16 to 64 hex digits, a multiple of four. `kind` has their case.
     #[inline(always)]
-    fn hex(head: u8, words: impl Iterator<Item = u64>) -> Id {
-        let mut id = Id([head; _]);
-        id.0[1..].as_chunks_mut().0.iter_mut().zip(words).for_each(|(bytes, word)| *bytes = words::from_hex(word));
+    fn hex(kind: u8, text: &[u8]) -> Id {
+        let mut id = Id([kind + (text.len() / 4 - 1) as u8; _]);
+        let (parts, last) = (text.as_chunks().0, *text.last_chunk().expect("there are 16 digits"));
+        id.0[1..].as_chunks_mut().0.iter_mut().zip(parts).for_each(|(bytes, &digits)| *bytes = hex::decode(digits));
+        if !text.len().is_multiple_of(16) {
+            id.0[text.len() / 2 - 7..][..8].copy_from_slice(&hex::decode(last));
+        }
         id
     }
+
+    /// The UUID that a text is.
+    #[inline(always)]
+    fn uuid(text: &[u8; UUID_LEN]) -> Option<Id> {
+        let digits = without_dashes(text)?;
+        let bytes = [hex::decode(digits[0]), hex::decode(digits[1])];
+        let is_in_case = |a| hex::are_digits_of(digits[0], &bytes[0], a) && hex::are_digits_of(digits[1], &bytes[1], a);
+        let mut id = Id([0; _]);
+        id.0[0] = if is_in_case(b'a') { UUID } else { is_in_case(b'A').then_some(UPPER_UUID)? };
+        id.0[1..17].copy_from_slice(bytes.as_flattened());
+        Some(id)
+    }
+
+    /// The ID of decimal digits, if they are a canonical integer. `word` reads them from an offset.
+    #[inline(always)]
+    fn number(len: usize, word: impl Fn(usize) -> u64) -> Option<Id> {
+        if len >= 20 || len > 1 && word(0) as u8 == b'0' {
+            return None;
+        }
+        let mut at = (len - 1) % 8 + 1;
+        let mut number = words::from_decimal(word(0), at);
+        while at < len {
+            (number, at) = (number * 100_000_000 + words::from_decimal(word(at), 8), at + 8);
+        }
+        i64::try_from(number).ok().map(Id::integer)
+    }
+
+    /// The ID at `place` in a text, if all of that is one.
+    #[inline(always)]
+    pub(crate) fn within(text: &[u8], place: Range<usize>) -> Option<Id> {
+        match short_number(text, place.clone()) {
+            Some(number) => Some(Id::integer(number as i64)),
+            None => Id::of(&text[place]),
+        }
+    }
+
+    /// The ID that a whole text is. It agrees with the split of the codec, but is faster, above all for a text that is no ID.
+    #[inline(always)]
+    pub fn of(text: &[u8]) -> Option<Id> {
+        let may_be = (MIN_ALONE..=MAX_HEX).contains(&text.len()) && text[0].is_ascii_hexdigit();
+        may_be.then(|| Id::of_any_kind(text))?
+    }
+
+    #[inline(never)]
+    fn of_any_kind(text: &[u8]) -> Option<Id> {
+        let len = text.len();
+        if let Some(start) = text.first_chunk()
+            && let Some(id) = Id::uuid(start)
+        {
+            return (len == UUID_LEN && words::digits(words::word(text, 0)) != 0).then_some(id);
+        }
+        if words::are_digits(text) {
+            let word = |at: usize| if len < 8 { read_uint(text) } else { words::word(text, at) };
+            return Id::number(len, word).or_else(|| (len <= MAX_DIGITS).then(|| Id::digits(text)));
+        }
+        if len >= MIN_HEX && len.is_multiple_of(4) {
+            let mut id = Id::hex(HEX, text);
+            let is_lower = is_hex(&id.0[1..=len / 2], text, b'a');
+            if is_lower || is_hex(&id.0[1..=len / 2], text, b'A') {
+                id.0[0] += if is_lower { 0 } else { UPPER_HEX - HEX };
+                return text.iter().any(u8::is_ascii_digit).then_some(id);
+            }
+        }
+        // Digits with separators, each of which comes between two digits. Only a `Z` may be last. A longer text may end in a UUID.
+        let mut is_digit = false;
+        for &character in text {
+            match NIBBLES[usize::from(character)] {
+                ..10 => is_digit = true,
+                10..16 if is_digit => is_digit = false,
+                _ => return None,
+            }
+        }
+        (len <= UUID_LEN && (is_digit || text[len - 1] == b'Z')).then(|| Id::digits(text))
+    }
+
+    /// The ID of characters of the last kind.
+    #[inline(always)]
+    fn digits(text: &[u8]) -> Id {
+        let value = |character: u8| NIBBLES[usize::from(character)] & 15;
+        let mut id = Id([DIGITS + text.len() as u8 - 1; _]);
+        let (pairs, odd) = text.as_chunks();
+        id.0[1..].iter_mut().zip(pairs).for_each(|(byte, &[high, low])| *byte = value(high) << 4 | value(low));
+        if let &[last] = odd {
+            id.0[1 + pairs.len()] = value(last) << 4;
+        }
+        id
+    }
+}
+
+/// The 32 digits of a text that has the dashes of a UUID.
+#[inline(always)]
+fn without_dashes(text: &[u8; UUID_LEN]) -> Option<[[u8; 16]; 2]> {
+    let word = |at: usize| u128::from(words::word(text, at));
+    let joined = |at: usize| word(at) & 0xffff_ffff | (word(at + 5) & 0xffff_ffff) << 32;
+    let has_dashes = text[8] == b'-' && text[13] == b'-' && text[18] == b'-' && text[23] == b'-';
+    has_dashes.then(|| [(word(0) | joined(9) << 64).to_le_bytes(), (joined(19) | word(28) << 64).to_le_bytes()])
+}
+
+/// The number at `place` in a text, if it has up to eight digits and does not end in the first seven bytes.
+#[inline(always)]
+pub(crate) fn short_number(text: &[u8], Range { start, end }: Range<usize>) -> Option<u64> {
+    if end < 8 {
+        return None;
+    }
+    let (word, len) = (words::word(&text[..end], end - 8), end - start);
+    (1..=8).contains(&len).then(|| words::last_decimal(word, len))?
+}
+
+/// How many bytes follow `head`, if it begins a number of up to four bytes that is not negative.
+#[inline(always)]
+pub(crate) fn short_width(head: u8) -> Option<usize> {
+    (NUMBER..NUMBER + 4).contains(&head).then(|| usize::from(head - NUMBER) + 1)
 }
 
 /// A text of ASCII characters, followed by zeros.
@@ -122,7 +241,7 @@ impl Padded {
 
     #[inline(always)]
     fn word(&self, at: usize) -> u64 {
-        u64::from_le_bytes(*self.0[at % 256..].first_chunk().expect("eight bytes are left"))
+        words::word(&self.0, at % 256)
     }
 
     /// The first place from `at` on that is in a `class`, which includes the zeros.
@@ -139,45 +258,21 @@ impl Padded {
     /// The UUID that begins at `at`.
     #[inline(always)]
     fn uuid(&self, at: usize) -> Option<Id> {
-        if [8, 13, 18, 23].iter().any(|dash| self.byte(at + dash) != b'-') {
-            return None;
-        }
-        let joined = |first: usize| self.word(at + first) & 0xffff_ffff | self.word(at + first + 5) << 32;
-        let words = [self.word(at), joined(9), joined(19), self.word(at + 28)];
-        let is_in_case = |a| words::others(words.iter().fold(!0, |all, &word| all & words::hex(word, a))) == 0;
-        let head = if is_in_case(b'a') { UUID } else { is_in_case(b'A').then_some(UPPER_UUID)? };
-        Some(Id::hex(head, words.into_iter()))
+        Id::uuid(self.0[at..].first_chunk()?)
     }
 
     /// The end of the digits before `end`, with those that follow after single separators, and a `Z` that ends the text.
     #[inline(always)]
     fn digits_end(&self, mut end: usize) -> usize {
         while NIBBLES[usize::from(self.byte(end))] < 16 && self.byte(end + 1).is_ascii_digit() {
-            end = self.first(end + 1, |word| words::others(words::digits(word)));
+            let next = self.first(end + 1, |word| words::others(words::digits(word)));
+            // As in `v2:7f3a…`, these digits may begin a longer ID.
+            if self.byte(next).is_ascii_hexdigit() || next == end + 9 && self.uuid(end + 1).is_some() {
+                break;
+            }
+            end = next;
         }
         end + usize::from(self.word(end) as u16 == u16::from(b'Z'))
-    }
-
-    /// The ID of decimal digits, with or without separators.
-    #[inline(always)]
-    fn digits(&self, Range { start, end }: Range<usize>, has_separators: bool) -> Id {
-        let len = end - start;
-        if !has_separators && len < 20 && (len == 1 || self.byte(start) != b'0') {
-            let first = (len - 1) % 8 + 1;
-            let (mut number, mut at) = (words::from_decimal(self.word(start), first), start + first);
-            while at < end {
-                (number, at) = (number * 100_000_000 + words::from_decimal(self.word(at), 8), at + 8);
-            }
-            if let Ok(number) = i64::try_from(number) {
-                return Id::integer(number);
-            }
-        }
-        let value = |character: u8| NIBBLES[usize::from(character)] & 15;
-        let mut id = Id([DIGITS + len as u8 - 1; _]);
-        let pairs = self.0[start..end + len % 2].as_chunks().0;
-        id.0[1..].iter_mut().zip(pairs).for_each(|(byte, &[high, low])| *byte = value(high) << 4 | value(low));
-        id.0[pairs.len()] &= if len % 2 == 1 { 0xf0 } else { 0xff };
-        id
     }
 }
 
@@ -226,12 +321,13 @@ pub(super) fn find(text: &[u8]) -> Option<(Range<usize>, Id)> {
     }
     // One or two digits in a word, as in `utf8` or `line2`, are rarely an ID.
     let is_word = |at: usize| text.byte(at).is_ascii_alphanumeric();
-    if place.len() < 3 && (place.start < 3 || is_word(place.start - 1) || is_word(place.end)) {
+    if place.len() < MIN_ALONE && (place.start < 3 || is_word(place.start - 1) || is_word(place.end)) {
         return None;
     }
     let id = match kind {
-        NUMBER | DIGITS => text.digits(place.clone(), kind == DIGITS),
-        _ => Id::hex(kind + (place.len() / 4 - 1) as u8, place.clone().step_by(8).map(|at| text.word(at))),
+        NUMBER if let Some(id) = Id::number(place.len(), |at| text.word(place.start + at)) => id,
+        NUMBER | DIGITS => Id::digits(&text.0[place.clone()]),
+        _ => Id::hex(kind, &text.0[place.clone()]),
     };
     Some((place, id))
 }
@@ -267,20 +363,35 @@ pub(super) fn write(id: &[u8], out: &mut [u8]) -> usize {
 }
 
 fn write_nibbles(id: &[u8], out: &mut [u8]) -> usize {
-    let (pairs, len) = match id[0] {
-        head @ HEX..DIGITS => (&PAIRS[usize::from(head >= UPPER_HEX)], 2 * (id.len() - 1)),
-        head @ DIGITS..UUID => (&PAIRS[2], usize::from(head - DIGITS) + 1),
-        head => {
-            let (pairs, out) = (&PAIRS[usize::from(head == UPPER_UUID)], &mut out[..UUID_LEN]);
-            out.fill(b'-');
-            for (at, &byte) in [0, 2, 4, 6, 9, 11, 14, 16, 19, 21, 24, 26, 28, 30, 32, 34].iter().zip(&id[1..17]) {
-                out[*at..at + 2].copy_from_slice(&pairs[usize::from(byte)]);
+    let (head, bytes) = (id[0], &id[1..]);
+    match head {
+        HEX..DIGITS => {
+            let (a, out) = (if head < UPPER_HEX { b'a' } else { b'A' }, &mut out[..2 * bytes.len()]);
+            let parts = out.as_chunks_mut().0.iter_mut().zip(bytes.as_chunks().0);
+            parts.for_each(|(digits, bytes)| *digits = hex::encode(bytes, a));
+            if !bytes.len().is_multiple_of(8)
+                && let (Some(digits), Some(bytes)) = (out.last_chunk_mut(), bytes.last_chunk())
+            {
+                *digits = hex::encode(bytes, a);
             }
-            return UUID_LEN;
+            out.len()
         }
-    };
-    out.as_chunks_mut().0.iter_mut().zip(&id[1..]).for_each(|(pair, &byte)| *pair = pairs[usize::from(byte)]);
-    len
+        DIGITS..UUID => {
+            out.as_chunks_mut().0.iter_mut().zip(bytes).for_each(|(pair, &byte)| *pair = PAIRS[usize::from(byte)]);
+            usize::from(head - DIGITS) + 1
+        }
+        _ => {
+            let (a, halves) = (if head == UUID { b'a' } else { b'A' }, &bytes.as_chunks().0[..2]);
+            let (first, last, out) = (hex::encode(&halves[0], a), hex::encode(&halves[1], a), &mut out[..UUID_LEN]);
+            out[..8].copy_from_slice(&first[..8]);
+            out[9..13].copy_from_slice(&first[8..12]);
+            out[14..18].copy_from_slice(&first[12..]);
+            out[19..23].copy_from_slice(&last[..4]);
+            out[24..].copy_from_slice(&last[4..]);
+            (out[8], out[13], out[18], out[23]) = (b'-', b'-', b'-', b'-');
+            UUID_LEN
+        }
+    }
 }
 
 /// Whether `text` is the text of the ID.
@@ -291,12 +402,56 @@ pub(super) fn is(id: &[u8], text: &[u8]) -> bool {
             let (word, len) = words::to_decimal(value as u64);
             len == text.len() && word == read_uint(text)
         }
-        _ => is_long(id, text),
+        _ => is_any(id, text),
     }
 }
 
-fn is_long(id: &[u8], text: &[u8]) -> bool {
-    let mut own = [0; MAX_HEX];
+/// The same without a short path for small numbers. Each kind has a function, so that the others do not pay for its registers.
+#[inline(always)]
+pub(crate) fn is_any(id: &[u8], text: &[u8]) -> bool {
+    let (head, bytes) = (id[0], &id[1..]);
+    match head {
+        HEX..UPPER_HEX => is_hex(bytes, text, b'a'),
+        UPPER_HEX..DIGITS => is_hex(bytes, text, b'A'),
+        DIGITS..UUID => text.len() == usize::from(head - DIGITS) + 1 && are_characters(bytes, text),
+        UUID => is_uuid(bytes, text, b'a'),
+        UPPER_UUID => is_uuid(bytes, text, b'A'),
+        _ => is_number(id, text),
+    }
+}
+
+/// The last part of 16 digits may overlap the one before.
+#[inline(never)]
+fn is_hex(bytes: &[u8], text: &[u8], a: u8) -> bool {
+    let is_part = |at: usize| match (text[2 * at..].first_chunk(), bytes[at..].first_chunk()) {
+        (Some(&digits), Some(bytes)) => hex::are_digits_of(digits, bytes, a),
+        _ => false,
+    };
+    let len = bytes.len();
+    len >= 8
+        && text.len() == 2 * len
+        && is_part(0)
+        && (len == 8 || is_part(len - 8) && (len <= 16 || is_part(8) && (len <= 24 || is_part(16))))
+}
+
+#[inline(never)]
+fn is_uuid(bytes: &[u8], text: &[u8], a: u8) -> bool {
+    let (Some(digits), [first, last]) = (text.as_array().and_then(without_dashes), bytes.as_chunks().0) else {
+        return false;
+    };
+    hex::are_digits_of(digits[0], first, a) && hex::are_digits_of(digits[1], last, a)
+}
+
+#[inline(never)]
+fn are_characters(bytes: &[u8], text: &[u8]) -> bool {
+    let (pairs, odd) = text.as_chunks();
+    pairs.iter().zip(bytes).all(|(pair, &byte)| *pair == PAIRS[usize::from(byte)])
+        && odd.first().zip(bytes.last()).is_none_or(|(&last, &byte)| last == PAIRS[usize::from(byte)][0])
+}
+
+#[inline(never)]
+fn is_number(id: &[u8], text: &[u8]) -> bool {
+    let mut own = [0; 32];
     let len = write(id, &mut own);
     words::are_same(&own[..len], text)
 }

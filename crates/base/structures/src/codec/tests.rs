@@ -12,9 +12,10 @@ pub(crate) fn text() -> impl Strategy<Value = Vec<u8>> {
         "[0-9aF]{16}",
         "[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{11,13}",
         "[0-9A-F]{8}(-[0-9A-F]{4}){3}-[0-9A-Fa]{12}",
+        "[0-9]{8}(-[0-9]{4}){3}-[0-9]{11,13}",
         "[0-9]{1,9}([-.:_TZ/]{1,2}[0-9]{1,9}){0,6}Z?",
     ];
-    let name = ("(user:|feed|order:|[a-z]{1,3}:|x{70,110}:)?", id, "(:name|a|-|Z)?");
+    let name = ("(user:|feed|order:|1:|[a-z]{1,3}:|x{70,110}:)?", id, "(:name|a|-|Z)?");
     prop_oneof![
         8 => name.prop_map(|(prefix, id, suffix)| [prefix, id, suffix].concat().into_bytes()),
         1 => any::<i64>().prop_map(|value| value.to_string().into_bytes()),
@@ -38,6 +39,15 @@ fn check(text: &[u8], other: &[u8]) {
     item.with_bytes(|bytes| assert_eq!(bytes, text));
     assert_eq!(matches!(item, Item::Int(_)), number::parse_i64(text).is_some());
     assert_eq!(encoded(item)[..], bytes[..bytes.len() - 1]);
+    if let Some(id) = Id::of(text) {
+        assert_eq!(id[..], bytes[..bytes.len() - 1], "{}", text.escape_ascii());
+    }
+    // Each byte in turn is changed, so that a comparison cannot skip one.
+    for at in 0..text.len().min(MAX_TEXT) {
+        let mut near = text.to_vec();
+        near[at] ^= 1;
+        assert!(item != near[..]);
+    }
     for probe in [text, other, &text[..text.len().saturating_sub(1)], &[text, b"0"].concat()] {
         assert_eq!(item == *probe, text == probe);
         assert_eq!(item == split(&encoded(probe.into())).0, text == probe);
@@ -68,10 +78,15 @@ fn common_names_have_these_sizes() {
         ("0f8fad5b-d9cb-469f-a165-70867728950e", 17),
         ("12345678-1234-469F-A165-70867728950E", 17),
         ("job:0f8fad5b-d9cb-469f-a165-70867728950e", 24),
+        ("v2:0f8fad5b-d9cb-469f-a165-70867728950e", 23),
+        ("v2:12345678-d9cb-469f-a165-70867728950e", 23),
+        ("v2:0f8fad5bd9cb469fa16570867728950e", 23),
         ("user:12", 8),
     ] {
         assert_eq!(encoded(text.as_bytes().into()).len(), size, "{text}");
         check(text.as_bytes(), b"0");
+        let is_bare = text.len() > 2 && text.starts_with(|first: char| first.is_ascii_digit());
+        assert_eq!(Id::of(text.as_bytes()).is_some(), is_bare, "{text}");
     }
 }
 

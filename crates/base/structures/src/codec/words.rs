@@ -3,6 +3,12 @@
 const ONES: u64 = u64::MAX / 0xff;
 const HIGH: u64 = 0x80 * ONES;
 
+/// The eight bytes at `at`.
+#[inline(always)]
+pub(super) fn word(text: &[u8], at: usize) -> u64 {
+    u64::from_le_bytes(*text[at..].first_chunk().expect("eight bytes are left"))
+}
+
 /// The high bits of the bytes from `low` to `high`.
 #[inline(always)]
 fn within(word: u64, low: u8, high: u8) -> u64 {
@@ -12,6 +18,16 @@ fn within(word: u64, low: u8, high: u8) -> u64 {
 #[inline(always)]
 pub(super) fn digits(word: u64) -> u64 {
     within(word, b'0', b'9')
+}
+
+/// Whether any text has only digits.
+#[inline(always)]
+pub(super) fn are_digits(text: &[u8]) -> bool {
+    let is_good = |word: u64| others(digits(word & !HIGH) & !word) == 0;
+    match text.len().checked_sub(8) {
+        Some(last) => is_good(word(text, last)) && (0..last.div_ceil(8)).all(|at| is_good(word(text, 8 * at))),
+        None => text.iter().all(u8::is_ascii_digit),
+    }
 }
 
 #[inline(always)]
@@ -25,19 +41,23 @@ pub(super) fn hex(word: u64, a: u8) -> u64 {
     digits(word) | within(word, a, a + 5)
 }
 
-/// The four bytes of eight hex digits.
-#[inline(always)]
-pub(super) fn from_hex(word: u64) -> [u8; 4] {
-    let nibbles = (word & (15 * ONES)) + 9 * (word >> 6 & ONES);
-    let bytes = (nibbles << 4 | nibbles >> 8) & 0x00ff_00ff_00ff_00ff;
-    let pairs = (bytes | bytes >> 8) & 0x0000_ffff_0000_ffff;
-    ((pairs | pairs >> 16) as u32).to_le_bytes()
-}
-
 /// The number of the first 1 to 8 bytes, which are digits.
 #[inline(always)]
 pub(super) fn from_decimal(word: u64, len: usize) -> u64 {
-    let digits = (word & (15 * ONES)) << (64 - 8 * len);
+    gather((word & (15 * ONES)) << (64 - 8 * len))
+}
+
+/// The number of the last 1 to 8 bytes of any word, if they are digits without a leading zero.
+#[inline(always)]
+pub(super) fn last_decimal(word: u64, len: usize) -> Option<u64> {
+    let digits = (word ^ (0x30 * ONES)) >> (64 - 8 * len);
+    let are_digits = (digits.wrapping_add(0x76 * ONES) | digits) & HIGH == 0;
+    (are_digits && digits as u8 != 0).then(|| gather(digits << (64 - 8 * len)))
+}
+
+/// The number of eight values from 0 to 9.
+#[inline(always)]
+fn gather(digits: u64) -> u64 {
     let pairs = (digits.wrapping_mul(10 << 8 | 1) >> 8) & 0x00ff_00ff_00ff_00ff;
     let fours = (pairs.wrapping_mul(100 << 16 | 1) >> 16) & 0x0000_ffff_0000_ffff;
     fours.wrapping_mul(10_000 << 32 | 1) >> 32
@@ -80,16 +100,23 @@ fn write_long_decimal(number: u64, out: &mut [u8]) -> usize {
 
 /// Whether two short texts are equal, without the call that a slice makes for that.
 #[inline(always)]
-pub(super) fn are_same(a: &[u8], b: &[u8]) -> bool {
-    fn ends<const N: usize>(text: &[u8]) -> (Option<&[u8; N]>, Option<&[u8; N]>) {
-        (text.first_chunk(), text.last_chunk())
+pub(crate) fn are_same(a: &[u8], b: &[u8]) -> bool {
+    #[inline(always)]
+    fn at<const N: usize>(a: &[u8], b: &[u8], at: usize) -> bool {
+        a[at..][..N] == b[at..][..N]
     }
-    a.len() == b.len()
-        && match a.len() {
-            0 => true,
-            len @ 1..4 => a[0] == b[0] && a[len / 2] == b[len / 2] && a[len - 1] == b[len - 1],
-            4..8 => ends::<4>(a) == ends::<4>(b),
-            8..=16 => ends::<8>(a) == ends::<8>(b),
-            _ => a == b,
-        }
+    let len = a.len();
+    if len != b.len() {
+        false
+    } else if len > 32 {
+        (0..(len - 1) / 16).all(|part| at::<16>(a, b, 16 * part)) && at::<16>(a, b, len - 16)
+    } else if len > 16 {
+        at::<16>(a, b, 0) && at::<16>(a, b, len - 16)
+    } else if len >= 8 {
+        at::<8>(a, b, 0) && at::<8>(a, b, len - 8)
+    } else if len >= 4 {
+        at::<4>(a, b, 0) && at::<4>(a, b, len - 4)
+    } else {
+        len == 0 || a[0] == b[0] && a[len / 2] == b[len / 2] && a[len - 1] == b[len - 1]
+    }
 }

@@ -132,6 +132,8 @@ unsafe impl Sync for List {}
 // SAFETY: the allocation has an alignment of 8 and an address below 2^48, its names never change, and copies of the
 // pointer are harmless.
 unsafe impl Thin for List {
+    type Key<'a> = &'a [u8];
+
     fn into_raw(self) -> NonNull<u8> {
         ManuallyDrop::new(self).0.cast()
     }

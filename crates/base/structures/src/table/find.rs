@@ -139,7 +139,7 @@ impl<'a, E: Thin> FoundMut<'a, E> {
     /// Puts another entry with the same key in place; access word and flag stay.
     #[inline]
     pub fn replace(&mut self, entry: E) -> E {
-        debug_assert!(entry.key() == self.get().key());
+        debug_assert!(entry.has_key(&self.get().key()));
         std::mem::replace(self.get_mut(), entry)
     }
 
@@ -279,7 +279,7 @@ impl<E: Thin> Table<E> {
     /// The same inlined, for the lookups of most commands.
     #[inline(always)]
     pub fn find_inline(&self, hash: u64, key: &[u8]) -> Option<Found<'_, E>> {
-        let (segment, index, slot) = self.locate_inline(hash, key)?;
+        let (segment, index, slot) = self.locate_inline(hash, having(key))?;
         // SAFETY: the slot was found in this table, borrowed for the lifetime of the answer.
         Some(unsafe { Found::new(segment.bucket(index), slot) })
     }
@@ -287,14 +287,20 @@ impl<E: Thin> Table<E> {
     /// The entry of `key` to be changed; its bucket is handed over to `watch` first.
     #[inline]
     pub fn find_mut<W: Watch<E>>(&mut self, hash: u64, key: &[u8], watch: &mut W) -> Option<FoundMut<'_, E>> {
-        let place = self.locate_mut(hash, key, watch)?;
+        let place = self.locate_mut(hash, having(key), watch)?;
         Some(FoundMut::new(self, place))
     }
 
     /// The entry of `key` to be changed, or the place where it can be inserted.
     #[inline]
     pub fn probe<W: Watch<E>>(&mut self, hash: u64, key: &[u8], watch: &mut W) -> Probe<'_, E> {
-        match self.locate_mut(hash, key, watch) {
+        self.probe_by(hash, having(key), watch)
+    }
+
+    /// The same for the entry that `is` accepts. It sees only entries with a similar hash.
+    #[inline(always)]
+    pub fn probe_by<W: Watch<E>>(&mut self, hash: u64, is: impl Fn(&E) -> bool + Copy, watch: &mut W) -> Probe<'_, E> {
+        match self.locate_mut(hash, is, watch) {
             Some(place) => Probe::Found(FoundMut::new(self, place)),
             None => Probe::Vacant(Vacant { table: self, hash }),
         }
@@ -302,7 +308,7 @@ impl<E: Thin> Table<E> {
 
     /// Inserts an entry whose key is absent. Hands over to `watch` what moves or gets a new neighbour.
     pub fn insert<W: Watch<E>>(&mut self, hash: u64, entry: E, watch: &mut W) -> FoundMut<'_, E> {
-        debug_assert!(self.locate(hash, entry.key()).is_none(), "the key is present already");
+        debug_assert!(self.locate(hash, &entry.key()).is_none(), "the key is present already");
         debug_assert_eq!(hash >> OWN_BITS, entry.hash() >> OWN_BITS);
         self.entry_bytes += entry.footprint();
         let word = Word::new(entry.into_raw());
@@ -336,8 +342,8 @@ impl<E: Thin> Table<E> {
     }
 
     #[inline(always)]
-    fn locate_mut<W: Watch<E>>(&mut self, hash: u64, key: &[u8], watch: &mut W) -> Option<Place> {
-        let (segment, index, slot) = self.locate_inline(hash, key)?;
+    fn locate_mut<W: Watch<E>>(&mut self, hash: u64, is: impl Fn(&E) -> bool + Copy, watch: &mut W) -> Option<Place> {
+        let (segment, index, slot) = self.locate_inline(hash, is)?;
         let at = self.first_index(self.directory_index(hash), segment);
         // SAFETY: the segment is alive, and the table is borrowed mutably.
         hand_over::<E, W>(unsafe { segment.bucket_mut(index) }, self.parity, watch);
@@ -346,23 +352,23 @@ impl<E: Thin> Table<E> {
 
     #[inline]
     fn locate(&self, hash: u64, key: &[u8]) -> Option<(Segment, usize, usize)> {
-        self.locate_inline(hash, key)
+        self.locate_inline(hash, having(key))
     }
 
     #[inline(always)]
-    fn locate_inline(&self, hash: u64, key: &[u8]) -> Option<(Segment, usize, usize)> {
+    fn locate_inline(&self, hash: u64, is: impl Fn(&E) -> bool + Copy) -> Option<(Segment, usize, usize)> {
         let segment = *self.segments.get(self.directory_index(hash))?;
         let (home, tag) = segment.home(hash);
         // SAFETY: a segment of the directory is alive, and `&self` keeps it unchanged.
         let bucket = unsafe { segment.bucket(home) };
-        if let Some(slot) = slot_of::<E>(bucket, tag, key) {
+        if let Some(slot) = slot_of::<E>(bucket, tag, is) {
             return Some((segment, home, slot));
         }
         let spills = bucket.spills();
         if spills == 0 {
             return None;
         }
-        self.locate_spilled(segment, home, tag, key, spills)
+        self.locate_spilled(segment, home, tag, is, spills)
     }
 
     #[inline(never)]
@@ -371,13 +377,13 @@ impl<E: Thin> Table<E> {
         segment: Segment,
         home: usize,
         tag: u8,
-        key: &[u8],
+        is: impl Fn(&E) -> bool + Copy,
         spills: u32,
     ) -> Option<(Segment, usize, usize)> {
         for code in (1..PLACES).filter(|code| spills >> code & 1 == 1) {
             let index = segment.place(home, code);
             // SAFETY: as in `locate`.
-            if let Some(slot) = slot_of::<E>(unsafe { segment.bucket(index) }, tag, key) {
+            if let Some(slot) = slot_of::<E>(unsafe { segment.bucket(index) }, tag, is) {
                 return Some((segment, index, slot));
             }
         }
@@ -386,10 +392,15 @@ impl<E: Thin> Table<E> {
 }
 
 #[inline(always)]
-fn slot_of<E: Thin>(bucket: &Bucket, tag: u8, key: &[u8]) -> Option<usize> {
+fn having<E: Thin>(key: &[u8]) -> impl Fn(&E) -> bool + Copy {
+    move |entry: &E| entry.has_key(key)
+}
+
+#[inline(always)]
+fn slot_of<E: Thin>(bucket: &Bucket, tag: u8, is: impl Fn(&E) -> bool) -> Option<usize> {
     bucket.matches(tag).find(|&slot| {
         // SAFETY: the slot is in use, and the bucket is borrowed for as long as the copy lives.
         let entry = unsafe { peek::<E>(bucket.word(slot)) };
-        entry.key() == key
+        is(&entry)
     })
 }

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use ::cluster::{NodeId, Slot, View};
 use command::row::Row;
-use keyspace::{Db, DbIndex, Expiry, NewEntry, NewValue, UnixMillis};
+use keyspace::{Db, DbIndex, Expiry, NewEntry, NewValue, Packer, UnixMillis};
 use parking_lot::{Mutex, MutexGuard};
 use persistence::records::{Accesses, Records};
 use rdb::Version;
@@ -238,7 +238,7 @@ impl Aside {
                     }
                     for view in keys.views() {
                         let meta = Accesses::default().meta(view.expire().map(|at| at.0), view.access());
-                        let record = Records::Rdb(form).record(&mut bytes, view.key(), &meta, view.payload());
+                        let record = Records::Rdb(form).record(&mut bytes, &view.key(), &meta, view.payload());
                         written = written.and(record);
                     }
                     MutexGuard::unlock_fair(table);
@@ -278,7 +278,8 @@ impl Aside {
         });
         decoder.feed(file);
         decoder.finish();
-        let mut staging = Staging::new(engine.map, usize::from(databases));
+        let mut staging = Staging::new(engine.map, usize::from(databases)).with_templates(&engine.templates);
+        let mut packer = Packer::new(&engine.templates);
         // The keys may be put back, and their hashes keep this table.
         engine.ledger.count_names(&staging.names);
         let (mut db, mut told) = (DbIndex(0), BTreeMap::new());
@@ -299,8 +300,14 @@ impl Aside {
                         Content::Int(n) => space.set_int(&key, n, expiry),
                         // These keys are not served, so none needs to be plain.
                         Content::Bytes(bytes) if engine.compression.is_on() => {
-                            let mut entry =
-                                NewEntry::new(db, &key, NewValue::Bytes(bytes), record.expire, space.clock.fresh());
+                            let mut entry = NewEntry::new(
+                                db,
+                                &key,
+                                NewValue::Bytes(bytes),
+                                record.expire,
+                                space.clock.fresh(),
+                                &mut packer,
+                            );
                             engine.compression.compress_loaded(&mut entry, &0.into());
                             space.insert_new(entry);
                         }

@@ -36,7 +36,8 @@ impl Snapshot {
             executor.server.engine.compression.compressor.reset();
         }
         let staging = Staging::new(executor.server.engine.map, usize::from(executor.control().env.databases))
-            .with_compression(&executor.server.engine.compression);
+            .with_compression(&executor.server.engine.compression)
+            .with_templates(&executor.server.engine.templates);
         let options = Options { keep_expired: true, from_primary: true, is_trial, ..Options::default() };
         Snapshot { loader: Loader::new(&Loading(executor.server), options), staging }
     }

@@ -137,9 +137,10 @@ impl Sums {
         let value = match entry.payload() {
             Payload::Int(number) => Fingerprint::of_string(Item::Int(number)),
             Payload::Bytes { bytes, .. } => Fingerprint::of_string(Item::Bytes(bytes)),
+            Payload::Id(id) => Fingerprint::of_string(id.item()),
             Payload::Value(value) => Fingerprint::of(value),
         };
-        self.add(Some(db), entry.key(), value.deadline(entry.expire()));
+        self.add(Some(db), &entry.key(), value.deadline(entry.expire()));
     }
 
     pub(super) fn add_value(&self, head: &Head, value: Fingerprint) {

@@ -7,13 +7,14 @@
 //! ```
 //!
 //! Each group gets its entries in the order of the file, and nothing after the first error. What must be logged or journaled is
-//! returned as [`Findings`], in that order too. So the result does not depend on the number of threads.
+//! returned as [`Findings`], in that order too. So the result does not depend on the number of threads, apart from which
+//! keys with rare templates are packed.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use keyspace::compression::Compression;
-use keyspace::{AccessClock, DbIndex, Groups, NewEntry, NewValue, ShardMap, Space, UnixMillis};
+use keyspace::{AccessClock, DbIndex, Groups, NewEntry, NewValue, Packer, ShardMap, Space, Templates, UnixMillis};
 use platform::Host;
 use platform::background::map_in_parallel;
 use rdb::decode::{Run, Slice};
@@ -29,6 +30,7 @@ pub(super) struct Rules {
     pub databases: usize,
     pub now: UnixMillis,
     pub clock: AccessClock,
+    pub templates: Templates,
     /// If it is on, with the bytes that are left for plain values.
     pub compression: Option<(Arc<Compression>, AtomicU64)>,
 }
@@ -84,7 +86,13 @@ impl Rules {
 
     /// The entry of a record, unless it is empty or skipped.
     #[inline(always)]
-    pub fn entry(&self, db: DbIndex, record: Record<'_>, findings: &mut Findings) -> Option<NewEntry> {
+    pub fn entry(
+        &self,
+        db: DbIndex,
+        record: Record<'_>,
+        findings: &mut Findings,
+        packer: &mut Packer,
+    ) -> Option<NewEntry> {
         let value = match record.content {
             Content::Int(n) => NewValue::Int(n),
             Content::Bytes(bytes) => NewValue::Bytes(bytes),
@@ -105,7 +113,7 @@ impl Rules {
         };
         findings.keys += 1;
         let access = access.unwrap_or_else(|| self.clock.fresh());
-        let mut entry = NewEntry::new(db, &self.map.key(record.key), value, record.expire, access);
+        let mut entry = NewEntry::new(db, &self.map.key(record.key), value, record.expire, access, packer);
         if let Some((compression, room)) = &self.compression {
             compression.compress_loaded(&mut entry, room);
         }
@@ -156,16 +164,16 @@ impl Rules {
         findings: &mut Findings,
         mut keep: impl FnMut(NewEntry),
     ) -> Result<DbIndex, SnapshotError> {
-        let mut decoder = slice.decoder();
+        let (mut decoder, mut packer) = (slice.decoder(), Packer::new(&self.templates));
         let mut db = slice.db.map_or(Ok(db_before_run), |db| self.database(db, decoder.offset()))?;
         while decoder.offset() < slice.end() {
             if let Some(record) = decoder.next_short_string() {
-                self.store(db, record, findings, &mut keep);
+                self.store(db, record, findings, &mut packer, &mut keep);
                 continue;
             }
             let error = match decoder.next() {
                 Ok(Some(Event::Key(record))) => {
-                    self.store(db, record, findings, &mut keep);
+                    self.store(db, record, findings, &mut packer, &mut keep);
                     continue;
                 }
                 Ok(Some(Event::SelectDb(number))) => {
@@ -182,10 +190,17 @@ impl Rules {
     }
 
     #[inline(always)]
-    fn store(&self, db: DbIndex, mut record: Record<'_>, findings: &mut Findings, keep: impl FnOnce(NewEntry)) {
+    fn store(
+        &self,
+        db: DbIndex,
+        mut record: Record<'_>,
+        findings: &mut Findings,
+        packer: &mut Packer,
+        keep: impl FnOnce(NewEntry),
+    ) {
         if !self.options.is_trial
             && self.survives(db, &mut record, findings)
-            && let Some(entry) = self.entry(db, record, findings)
+            && let Some(entry) = self.entry(db, record, findings, packer)
         {
             keep(entry);
         }

@@ -6,7 +6,7 @@
 use config::directives::snapshot::{RdbVersionCheck, UnsupportedData};
 use journal::{History, ReplId, ReplOffset};
 use keyspace::shadow::{self, Note};
-use keyspace::{DbIndex, Space};
+use keyspace::{DbIndex, Packer, Space};
 use platform::background::Parallelism;
 use platform::{Platform, replication_id};
 use rdb::{Acceptance, Decoder, Event, Header};
@@ -171,7 +171,16 @@ impl Loader {
         let (options, keys) = (self.options, self.keys());
         let compression = if options.is_trial { None } else { self.forecast.make_room(host, space, keys) };
         let now = options.expire_at.unwrap_or(space.now);
-        let rules = Rules { options, map: space.map(), databases, now, clock: space.clock, compression };
+        let rules = Rules {
+            options,
+            map: space.map(),
+            databases,
+            now,
+            clock: space.clock,
+            templates: space.templates(),
+            compression,
+        };
+        let mut packer = Packer::new(&rules.templates);
         let Parallelism { threads, grain } = host.parallelism();
         // A single thread inserts the entries of a slice while they are in its cache.
         let most_slices = if threads == 1 { 1 } else { usize::MAX };
@@ -226,7 +235,7 @@ impl Loader {
                             let key = record.key.to_vec();
                             return Err(SnapshotError::Duplicate { offset: self.decoder.offset(), key });
                         }
-                        if let Some(entry) = rules.entry(self.db, record, &mut findings) {
+                        if let Some(entry) = rules.entry(self.db, record, &mut findings, &mut packer) {
                             space.insert_new(entry);
                         }
                     }

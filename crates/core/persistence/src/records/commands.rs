@@ -97,6 +97,7 @@ pub(super) async fn write(
     match content {
         Payload::Int(n) => encode::command(out, &[&b"SET"[..], key, number::int(n).as_bytes()]),
         Payload::Bytes { bytes, .. } => encode::command(out, &[&b"SET"[..], key, bytes]),
+        Payload::Id(id) => encode::command(out, &[&b"SET"[..], key, &id.item().text()]),
         Payload::Value(Value::Raw(raw)) if let Some(string) = raw.sparse() => {
             for words in string.commands(key) {
                 encode::command(out, &words);

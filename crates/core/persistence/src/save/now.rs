@@ -67,8 +67,8 @@ impl Persistence {
             Form::resize_db(&mut bytes, keys, expires);
             for view in data.shards.iter().flat_map(|shard| shard.db(db).views()) {
                 let meta = accesses.meta(view.expire().map(|at| at.0), view.access());
-                if form.record(&mut bytes, view.key(), &meta, view.payload()).is_err() {
-                    missing.note(db, view.key());
+                if form.record(&mut bytes, &view.key(), &meta, view.payload()).is_err() {
+                    missing.note(db, &view.key());
                 }
                 if bytes.len() >= WRITE {
                     write(&mut bytes).map_err(SaveError::Write)?;
@@ -79,7 +79,7 @@ impl Persistence {
             let Layer::Shadows(db) = Layer::of(db, data.databases()) else { continue };
             Form::select_db(&mut bytes, u64::from(db.0));
             for view in part.views() {
-                form.shadow(&mut bytes, view.key(), view.payload());
+                form.shadow(&mut bytes, &view.key(), view.payload());
                 if bytes.len() >= WRITE {
                     write(&mut bytes).map_err(SaveError::Write)?;
                 }

@@ -14,10 +14,11 @@ pub(super) fn keys(ctx: &mut Context<'_, '_>) -> Done {
     let mut count = 0;
     let reply = &mut *ctx.reply;
     let mut look = |view: View<'_>| {
-        if (all || prefix.iter().zip(view.key()).all(|(a, b)| a == b) && glob::matches(pattern, view.key()))
+        let name = &*view.key();
+        if (all || prefix.iter().zip(name).all(|(a, b)| a == b) && glob::matches(pattern, name))
             && (obey || !view.is_expired(now))
         {
-            reply.bulk(view.key());
+            reply.bulk(name);
             count += 1;
         }
     };

@@ -39,7 +39,7 @@ pub(super) fn usage(ctx: &mut Context<'_, '_>) -> Done {
 
 fn bytes_of(view: View<'_>) -> usize {
     let beside = match view.payload() {
-        Payload::Int(_) | Payload::Bytes { .. } => 0,
+        Payload::Int(_) | Payload::Bytes { .. } | Payload::Id(_) => 0,
         Payload::Value(Value::Hash(hash)) => hash.memory() + hash.memory_of_names(),
         Payload::Value(value) => value.memory(),
     };
@@ -64,6 +64,22 @@ mod tests {
         assert!((16..100).contains(&short), "{short}");
         let long = bytes(&mut keyspace, "MEMORY USAGE long");
         assert!((10_000..11_000).contains(&long), "{long}");
+    }
+
+    #[test]
+    fn keys_and_strings_that_are_ids_are_packed() {
+        let (mut keyspace, id) = (Keyspace::new(), "0f8fad5b-d9cb-469f-a165-70867728950e");
+        keyspace.run(&format!("SET idempotency:{id} {id}"));
+        keyspace.run(&format!("COPY idempotency:{id} copied:{id}"));
+        keyspace.run(&format!("RENAME idempotency:{id} renamed:{id}"));
+        for key in [format!("copied:{id}"), format!("renamed:{id}")] {
+            assert_eq!(bytes(&mut keyspace, &format!("MEMORY USAGE {key}")), 40);
+            assert_eq!(bytes(&mut keyspace, &format!("STRLEN {key}")), 36);
+            assert!(keyspace.run("KEYS *").contains(&key));
+            assert!(keyspace.run(&format!("OBJECT ENCODING {key}")).contains("embstr"));
+            keyspace.run(&format!("APPEND {key} !"));
+            assert!(keyspace.run(&format!("GET {key}")).contains(&format!("{id}!")));
+        }
     }
 
     #[test]

@@ -172,11 +172,12 @@ impl<'a> Seen<'a> {
         keys.scan(position, |view| {
             self.visited += 1;
             let of_kind = self.options.kind.is_none_or(|kind| view.type_name() == kind);
-            if of_kind && self.options.matches(view.key()) {
+            let name = &*view.key();
+            if of_kind && self.options.matches(name) {
                 if !obey && view.is_expired(space.now) {
-                    self.expired.push(view.key().into());
+                    self.expired.push(name.into());
                 } else {
-                    encode::arg(&mut self.names, view.key());
+                    encode::arg(&mut self.names, name);
                     self.found += 1;
                 }
             }

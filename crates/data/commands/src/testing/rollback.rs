@@ -49,6 +49,7 @@ impl Keyspace {
                 let contents = match view.payload() {
                     Payload::Int(n) => n.to_string(),
                     Payload::Bytes { bytes, raw } => format!("{} {raw}", bytes.escape_ascii()),
+                    Payload::Id(id) => format!("{} false", id.item().text().escape_ascii()),
                     Payload::Value(value) => format!("{} {}", value.encoding(), contents(value)),
                 };
                 let key = (number.0, view.key().escape_ascii().to_string());

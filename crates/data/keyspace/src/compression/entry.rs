@@ -43,7 +43,7 @@ pub(super) fn eligible(entry: &Entry<Value>) -> Option<StringRef<'_>> {
     replaceable(entry).filter(|string| match string {
         StringRef::Bytes(bytes) => bytes.len() >= MIN_LEN && !structures::hyperloglog::is_one(bytes),
         StringRef::Sparse(string) => string.memory() >= MIN_LEN,
-        StringRef::Int(_) | StringRef::Compressed(_) => false,
+        StringRef::Int(_) | StringRef::Id(_) | StringRef::Compressed(_) => false,
     })
 }
 

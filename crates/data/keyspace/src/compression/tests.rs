@@ -222,7 +222,8 @@ fn a_load_compresses_only_what_does_not_fit_plain() {
     let (mut it, room) = (Fixture::new(ShardMap::new(1)), 2500.into());
     for name in ["a", "b", "c"] {
         let key = it.shard.map.key(name.as_bytes());
-        let mut entry = NewEntry::new(DbIndex(1), &key, NewValue::Bytes(&[b'a'; 1000]), None, 0);
+        let mut entry =
+            NewEntry::new(DbIndex(1), &key, NewValue::Bytes(&[b'a'; 1000]), None, 0, &mut Default::default());
         it.shard.compression.compress_loaded(&mut entry, &room);
         it.space().insert_new(entry);
     }

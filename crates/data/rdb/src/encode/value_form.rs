@@ -98,7 +98,7 @@ impl Form {
 
     fn kind(self, content: Payload<'_, Value>) -> Result<Kind, TooNew> {
         Ok(match content {
-            Payload::Int(_) | Payload::Bytes { .. } | Payload::Value(Value::Raw(_)) => Kind::STRING,
+            Payload::Int(_) | Payload::Bytes { .. } | Payload::Id(_) | Payload::Value(Value::Raw(_)) => Kind::STRING,
             Payload::Value(Value::List(_)) => Kind::QUICKLIST_2,
             Payload::Value(Value::Set(set)) => set_kind(set),
             Payload::Value(Value::Zset(zset)) if zset.has_portable_listpack() => Kind::ZSET_LISTPACK,
@@ -197,6 +197,7 @@ impl Form {
         match content {
             Payload::Int(value) => Self::integer(out, value),
             Payload::Bytes { bytes, .. } => self.text(out, bytes),
+            Payload::Id(id) => id.item().with_bytes(|bytes| self.text(out, bytes)),
             Payload::Value(Value::Raw(raw)) => self.text(out, &raw.bytes()),
             Payload::Value(Value::List(list)) => self.list(out, list),
             Payload::Value(Value::Set(set)) => self.set(out, set),

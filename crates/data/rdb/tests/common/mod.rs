@@ -113,6 +113,7 @@ pub fn plain_payload(payload: Payload<'_, Value>) -> Plain {
     match payload {
         Payload::Int(value) => Plain::String(value.to_string().into_bytes()),
         Payload::Bytes { bytes, .. } => Plain::String(bytes.to_vec()),
+        Payload::Id(id) => Plain::String(id.item().to_vec()),
         Payload::Value(value) => plain_value(value),
     }
 }

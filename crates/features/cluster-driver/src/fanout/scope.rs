@@ -94,7 +94,7 @@ impl Scope {
             Handover {
                 slot,
                 target: target.to_string().into_bytes(),
-                keys: keys.filter(|key| relevant(key)).map(Vec::from).collect(),
+                keys: keys.filter(|key| relevant(key)).map(|key| key.to_vec()).collect(),
             }
         });
         Ok(Coverage { handovers: handovers.collect(), slots, excluded: self.excluded.clone() })

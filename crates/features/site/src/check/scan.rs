@@ -57,10 +57,11 @@ impl Scan {
 fn digest(db: DbIndex, view: &View<'_>) -> u64 {
     let mut digest = Digest([0; 20]);
     digest.database(db.0.into());
-    digest.mix(view.key());
+    digest.mix(&view.key());
     match view.payload() {
         Payload::Int(number) => digest.string(Item::Int(number)),
         Payload::Bytes { bytes, .. } => digest.string(Item::Bytes(bytes)),
+        Payload::Id(id) => digest.string(id.item()),
         Payload::Value(value) => digest.value(value, 0),
     }
     digest.mix(&view.expire().map_or(-1, |at| at.0).to_le_bytes());

@@ -112,7 +112,7 @@ impl<'s> Restore<'s> {
         let Some(shard) = self.executor.lease.shard_mut(map.of_slot(slot.number())) else { return Ok(moved) };
         for (db, keys) in shard.present() {
             for view in keys.slot_views(slot.number()) {
-                let name = view.key();
+                let name = &*view.key();
                 match Layer::of(db, shard.databases()) {
                     Layer::Keys => {
                         removals.push((db, OwnedArgs::from_slices(&[b"DEL", name])));
@@ -187,14 +187,14 @@ impl Drop for Restore<'_> {
 
 fn dump(view: &View<'_>) -> Result<Vec<u8>, String> {
     let (form, mut payload) = (Form { version: rdb::Version::REDIS_8_8, compress: true }, Vec::new());
-    rdb::dump::write_for(form, &mut payload, value::extension::Subject::stored(view.key()), view.payload())
+    rdb::dump::write_for(form, &mut payload, value::extension::Subject::stored(&view.key()), view.payload())
         .map_err(|_| format!("cannot serialize the key {}", view.key().escape_ascii()))?;
     Ok(payload)
 }
 
 fn restore_command(view: &View<'_>) -> Result<OwnedArgs, String> {
     let expiry = view.expire().map_or(0, |at| at.0).to_string();
-    Ok(OwnedArgs::from_slices(&[b"RESTORE", view.key(), expiry.as_bytes(), &dump(view)?[..], b"ABSTTL"]))
+    Ok(OwnedArgs::from_slices(&[b"RESTORE", &*view.key(), expiry.as_bytes(), &dump(view)?[..], b"ABSTTL"]))
 }
 
 fn select_command(db: u16) -> OwnedArgs {

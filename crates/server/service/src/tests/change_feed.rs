@@ -40,7 +40,7 @@ impl Subscriber for Index {
             Change::Replaced { db, slot, content } => {
                 let is_replaced = |key: &[u8]| slot.is_none_or(|slot| Slot::of(key).number() == slot);
                 index.retain(|(of, key), _| *of != db || !is_replaced(key));
-                content.views().filter(|view| is_replaced(view.key())).for_each(|view| add(&mut index, db, &view));
+                content.views().filter(|view| is_replaced(&view.key())).for_each(|view| add(&mut index, db, &view));
             }
         }
     }

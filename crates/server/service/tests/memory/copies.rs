@@ -123,7 +123,7 @@ impl<'s> Instance<'s> {
                     let mut bytes = Vec::new();
                     self.each_key(|view| {
                         let meta = Accesses::default().meta(view.expire().map(|at| at.0), 0);
-                        assert!(Records::Commands.record(&mut bytes, view.key(), &meta, view.payload()).is_ok());
+                        assert!(Records::Commands.record(&mut bytes, &view.key(), &meta, view.payload()).is_ok());
                     });
                     copy.import(Source::Migration, &parse(&bytes));
                 }

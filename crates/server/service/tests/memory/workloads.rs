@@ -60,6 +60,16 @@ impl Workload {
         }
     }
 
+    /// Keys and values that are digests, one template after the other. A quarter of them is removed.
+    fn tokens(&mut self, name: &str, templates: usize, each: usize) {
+        for n in 0..templates * each {
+            let [id, value] = [(); 2].map(|()| format!("{:016x}{n:016x}", self.random.draw()));
+            let key = format!("{name}:{}:refresh_token:{id}", n / each);
+            self.writes.push(format!("SET {key} {value}"));
+            self.removals.extend((n % 4 == 0).then(|| format!("DEL {key}")));
+        }
+    }
+
     /// Collections of each compact encoding and of the large one, filled in order. Each loses a random part of its
     /// elements.
     fn collections(&mut self, add: &str, element: fn(usize) -> String, remove: &str, name: fn(usize) -> String) {
@@ -151,6 +161,11 @@ pub const OTHERS: &[Generator] = &[
             w.writes.push(format!("{} {key} {text}", ["SET", "APPEND"][key % 2]));
             w.removals.extend((key % 5 == 0).then(|| format!("DEL {key}")));
         }
+    }),
+    ("keys and strings that are IDs", |w| w.tokens("app", 3, 200)),
+    ("keys with common templates, then with rare ones", |w| {
+        w.tokens("common", 250, 8);
+        w.tokens("rare", 5000, 2);
     }),
     ("bitmaps", |w| w.repeat(20, 2..40, &[], "SETBIT # @000 1", &[])),
     ("sparse bitmaps", |w| w.repeat(6, 2..40, &[], "SETBIT # 1@0007 1", &["SETBIT # 1@0007 0"])),

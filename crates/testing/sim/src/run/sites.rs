@@ -237,21 +237,21 @@ impl World<'_> {
             engine.shards.inspect(id, |shard| {
                 let name = |key: &[u8]| String::from_utf8_lossy(key).into_owned();
                 for view in shard.db(DbIndex(0)).views() {
-                    keys.push((name(view.key()), view.expire().map(|at| at.0)));
+                    keys.push((name(&view.key()), view.expire().map(|at| at.0)));
                     let structures::entry::Payload::Value(value) = view.payload() else {
-                        sizes[0].insert(name(view.key()), 0);
+                        sizes[0].insert(name(&view.key()), 0);
                         continue;
                     };
-                    match super::site_values::describe(shard, view.key(), value) {
+                    match super::site_values::describe(shard, &view.key(), value) {
                         Ok((cells, text)) => {
-                            sizes[0].insert(name(view.key()), if view.string().is_ok() { 0 } else { cells });
-                            details.insert(name(view.key()), text);
+                            sizes[0].insert(name(&view.key()), if view.string().is_ok() { 0 } else { cells });
+                            details.insert(name(&view.key()), text);
                         }
-                        Err(why) => fault = Err(format!("{} at server {}: {why}", name(view.key()), pid.0)),
+                        Err(why) => fault = Err(format!("{} at server {}: {why}", name(&view.key()), pid.0)),
                     }
                 }
                 let shadows = shard.db(shadows_of(DbIndex(0))).views();
-                sizes[1].extend(shadows.map(|view| (name(view.key()), Shadow(view.payload()).elements().count())));
+                sizes[1].extend(shadows.map(|view| (name(&view.key()), Shadow(view.payload()).elements().count())));
             });
         }
         fault?;

@@ -412,7 +412,7 @@ impl Executor<'_> {
                     luck = luck.rotate_left(13).wrapping_mul(0x9e37_79b9_7f4a_7c15);
                     let score = score(policy, &clock, view, luck);
                     if candidates.wants(score) {
-                        candidates.offer(Candidate { score, shard: id, db, name: SmallVec::from(view.key()) });
+                        candidates.offer(Candidate { score, shard: id, db, name: SmallVec::from(&*view.key()) });
                     }
                 }
             }
@@ -496,7 +496,7 @@ mod tests {
         at(&mut shard, 200_000, &mut |s| s.set_string(&s.key(b"new"), b"v", Expiry::At(UnixMillis(800_000))));
         let clock = AccessClock::at(UnixMillis(300_000), false, 10, 1);
         let of = |policy, name: &[u8]| {
-            let view = shard.db(DbIndex(0)).views().find(|view| view.key() == name).expect("it is there");
+            let view = shard.db(DbIndex(0)).views().find(|view| *view.key() == *name).expect("it is there");
             score(policy, &clock, &view, 0)
         };
         assert!(of(MaxmemoryPolicy::AllkeysLru, b"old") > of(MaxmemoryPolicy::AllkeysLru, b"new"));

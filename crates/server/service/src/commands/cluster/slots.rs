@@ -126,7 +126,8 @@ pub(super) fn getkeysinslot(call: &mut Call<'_, '_>) -> Done {
     let most = number::parse_i64(call.args.at(3)).ok_or(error::common::NOT_INTEGER)?;
     let slot = u16::try_from(slot).ok().and_then(Slot::new).ok_or(error::cluster::INVALID_SLOT_OR_COUNT)?;
     let most = usize::try_from(most).map_err(|_| error::cluster::INVALID_SLOT_OR_COUNT)?;
-    let names: Vec<&[u8]> = slot_keys::slot_names(call.executor, call.client.db, slot).take(most).collect();
+    let names: Vec<Box<[u8]>> =
+        slot_keys::slot_names(call.executor, call.client.db, slot).take(most).map(Box::from).collect();
     call.client.out.array(names.len());
     names.iter().for_each(|name| call.client.out.bulk(name));
     Ok(())

@@ -25,6 +25,7 @@ fn add(digest: &mut Digest, payload: Payload<'_, Value>, expires: bool, now: i64
     match payload {
         Payload::Int(n) => digest.string(Item::Int(n)),
         Payload::Bytes { bytes, .. } => digest.string(Item::Bytes(bytes)),
+        Payload::Id(id) => digest.string(id.item()),
         Payload::Value(value) => digest.value(value, now),
     }
     if expires {
@@ -44,7 +45,7 @@ fn digest(call: &mut Call<'_, '_>) -> Done {
         for shard in call.executor.lease.all_shards() {
             for found in shard.db(db).iter() {
                 let mut key = Digest::default();
-                key.mix(found.key());
+                key.mix(&found.key());
                 add(&mut key, found.payload(), found.expire().is_some(), now);
                 all.add(&key.0);
             }

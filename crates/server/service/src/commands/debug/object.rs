@@ -55,8 +55,7 @@ fn object(call: &mut Call<'_, '_>) -> Done {
     let limits = control.env.limits;
     let compress = control.config.snapshot.rdbcompression;
     let text = with_key(call, |view| {
-        // Where the entry is: it stays there as long as the value is changed in place.
-        let mut text = format!("Value at:{:p} refcount:1 encoding:{}", view.key().as_ptr(), view.encoding());
+        let mut text = format!("Value at:{:p} refcount:1 encoding:{}", view.address(), view.encoding());
         if !fast {
             let mut dumped = Vec::new();
             let form = Form { version: Version::NEWEST, compress };

@@ -58,7 +58,7 @@ pub struct Dumped {
 impl Restore<'_> {
     /// Deletes all other keys.
     pub fn retain(&mut self, selection: &Selection) -> Result<(), String> {
-        let unwanted = self.views().filter(|(db, view)| !selection.contains(*db, view.key()));
+        let unwanted = self.views().filter(|(db, view)| !selection.contains(*db, &view.key()));
         let unwanted: Vec<(DbIndex, Box<[u8]>)> = unwanted.map(|(db, view)| (db, view.key().into())).collect();
         self.execute_all(unwanted.into_iter().map(|(db, key)| (db, OwnedArgs::from_slices(&[b"DEL", &key[..]]))))
     }
@@ -66,9 +66,9 @@ impl Restore<'_> {
     /// What had expired by `time`, the time of the data, is deleted instead: it must not come back.
     pub fn change_ttls(&mut self, selection: &Selection, ttls: Ttls, time: i64) -> Result<(), String> {
         let mut commands = Vec::new();
-        for (db, view) in self.views().filter(|(db, view)| selection.contains(*db, view.key())) {
+        for (db, view) in self.views().filter(|(db, view)| selection.contains(*db, &view.key())) {
             let mut add = |words: &[&[u8]]| commands.push((db, OwnedArgs::from_slices(words)));
-            let (key, later) = (view.key(), |at: i64, by| at.saturating_add(by).to_string());
+            let (key, later) = (&*view.key(), |at: i64, by| at.saturating_add(by).to_string());
             if let Payload::Value(Value::Hash(hash)) = view.payload()
                 && hash.expiring() > 0
             {
@@ -99,7 +99,7 @@ impl Restore<'_> {
 
     /// Serializes the chosen keys, one at a time.
     pub fn dump(&mut self, selection: &Selection) -> impl Iterator<Item = Result<Dumped, String>> {
-        self.views().filter(|(db, view)| selection.contains(*db, view.key())).map(|(db, view)| {
+        self.views().filter(|(db, view)| selection.contains(*db, &view.key())).map(|(db, view)| {
             Ok(Dumped {
                 db: db.0,
                 name: view.key().to_vec(),
