@@ -9,7 +9,8 @@
 //!           values        of the block's fields; or count, and fields and values in turn
 //!
 //!   number:  7 bits a byte, the lowest first, 0x80 = more
-//!   text:    a number: length << 1, then the bytes; or an integer, sign last, << 1 | 1
+//!   text:    a number: (length + 1) << 1, then the bytes; or an integer, sign last, << 1 | 1;
+//!            or 0, then an ID such as a UUID, a digest or a time, packed by `structures::codec`
 //! ```
 //!
 //! Against a listpack, which the peers have here, nothing is kept for reading backwards: who goes backwards reads the block
@@ -18,6 +19,7 @@
 //! How large the same entries would be as the peers' listpack is counted all the same: it decides when a block is full, so
 //! that trimming by whole blocks drops what it would drop there.
 
+use structures::codec::{self, Id};
 use structures::defrag::Defrag;
 use structures::footprint::arc_size;
 use structures::listpack::Listpack;
@@ -35,6 +37,12 @@ const HEAD_BITS: u32 = 2;
 
 /// The elements of a listpack that tell of an entry beside its texts: flags, two differences, the count of elements.
 const PACKED_HEAD: i64 = 3;
+
+/// The number before a text that the codec has packed.
+const PACKED_TEXT: u64 = 0;
+
+/// A shorter text would save too little for the time that packing takes.
+const SHORTEST_PACKED: usize = 16;
 
 /// A field with its value.
 pub type Pair<'a> = (Item<'a>, Item<'a>);
@@ -122,8 +130,15 @@ fn put_text(out: &mut Vec<u8>, item: Item<'_>) {
 }
 
 fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    put_number(out, (bytes.len() as u64) << 1);
-    out.extend_from_slice(bytes);
+    if bytes.len() >= SHORTEST_PACKED
+        && let Some(id) = Id::of(bytes)
+    {
+        put_number(out, PACKED_TEXT);
+        out.extend_from_slice(&id);
+    } else {
+        put_number(out, (bytes.len() as u64 + 1) << 1);
+        out.extend_from_slice(bytes);
+    }
 }
 
 #[inline]
@@ -133,9 +148,18 @@ fn take_text<'a>(bytes: &mut &'a [u8]) -> Item<'a> {
         let value = head >> 1;
         return Item::Int((value >> 1).cast_signed() ^ -(value & 1).cast_signed());
     }
-    let (text, rest) = bytes.split_at((head >> 1) as usize);
+    if head == PACKED_TEXT {
+        return take_packed(bytes);
+    }
+    let (text, rest) = bytes.split_at((head >> 1) as usize - 1);
     *bytes = rest;
     Item::Bytes(text)
+}
+
+fn take_packed<'a>(bytes: &mut &'a [u8]) -> Item<'a> {
+    let item;
+    (item, *bytes) = codec::split(bytes);
+    item
 }
 
 /// The ID as the one that would come next without being told.

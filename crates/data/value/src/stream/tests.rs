@@ -31,10 +31,15 @@ fn check(log: &Log, model: &Model, from: StreamId, to: StreamId) {
 
 fn fields(kind: u8, value: i64) -> Fields {
     let pair = |name: &str, value: String| (name.as_bytes().to_vec(), value.into_bytes());
-    match kind % 4 {
+    match kind % 6 {
         0 => vec![pair("t", value.to_string()), pair("17", "x".repeat((value.unsigned_abs() % 90) as usize))],
         1 => vec![pair("t", "-0".into()), pair("17", i64::MIN.to_string())],
         2 => vec![pair("", String::new())],
+        3 => vec![
+            pair("t", format!("{:08x}-d9cb-469f-a165-70867728950e", value as u32)),
+            pair("17", format!("{value:032X}")),
+        ],
+        4 => vec![pair("2027-01-09T18:28:33Z", i64::MAX.to_string()), pair("17", format!("{value:020}"))],
         _ => vec![pair("t", value.to_string()), pair("other", "007".into()), pair("17", (value / 1000).to_string())],
     }
 }
@@ -43,6 +48,21 @@ fn append(log: &mut Log, id: StreamId, fields: &Fields, limits: &Limits) {
     let pairs: Vec<Pair<'_>> =
         fields.iter().map(|(name, value)| (Item::Bytes(name).canonical(), Item::Bytes(value).canonical())).collect();
     log.append(id, &pairs, limits);
+}
+
+#[test]
+fn values_that_are_ids_are_packed() {
+    let memory = |value: &str| {
+        let (mut log, fields) = (Log::default(), vec![(b"request".to_vec(), value.into())]);
+        (1..=1000).for_each(|ms| append(&mut log, StreamId::new(ms, 0), &fields, &Limits::default()));
+        log.seal();
+        assert!(log.iter().all(|entry| owned(&entry).1 == fields));
+        (log.blocks(), log.memory())
+    };
+    let (id, text) = (memory("0f8fad5b-d9cb-469f-a165-70867728950e"), memory("0f8fad5b-d9cb-469f-a165-70867728950x"));
+    // Blocks still end where the listpacks of Redis do.
+    assert_eq!(id.0, text.0);
+    assert!(id.1 < text.1 * 2 / 3, "{id:?} {text:?}");
 }
 
 /// How far an ID is from the last one.
