@@ -446,7 +446,7 @@ mod tests {
         let (key, other) = (space.key(KEYS[a]), space.key(KEYS[b]));
         let name = [b'e', n % 16];
         match what {
-            0 if n % 4 == 0 => space.set_string(&key, format!("{n:032x}").as_bytes(), Expiry::Keep),
+            0 if n.is_multiple_of(4) => space.set_string(&key, format!("{n:032x}").as_bytes(), Expiry::Keep),
             0 => space.set_string(&key, &[b'0' + n % 10], Expiry::Keep),
             1 => space.set_string(&key, &vec![n; 40 * usize::from(n)], Expiry::None),
             2 => {

@@ -52,7 +52,7 @@ mod portable {
     #[inline(always)]
     pub fn encode(bytes: &[u8; 8], a: u8) -> [u8; 16] {
         let digit = |nibble: u8| nibble + if nibble < 10 { b'0' } else { a - 10 };
-        std::array::from_fn(|at| digit(if at % 2 == 0 { bytes[at / 2] >> 4 } else { bytes[at / 2] & 15 }))
+        std::array::from_fn(|at| digit(if at.is_multiple_of(2) { bytes[at / 2] >> 4 } else { bytes[at / 2] & 15 }))
     }
 
     #[inline(always)]

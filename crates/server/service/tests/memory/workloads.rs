@@ -66,7 +66,7 @@ impl Workload {
             let [id, value] = [(); 2].map(|()| format!("{:016x}{n:016x}", self.random.draw()));
             let key = format!("{name}:{}:refresh_token:{id}", n / each);
             self.writes.push(format!("SET {key} {value}"));
-            self.removals.extend((n % 4 == 0).then(|| format!("DEL {key}")));
+            self.removals.extend(n.is_multiple_of(4).then(|| format!("DEL {key}")));
         }
     }
 
