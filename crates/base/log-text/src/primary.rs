@@ -49,11 +49,14 @@ pub fn snapshot_for(target: &str) -> String {
     format!("Starting BGSAVE for SYNC with target: {target}")
 }
 
+const DECLARE_SUPPORT: &str = "If it is a Redis that has them, set redis-replica-modules for the types of a module, or \
+    'rdb-compatible-with redis-8.12' for set member TTLs";
+
 /// `replica` is its address and port.
 pub fn without_type(replica: &str, values: &str) -> String {
     format!(
         "Refusing a full sync to replica {replica}: it does not announce support for {values} and could not \
-             load the dataset"
+             load the dataset. {DECLARE_SUPPORT}"
     )
 }
 
@@ -61,7 +64,7 @@ pub fn without_type(replica: &str, values: &str) -> String {
 pub fn write_withheld(replica: &str, values: &str) -> String {
     format!(
         "Disconnecting replica {replica}: it does not announce support for {values} and would drop the next write. \
-             If it is Redis with that module, set redis-replica-modules"
+             {DECLARE_SUPPORT}"
     )
 }
 

@@ -115,6 +115,11 @@ impl<'a> Args<'a> {
         Args { buf: self.buf, ranges: self.ranges.get(i..).unwrap_or(&[]), source: Source::Bytes }
     }
 
+    /// The first `count` arguments, if there are so many. The result has no `raw` either.
+    pub fn first(&self, count: usize) -> Option<Args<'a>> {
+        Some(Args { buf: self.buf, ranges: self.ranges.get(..count)?, source: Source::Bytes })
+    }
+
     /// Where the arguments lie in the bytes.
     #[inline]
     pub fn ranges(&self) -> &'a [ArgRange] {

@@ -401,7 +401,10 @@ fn env_of(config: &Config) -> Env {
         lazy_expire: config.lazyfree.lazy_expire,
         lazy_user_flush: config.lazyfree.lazy_user_flush,
         rdb_version: u32::from(persistence::version::newest_rdb(config.snapshot.rdb_compatible_with.reader()).0),
-        for_redis_8_8: config.snapshot.rdb_compatible_with.reader() == RdbCompatibleWith::Redis88,
+        for_redis_8_8: matches!(
+            config.snapshot.rdb_compatible_with.reader(),
+            RdbCompatibleWith::Redis88 | RdbCompatibleWith::Redis812
+        ),
         rdb_relaxed: config.snapshot.rdb_version_check == RdbVersionCheck::Relaxed,
         rdb_compression: config.snapshot.rdbcompression,
         ..Env::default()

@@ -116,12 +116,13 @@ pub(crate) struct Warned(AtomicU32);
 /// A file with these types is being written: warns, once for each, about those that the origin cannot read.
 pub(crate) fn warn(warned: &Warned, platform: &Platform, config: &Config, features: RdbFeatures) {
     let field_times = (RdbFeatures::FIELD_TIMES, "hash fields with a TTL", RedisVersion(7, 4));
+    let member_times = (RdbFeatures::MEMBER_TIMES, "set members with a TTL", RedisVersion(8, 12));
     let types = value::extension::types().iter().map(|known| {
         let (major, minor) = known.redis_since;
         (RdbFeatures::of_type(known), known.plural, RedisVersion(major.into(), minor.into()))
     });
     let Some(redis) = config.snapshot.rdb_compatible_with.inherited() else { return };
-    for (bit, (kind, name, since)) in std::iter::once(field_times).chain(types).enumerate() {
+    for (bit, (kind, name, since)) in [field_times, member_times].into_iter().chain(types).enumerate() {
         if features.has(kind) && redis < since && warned.0.fetch_or(1 << bit, Ordering::Relaxed) & 1 << bit == 0 {
             platform.warning(log_text::snapshot::origin_lacks(&redis.to_string(), name));
         }

@@ -140,7 +140,7 @@ impl Records {
         let Records::Rdb(form) = self else { return Ok(Progress::Commands(Batch::new(key, head.expire))) };
         let mut times = FieldTimes::None;
         match table {
-            Value::Set(_) => form.begin_set(out, key, meta, head.len),
+            Value::Set(_) => times = form.begin_set(out, key, meta, head.len, head.fields_expire_from)?,
             Value::Zset(_) => form.begin_zset(out, key, meta, head.len),
             _ => {
                 let earliest = head.fields_expire_from.filter(|_| knows_field_times(form));

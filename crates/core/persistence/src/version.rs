@@ -11,7 +11,7 @@
 //! | files of data that came from Redis (`origin.rs`) | as that Redis reads them | 12 | as that Redis reads them | as that Redis reads them |
 //! | any other replica | 10: without active times | without it: their end comes as HDEL | as a note | as a consumer |
 //!
-//! Arrays have no form but that of version 14, which holds everything else, too.
+//! Arrays have no form but that of version 14, which holds everything else, too. Sets with member TTLs likewise need version 17.
 //!
 //! Valkey's own primary gives no copy to a replica of another make as soon as one field has a time.
 
@@ -39,13 +39,15 @@ pub struct ReplicaReads {
 pub fn newest_rdb(with: RdbCompatibleWith) -> Version {
     match with {
         RdbCompatibleWith::Valkey => Version::FIELD_EXPIRY,
-        RdbCompatibleWith::Redis | RdbCompatibleWith::Redis70 | RdbCompatibleWith::Redis88 => Version::REDIS_8_8,
+        _ => Version::REDIS_8_8,
     }
 }
 
 /// The oldest version that holds these things for one who reads up to `newest`.
 fn oldest(features: RdbFeatures, newest: Version) -> Version {
-    if features.has(RdbFeatures::of_type(&value::array::TYPE))
+    if features.has(RdbFeatures::MEMBER_TIMES) {
+        Version::MEMBER_EXPIRY
+    } else if features.has(RdbFeatures::of_type(&value::array::TYPE))
         || features.has(RdbFeatures::GIVEN_BACK) && newest.is_redis_since(Version::REDIS_8_8)
     {
         Version::REDIS_8_8
@@ -138,7 +140,9 @@ impl ReplicaFormat {
 fn reads(replica: ReplicaReads, with: RdbCompatibleWith) -> Version {
     match replica {
         _ if replica.is_valkey_9 => Version::FIELD_EXPIRY,
-        _ if replica.is_redis_8 && with == RdbCompatibleWith::Redis88 => Version::REDIS_8_8,
+        _ if replica.is_redis_8 && matches!(with, RdbCompatibleWith::Redis88 | RdbCompatibleWith::Redis812) => {
+            Version::REDIS_8_8
+        }
         _ if replica.is_redis_8 => Version::REDIS_FIELD_EXPIRY,
         _ => Version::COMMON,
     }

@@ -110,23 +110,25 @@ impl Announced {
         features.without(self.knows).types().next().map(|of| of.plural).or(self.lacks_module(features))
     }
 
-    /// The name of a type among `features` whose module it lacks.
+    /// The name of one of its [`Announced::missing_modules`] among `features`.
     pub(crate) fn lacks_module(&self, features: RdbFeatures) -> Option<&'static str> {
         let missing = self.missing_modules();
-        let of_type = missing.types().find(|of| features.has(RdbFeatures::of_type(of))).map(|of| of.plural);
+        let of_type = missing.common(features).plural();
         of_type.or(CATALOGS.iter().find(|(of, ..)| missing.has(*of) && features.has(*of)).map(|(.., name)| *name))
     }
 
-    /// The types of the modules that it lacks. Writes to them must not reach it.
+    /// The types of the modules that it lacks, and member TTLs if it lacks those. Writes to them must not reach it.
     pub(crate) fn missing_modules(&self) -> RdbFeatures {
-        types_of(family::all()).without(self.knows).when(self.port != 0)
+        (types_of(family::all()) | RdbFeatures::MEMBER_TIMES).without(self.knows).when(self.port != 0)
     }
 
-    /// Redis does not declare its modules, so the configuration does. Valkey declares a version, and Rubellite its types.
+    /// Redis does not declare its modules or its version, so the configuration does. Valkey declares a version, and Rubellite its types.
     pub fn assume_modules(&mut self, config: &Config) {
         if self.version.is_none() && self.knows == RdbFeatures::NONE {
             let names = config.replication.redis_replica_modules.split(u8::is_ascii_whitespace);
             self.knows = types_of(names.filter_map(Family::named));
+            let is_8_12 = self.rdb_channel && config.snapshot.rdb_compatible_with.has_redis_8_12_replicas();
+            self.knows |= RdbFeatures::MEMBER_TIMES.when(is_8_12);
         }
     }
 
@@ -140,6 +142,7 @@ impl Announced {
         }
         self.shares_config |= capability == SHARED_CONFIG;
         self.reads_splices |= capability == SITE_SPLICES;
+        self.knows |= RdbFeatures::MEMBER_TIMES.when(capability == RdbFeatures::MEMBER_TIMES_CAPABILITY.as_bytes());
         let types = RdbFeatures::EXTENSIONS.types().filter(|known| known.capability.as_bytes() == capability);
         CATALOGS.iter().for_each(|(of, word, _)| self.knows |= of.when(capability == *word));
         types.for_each(|known| self.knows |= RdbFeatures::of_type(known));

@@ -29,7 +29,6 @@ use bytes::Bytes;
 use config::Config;
 use engine::Clock;
 use journal::{Journal, Reached, ReplOffset};
-use keyspace::RdbFeatures;
 use parking_lot::Mutex;
 use persistence::Persistence;
 use persistence::aof::Replay;
@@ -274,8 +273,9 @@ impl Feed {
             client.out.bytes.link(piece);
             if let Some((_, of)) = lacked {
                 let history = source.journal.history().id;
-                source.replication.with(|state| state.write_withheld(RdbFeatures::of_type(of), history, sent));
-                source.host.log(LogLevel::Warning, &log_text::primary::write_withheld(&self.replica.name(), of.plural));
+                source.replication.with(|state| state.write_withheld(of, history, sent));
+                let line = log_text::primary::write_withheld(&self.replica.name(), of.plural().unwrap_or_default());
+                source.host.log(LogLevel::Warning, &line);
                 (self.at, self.tail, client.close_after_reply) = (At::Withheld, None, true);
                 break;
             }

@@ -334,6 +334,7 @@ impl Link {
             capabilities.extend(crate::announced::CATALOGS.map(|(_, word, _)| word));
         }
         capabilities.dedup();
+        capabilities.push(keyspace::RdbFeatures::MEMBER_TIMES_CAPABILITY.as_bytes());
         capabilities.push(b"verifies-primary");
         let release = [crate::announced::RELEASE, env!("CARGO_PKG_VERSION")].concat();
         capabilities.extend([crate::announced::SITE_SPLICES, release.as_bytes()]);

@@ -1,7 +1,7 @@
 //! Finds the first write in a replica's stream that the replica cannot store.
 //!
 //! Redis and Valkey skip a replicated command that they do not know, and acknowledge its offset. So the stream of a replica that lacks
-//! a module must end before such a write. Reading the bytes as they are sent covers every source: clients, scripts, the backlog on
+//! a module, or TTLs of set members, must end before such a write. Reading the bytes as they are sent covers every source: clients, scripts, the backlog on
 //! disk, and the stream that this server relays from its own primary.
 //!
 //! ```text
@@ -13,10 +13,10 @@
 //! The stream ends at `│`, before the argument's CRLF, so the replica neither executes nor acknowledges that command.
 
 use command::family;
-use command::row::Flags;
+use command::row::{Flags, Row};
+use command::traits::Traits;
 use journal::RecordKind;
 use keyspace::RdbFeatures;
-use value::ValueType;
 
 /// The bytes of a line or an argument that are kept: enough for a command's name, or the type ID of a payload.
 const KEPT: usize = 64;
@@ -28,7 +28,7 @@ const MARKER: &[u8] = RecordKind::RenamedCommand.prefix().as_bytes();
 pub struct Screen {
     lacking: RdbFeatures,
     /// The commands that write those types, sorted by name.
-    writes: Vec<(&'static [u8], &'static ValueType)>,
+    writes: Vec<(&'static [u8], RdbFeatures)>,
     /// The start of the line or argument that is being read.
     head: Vec<u8>,
     /// The bytes of an argument that are still to come; 0 in a line.
@@ -48,12 +48,14 @@ enum Command {
 }
 
 impl Screen {
-    /// A screen for a replica without these types. `None` if no module has one of them.
+    /// A screen for a replica without these types. `None` if no command writes one of them.
     pub fn new(lacking: RdbFeatures) -> Option<Self> {
-        let mut writes = Vec::new();
+        let of_members = |row: &&Row| row.is(Traits::SETS_MEMBER_TTLS) && lacking.has(RdbFeatures::MEMBER_TIMES);
+        let rows = command::table::rows().filter(of_members);
+        let mut writes = Vec::from_iter(rows.map(|row| (row.fullname.as_bytes(), RdbFeatures::MEMBER_TIMES)));
         for family in family::all() {
             for row in family.rows().filter(|row| row.has(Flags::WRITE)) {
-                let of = row.value_types().first().copied().filter(|of| lacking.has(RdbFeatures::of_type(of)));
+                let of = row.value_types().first().map(|of| RdbFeatures::of_type(of)).filter(|of| lacking.has(*of));
                 writes.extend(of.map(|of| (row.parent().unwrap_or(row.fullname).as_bytes(), of)));
             }
         }
@@ -63,7 +65,7 @@ impl Screen {
     }
 
     /// Reads the next bytes. If the stream must end in them, returns how many may be sent, and the type.
-    pub fn read(&mut self, bytes: &[u8]) -> Option<(usize, &'static ValueType)> {
+    pub fn read(&mut self, bytes: &[u8]) -> Option<(usize, RdbFeatures)> {
         let mut rest = bytes;
         while !rest.is_empty() {
             let line_end = if self.left == 0 { memchr::memchr(b'\n', rest) } else { None };
@@ -97,12 +99,14 @@ impl Screen {
         self.head.clear();
     }
 
-    fn end_argument(&mut self) -> Option<&'static ValueType> {
+    fn end_argument(&mut self) -> Option<RdbFeatures> {
         let is_renamed = match (self.position, self.command) {
             (1, _) => false,
             (2, Command::Ping) if self.head.starts_with(MARKER) => true,
             (4, Command::Restore) => {
-                return rdb::dump::module_type(&self.head).filter(|of| self.lacking.has(RdbFeatures::of_type(of)));
+                let members = RdbFeatures::MEMBER_TIMES.when(rdb::dump::has_member_ttls(&self.head));
+                let of = rdb::dump::module_type(&self.head).map_or(members, RdbFeatures::of_type);
+                return self.lacking.has(of).then_some(of);
             }
             _ => return None,
         };

@@ -147,7 +147,7 @@ pub struct Env {
     pub sanitize: bool,
     /// The newest RDB version that DUMP may write.
     pub rdb_version: u32,
-    /// `rdb-compatible-with redis-8.8`: whoever reads the journal knows that version's commands for streams.
+    /// `rdb-compatible-with redis-8.8` or later: each reader of the journal knows that version's commands for streams.
     pub for_redis_8_8: bool,
     /// `rdb-version-check relaxed`: RESTORE reads payloads of versions that are not known.
     pub rdb_relaxed: bool,
@@ -203,7 +203,13 @@ impl Env {
     /// Whether events of hashes are to name their fields.
     #[inline]
     pub fn tells_fields(&self) -> bool {
-        self.notify & class::SUBKEYS != 0 && self.notify & class::HASH != 0
+        self.tells_elements(class::HASH)
+    }
+
+    /// Whether events of this class are to name their fields or members.
+    #[inline]
+    pub fn tells_elements(&self, class: u32) -> bool {
+        self.notify & class::SUBKEYS != 0 && self.notify & class != 0
     }
 
     /// What the keyspace has to note for these events.
@@ -285,7 +291,13 @@ impl<'a> Context<'a, '_> {
     /// Names the fields that the event of a hash is about which has just been recorded.
     #[inline]
     pub fn name_fields(&mut self, fields: impl IntoIterator<Item = impl AsRef<[u8]>>) {
-        if self.env.tells_fields()
+        self.name_elements(class::HASH, fields);
+    }
+
+    /// The same for an event of any class.
+    #[inline]
+    pub fn name_elements(&mut self, class: u32, fields: impl IntoIterator<Item = impl AsRef<[u8]>>) {
+        if self.env.tells_elements(class)
             && let Some(event) = self.effects.events.last_mut()
         {
             event.fields.extend(fields.into_iter().map(|field| field.as_ref().to_vec()));

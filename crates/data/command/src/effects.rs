@@ -98,7 +98,7 @@ pub struct Event {
     pub db: DbIndex,
     /// The affected key.
     pub key: Box<[u8]>,
-    /// The affected hash fields, if field-level notifications are enabled.
+    /// The affected hash fields or set members, if field-level notifications are enabled.
     pub fields: Vec<Vec<u8>>,
 }
 

@@ -38,6 +38,8 @@ bits! {
         /// Can replace or trim what is stored, although its flags and key specs, which are those of Redis, do not say so. If it has
         /// an argument named `trim`, only with that.
         DISCARDS = 12, "";
+        /// Changes the TTLs of set members, which sites and some replicas do not support.
+        SETS_MEMBER_TTLS = 13, "";
     }
 }
 

@@ -13,6 +13,7 @@
 
 mod array;
 mod bitmap;
+mod element_ttl;
 mod geo;
 mod hash;
 mod hyperloglog;

@@ -437,8 +437,8 @@ impl<'u> Operation<'u> {
         gone
     }
 
-    /// Removes up to `left` expired fields of a hash, for active expiration, and subtracts their number from `left`.
-    /// They are propagated as `HDEL`. Removing the last field deletes the key, on replicas too. Returns true if more
+    /// Removes up to `left` expired fields or members of a key, for active expiration, and subtracts their number from `left`.
+    /// They are propagated as `HDEL` or `SREM`. Removing the last one deletes the key, on replicas too. Returns true if more
     /// fields may have expired.
     pub fn expire_fields(&mut self, key: &Key<'_>, env: &Env, left: &mut usize) -> bool {
         if self.expire(key, env) {
@@ -452,13 +452,15 @@ impl<'u> Operation<'u> {
             let Scratch { effects, events, dirty, .. } = &mut *self.scratch;
             *dirty += gone.names.len() as u64;
             if self.is_logged {
-                let head = [&b"HDEL"[..], key.bytes];
+                let head = [gone.kind.remove_command(), key.bytes];
                 let words: Vec<&[u8]> = head.into_iter().chain(gone.names.iter().map(Vec::as_slice)).collect();
                 effects.operation.command(db, Kind::Command, &words, None);
             }
-            if env.notify & class::EXPIRED != 0 || env.tells_fields() {
-                let fields = if env.tells_fields() { gone.names } else { Vec::new() };
-                events.push(Event { fields, ..Event::new(class::EXPIRED, "hexpired", db, key.bytes.into()) });
+            let (class, name) = gone.kind.choose((class::EXPIRED, "hexpired"), (class::SET, "sexpired"));
+            let names_them = env.tells_elements(gone.kind.choose(class::HASH, class::SET));
+            if env.notify & class != 0 || names_them {
+                let fields = if names_them { gone.names } else { Vec::new() };
+                events.push(Event { fields, ..Event::new(class, name, db, key.bytes.into()) });
             }
             if gone.key_gone && env.notify & class::GENERIC != 0 {
                 events.push(Event::new(class::GENERIC, "del", db, key.bytes.into()));

@@ -40,7 +40,7 @@ pub trait Subscriber: Any + Send + Sync {
 pub enum ChangeKind {
     /// The TTL of the key.
     KeyTtl,
-    /// The TTLs of hash fields.
+    /// The TTLs of hash fields or set members.
     FieldTtls,
     /// Anything.
     Value,

@@ -18,7 +18,7 @@
 //! 2. An entry changes only through the mutation API, which first passes its old state to any running snapshot.
 //! 3. An empty collection is never stored: removing the last element removes the key.
 //! 4. A table slot's flag is set exactly when its entry has a TTL.
-//! 5. Each database has an index of the hashes that have fields with a TTL (`timed.rs`).
+//! 5. Each database has an index of the hashes and sets that have elements with a TTL (`timed.rs`).
 //! 6. Subscribers of the [change feed](feed) learn of every change, whatever its source.
 //! 7. Databases beyond the configured number are hidden ([`shadow`]). They are not counted.
 //!

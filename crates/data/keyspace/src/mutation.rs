@@ -367,7 +367,7 @@ impl Space<'_> {
         let mut entry = self.take_entry(key)?;
         let db = self.db;
         let shard = self.shard(key);
-        if let Payload::Value(Value::Hash(_)) = entry.payload() {
+        if matches!(entry.payload(), Payload::Value(value) if value.element_kind().is_some()) {
             shard.dbs[db.index()].timed.forget(key);
         }
         let at_cut = shard.db(db).at_cut;
@@ -532,7 +532,7 @@ impl Space<'_> {
     fn replace(&mut self, key: &Key<'_>, new: New<'_>, expiry: Expiry) {
         let (db, now, policy, access) = (self.db, self.now, self.on_expired, self.access(key));
         let mut over = false;
-        let timed = matches!(&new, New::Value(Value::Hash(hash)) if hash.expiring() > 0);
+        let timed = matches!(&new, New::Value(value) if value.earliest_expire().is_some());
         if let New::Value(value) = &new {
             self.note_features(key, RdbFeatures::of(value));
         }
@@ -626,7 +626,7 @@ impl Space<'_> {
         let db = self.db;
         let is_owed = self.undo.is_some() && self.is_owed(&mut value);
         let shard = self.shard(key);
-        if let Value::Hash(_) = value {
+        if value.element_kind().is_some() {
             shard.dbs[db.index()].timed.forget(key);
         }
         let at_cut = shard.db(db).at_cut;

@@ -8,7 +8,7 @@ use std::any::TypeId;
 use std::ops::{BitOr, BitOrAssign};
 
 use structures::entry::Payload;
-use value::{Stream, Typed, Value, ValueType};
+use value::{Expiring, Stream, Typed, Value, ValueType};
 
 use crate::Shard;
 
@@ -19,7 +19,7 @@ pub struct RdbFeatures(u32);
 impl RdbFeatures {
     /// Only what everybody knows.
     pub const NONE: Self = Self(0);
-    /// Fields of hashes with a time. These are known exactly.
+    /// Hash fields or set members with a TTL. These are known exactly.
     pub const FIELD_TIMES: Self = Self(1);
     /// Streams.
     pub const STREAMS: Self = Self(1 << 1);
@@ -33,6 +33,10 @@ impl RdbFeatures {
     pub const INDEXES: Self = Self(1 << 5);
     /// Dictionaries, synonyms, and options of indexes that release 0.4.0 does not have.
     pub const INDEXES_2: Self = Self(1 << 6);
+    /// Set members with a TTL.
+    pub const MEMBER_TIMES: Self = Self(1 << 7);
+    /// How a replica or the target of a slot migration declares that it supports those.
+    pub const MEMBER_TIMES_CAPABILITY: &str = "member-ttls";
     /// All types that have a descriptor.
     pub const EXTENSIONS: Self = Self(u32::MAX << 8);
 
@@ -52,9 +56,19 @@ impl RdbFeatures {
         Self(self.0 & !other.0)
     }
 
+    /// Those that are also in `other`.
+    pub fn common(self, other: Self) -> Self {
+        Self(self.0 & other.0)
+    }
+
     /// The registered types in the set.
     pub fn types(self) -> impl Iterator<Item = &'static ValueType> {
         value::extension::types().iter().copied().filter(move |known| self.has(Self::of_type(known)))
+    }
+
+    /// The name in messages of one type in the set, or of member TTLs.
+    pub fn plural(self) -> Option<&'static str> {
+        self.types().next().map(|of| of.plural).or(self.has(Self::MEMBER_TIMES).then_some("set member TTLs"))
     }
 
     /// What may be in these shards.
@@ -62,7 +76,9 @@ impl RdbFeatures {
         let mut all = Self::NONE;
         for shard in shards {
             all |= Self::FIELD_TIMES.when(shard.has_times());
-            shard.dbs.iter().for_each(|(_, db)| all |= db.features.when(!db.is_empty()));
+            for (_, db) in shard.dbs.iter().filter(|(_, db)| !db.is_empty()) {
+                all |= db.features.without(Self::MEMBER_TIMES.when(db.timed() == 0));
+            }
         }
         all
     }
@@ -75,7 +91,8 @@ impl RdbFeatures {
     /// What this value needs, apart from field TTLs.
     pub fn of(value: &Value) -> Self {
         match value {
-            Value::Raw(_) | Value::List(_) | Value::Set(_) | Value::Hash(_) | Value::Zset(_) => Self::NONE,
+            Value::Raw(_) | Value::List(_) | Value::Hash(_) | Value::Zset(_) => Self::NONE,
+            Value::Set(set) => Self::MEMBER_TIMES.when(set.expiring() > 0),
             Value::Stream(stream) => {
                 Self::STREAMS
                     | Self::PRODUCERS.when(stream.producers.is_some())

@@ -119,17 +119,13 @@ pub struct BigHead {
     pub access: u32,
     /// How many elements follow.
     pub len: usize,
-    /// Of a hash: no field expires before this time, if any does at all.
+    /// No field or member expires before this time, if any does at all.
     pub fields_expire_from: Option<i64>,
 }
 
 impl BigHead {
     pub(crate) fn of(value: &Value, expire: Option<i64>, access: u32) -> Self {
-        let fields_expire_from = match value {
-            Value::Hash(hash) if hash.expiring() > 0 => Some(hash.earliest_expire().unwrap_or(0)),
-            _ => None,
-        };
-        BigHead { expire, access, len: value.len(), fields_expire_from }
+        BigHead { expire, access, len: value.len(), fields_expire_from: value.earliest_expire() }
     }
 }
 

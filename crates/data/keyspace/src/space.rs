@@ -162,7 +162,7 @@ pub struct SpaceStats {
     pub misses: u64,
     /// Keys deleted because they had expired (`expired_keys`).
     pub expired: u64,
-    /// Hash fields removed or overwritten because they had expired.
+    /// Hash fields and set members removed or overwritten because they had expired.
     pub expired_fields: u64,
 }
 

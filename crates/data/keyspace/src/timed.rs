@@ -1,4 +1,4 @@
-//! Which hashes have fields with a time, and when the first of each is due.
+//! Which hashes have fields with a time, and when the first of each is due. Here a set counts as a hash, and a member as a field.
 //!
 //! Question: how does an expiry cycle find the one field in a million hashes whose time has come? The table of keys
 //! marks keys with an expiry of their own. Beside it stands a second, small table that has only the hashes with such
@@ -20,7 +20,7 @@ use structures::defrag::Defrag;
 use structures::entry::{Entry, Payload, PayloadMut};
 use structures::footprint::Footprint;
 use structures::table::{Probe, Table};
-use value::Value;
+use value::{ElementKind, Value};
 
 use crate::tables::{KeyTable, Tables};
 use crate::{DbIndex, Deletion, Key, OnExpired, Shard, ShardMap, Space, UnixMillis};
@@ -34,16 +34,18 @@ pub(crate) struct TimedHashes {
 /// What [`Space::expire_fields`] has removed.
 #[derive(Default, Debug)]
 pub struct ExpiredFields {
-    /// The names of the fields.
+    /// Whether they are fields or members.
+    pub kind: ElementKind,
+    /// Their names.
     pub names: Vec<Vec<u8>>,
     /// The key went with the last of them.
     pub key_gone: bool,
 }
 
-/// When the first field is due, or a time before that, if the value is a hash that has fields with a time.
+/// When the first field is due, or a time before that, if the value has fields with a time.
 #[inline]
 pub(crate) fn first_due(payload: Payload<'_, Value>) -> Option<i64> {
-    if let Payload::Value(Value::Hash(hash)) = payload { hash.earliest_expire() } else { None }
+    if let Payload::Value(value) = payload { value.earliest_expire() } else { None }
 }
 
 impl TimedHashes {
@@ -203,7 +205,7 @@ impl Space<'_> {
         shard.dbs[db.index()].timed.note(key, at);
     }
 
-    /// In place of [`Space::expire_fields`]: lists such fields and leaves them due. See [`value::Hash::due_fields`].
+    /// In place of [`Space::expire_fields`]: lists such fields, but no members, and leaves them due. See [`value::Hash::due_fields`].
     pub fn due_fields(&mut self, key: &Key<'_>, draw: u64, most: usize) -> Vec<(Vec<u8>, i64)> {
         let now = self.now.0;
         let (table, mut observers) = self.change(key);
@@ -226,9 +228,9 @@ impl Space<'_> {
         let mut gone = ExpiredFields::default();
         let (table, mut observers) = self.change(key);
         let Some(found) = table.find_mut(key.hash, key.bytes, &mut observers) else { return gone };
-        let PayloadMut::Value(Value::Hash(hash)) = found.into_payload_mut() else { return gone };
-        hash.remove_expired(now, most, |view| gone.names.push(view.field.to_vec()));
-        let empty = hash.is_empty();
+        let PayloadMut::Value(value) = found.into_payload_mut() else { return gone };
+        (gone.kind, gone.names) = (value.element_kind().unwrap_or_default(), value.remove_expired(now, most));
+        let empty = value.is_empty();
         self.retime(key);
         if gone.names.is_empty() {
             return gone;

@@ -374,7 +374,7 @@ impl Space<'_> {
         let Some(found) = table.find_mut(key.hash, key.bytes, &mut observers) else { return };
         let PayloadMut::Value(value) = found.into_payload_mut() else { return };
         change(value);
-        if let Value::Hash(_) = value {
+        if value.element_kind().is_some() {
             self.retime(key);
         }
     }

@@ -29,7 +29,7 @@ fn text(bytes: &[u8]) -> String {
 
 fn element(element: Element<'_>) -> String {
     match element {
-        Element::Member(member) => text(member),
+        Element::Member(member, _) => text(member),
         Element::Field(view) => format!("{}={}", text(&view.field.to_vec()), text(&view.value.to_vec())),
         Element::Scored(member, score) => format!("{}={score}", text(member)),
     }

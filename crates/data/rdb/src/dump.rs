@@ -13,7 +13,7 @@ use value::extension::Subject;
 use value::{Limits, Value, ValueType};
 
 use crate::decode::{Begun, Build};
-use crate::encode::{TooNew, is_array};
+use crate::encode::{TooNew, only_version};
 use crate::read::{Halt, Reader, Text};
 use crate::{Acceptance, Content, Damage, Error, Form, Kind, Version, module};
 
@@ -33,8 +33,7 @@ pub fn write_for(
     content: Payload<'_, Value>,
 ) -> Result<(), TooNew> {
     let start = out.len();
-    // An array has the same format for every reader.
-    let form = if is_array(content) { Form { version: Version::REDIS_8_8, ..form } } else { form };
+    let form = Form { version: only_version(content).unwrap_or(form.version), ..form };
     form.typed(out, subject, content)?;
     seal(out, start, form.version_for(content));
     Ok(())
@@ -56,6 +55,11 @@ pub(crate) fn seal(out: &mut Vec<u8>, start: usize, version: Version) {
 /// Whether a payload has a type that Valkey cannot read.
 pub fn is_of_redis_type(payload: &[u8]) -> bool {
     payload.first().is_some_and(|byte| Kind(*byte) == Kind::MODULE_2 || Kind(*byte).is_of_redis())
+}
+
+/// Whether a payload claims to hold a set with member TTLs.
+pub fn has_member_ttls(payload: &[u8]) -> bool {
+    payload.first().is_some_and(|byte| Kind(*byte).has_member_ttls())
 }
 
 /// The registered module type that a payload claims to hold.

@@ -26,7 +26,7 @@ use value::extension::Parts;
 use crate::{Header, Kind, Version, kind};
 
 pub use pieces::{PIECE, Pieces, Steps};
-pub(crate) use value_form::is_array;
+pub(crate) use value_form::only_version;
 pub use value_form::{FieldTimes, TooNew};
 
 /// Strings up to this length do not become smaller.

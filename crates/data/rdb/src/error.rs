@@ -53,7 +53,7 @@ pub enum Damage {
     Duplicate(Kind),
     /// A sorted set with a score that is no number.
     Score(Kind),
-    /// A field's expiry that cannot be.
+    /// An expiry time of a field or member that cannot be.
     FieldExpiry,
     /// A node of a list that is neither packed nor plain.
     Container(u64),
@@ -131,7 +131,7 @@ fn words(kind: Kind) -> &'static str {
         Kind::HASH_ZIPMAP => "Zipmap",
         Kind::LIST_ZIPLIST => "List ziplist",
         Kind::SET_INTSET => "Intset",
-        Kind::SET_LISTPACK => "Set listpack",
+        Kind::SET_LISTPACK | Kind::SET_LISTPACK_EX => "Set listpack",
         Kind::ZSET_ZIPLIST => "Zset ziplist",
         Kind::ZSET_LISTPACK => "Zset listpack",
         Kind::HASH_ZIPLIST => "Hash ziplist",
@@ -171,7 +171,7 @@ impl fmt::Display for Damage {
             Self::TooLarge => write!(f, "Module value that is too large to decompress"),
             Self::Duplicate(kind) => write!(f, "Duplicate elements in a value of type {} ({})", kind.0, kind.name()),
             Self::Score(_) => write!(f, "Zset with NAN score detected"),
-            Self::FieldExpiry => write!(f, "Hash field with an invalid expiry"),
+            Self::FieldExpiry => write!(f, "Hash field or set member with an invalid expiry"),
             Self::Container(_) => write!(f, "Quicklist integrity check failed."),
             Self::FunctionPreRelease => write!(f, "Pre-release function format not supported."),
             Self::SlotImportName => write!(f, "Invalid slot import job name length in RDB"),

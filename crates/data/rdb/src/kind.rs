@@ -43,6 +43,10 @@ impl Kind {
     pub const STREAM_5: Self = Self(27);
     /// Redis 8.8.
     pub const ARRAY: Self = Self(28);
+    /// Redis 8.12: a listpack of members and expiries.
+    pub const SET_LISTPACK_EX: Self = Self(34);
+    /// Redis 8.12: members with an expiry each, relative to the first that is due.
+    pub const SET_METADATA: Self = Self(35);
 
     /// The name that the checking program prints, if the type is known.
     pub fn name(self) -> &'static str {
@@ -67,6 +71,8 @@ impl Kind {
             Self::QUICKLIST_2 => "quicklist-v2",
             Self::STREAM_2 => "stream-v2",
             Self::SET_LISTPACK => "set-listpack",
+            Self::SET_LISTPACK_EX => "set-listpack-md",
+            Self::SET_METADATA => "set-hashtable-md",
             Self::STREAM_3 => "stream-v3",
             Self::HASH_2 => "hash-volatile-items",
             Self::HASH_METADATA => "hash-hashtable-md",
@@ -78,6 +84,11 @@ impl Kind {
         }
     }
 
+    /// Whether this is a set whose members can expire.
+    pub(crate) fn has_member_ttls(self) -> bool {
+        matches!(self, Self::SET_LISTPACK_EX | Self::SET_METADATA)
+    }
+
     /// Whether this is a stream of any version.
     pub fn is_stream(self) -> bool {
         matches!(self, Self::STREAM | Self::STREAM_2 | Self::STREAM_3 | Self::STREAM_4 | Self::STREAM_5)
@@ -85,7 +96,7 @@ impl Kind {
 
     /// Whether it is one that we know of those that only Redis' own later versions hold.
     pub(crate) fn is_of_redis(self) -> bool {
-        (Self::HASH_METADATA..=Self::ARRAY).contains(&self)
+        (Self::HASH_METADATA..=Self::ARRAY).contains(&self) || self.has_member_ttls()
     }
 
     /// Whether files of version 11 may hold it.

@@ -25,8 +25,10 @@ impl Version {
     pub const REDIS_FIELD_EXPIRY: Self = Self(12);
     /// The first whose streams have their producers.
     pub const REDIS_8_6: Self = Self(13);
-    /// The first that has arrays, and streams with what was given back. No other holds all that a server of ours can have.
+    /// The first that has arrays, and streams with what was given back.
     pub const REDIS_8_8: Self = Self(14);
+    /// The first that has sets with expiring members: Redis 8.12. No other holds all that a server of ours can have.
+    pub const MEMBER_EXPIRY: Self = Self(17);
     /// The first of Valkey that has them: 9.
     pub const FIELD_EXPIRY: Self = Self(80);
     /// The newest that is understood.

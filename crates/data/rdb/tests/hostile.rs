@@ -182,6 +182,7 @@ fn corpus() -> Vec<Vec<u8>> {
     let ex: Listpack = [&b"a"[..], b"1", b"0", b"b", b"2", b"33177117420000"].into_iter().collect();
     let ints: Intset = [1i64, 300, 70_000].into_iter().collect();
     out.extend([common::STREAM_8_6, common::STREAM_8_8, common::ARRAY].map(Vec::from));
+    out.extend([common::SET_TTL_LISTPACK, common::SET_TTL_TABLE].map(Vec::from));
     out.extend([
         sealed(0, b"\x05hello"),
         sealed(0, b"\xc2\x01\x02\x03\x04"),

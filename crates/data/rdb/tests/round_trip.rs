@@ -200,8 +200,8 @@ proptest! {
         let meta = Meta { expire: Some(5), ..Meta::default() };
         let bytes = file(form, |out| match value {
             Value::Set(set) => {
-                form.begin_set(out, b"k", &meta, set.len());
-                set.iter().for_each(|item| form.element(out, Element::Member(&item.text()), FieldTimes::None));
+                let times = form.begin_set(out, b"k", &meta, set.len(), None).unwrap();
+                set.iter().for_each(|item| form.element(out, Element::Member(&item.text(), None), times));
             }
             Value::Zset(zset) => {
                 form.begin_zset(out, b"k", &meta, zset.len());

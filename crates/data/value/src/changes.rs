@@ -72,7 +72,7 @@ mod tests {
     use structures::undo::Meter;
 
     use super::*;
-    use crate::{Hash, Limits, Set, Zset};
+    use crate::{Expiring, Hash, Limits, Set, Zset};
 
     const TABLES: Limits = Limits {
         hash_listpack_entries: 0,
@@ -92,14 +92,14 @@ mod tests {
     fn change(value: &mut Value, step: (u8, u8, u8)) {
         let (what, name, number) = step;
         let text = [b'e', name];
-        let mut coin = || u64::from(number) << 56;
         match (value, what % 6) {
             (Value::Set(set), 0) => drop(set.remove(&text)),
-            (Value::Set(set), 1) => drop(set.pop(&mut coin, |_| ())),
+            (Value::Set(set), 1) => drop(set.set_expire(&text, (number > 99).then_some(i64::from(number)))),
+            (Value::Set(set), 2) => drop(set.remove_expired(i64::from(number), 2)),
             (Value::Set(set), _) => drop(set.add(&text, &TABLES)),
             (Value::Hash(hash), 0) => drop(hash.remove(&text)),
             (Value::Hash(hash), 1) => drop(hash.set_expire(&text, (number > 99).then_some(i64::from(number)))),
-            (Value::Hash(hash), 2) => drop(hash.remove_expired(i64::from(number), 2, |_| ())),
+            (Value::Hash(hash), 2) => drop(hash.remove_expired(i64::from(number), 2)),
             (Value::Hash(hash), _) => drop(hash.set(&text, &[number], &TABLES)),
             (Value::Zset(zset), 0) => drop(zset.remove(&text)),
             (Value::Zset(zset), 1) => drop(zset.pop_min(|_, _| ())),
@@ -111,7 +111,9 @@ mod tests {
 
     fn state(value: &Value) -> Vec<String> {
         let mut all: Vec<String> = match value {
-            Value::Set(set) => set.iter().map(|member| format!("{:?}", member.to_vec())).collect(),
+            Value::Set(set) => {
+                set.iter().map(|it| format!("{:?}", (it.to_vec(), set.expire_at(i64::MIN, &it.text())))).collect()
+            }
             Value::Hash(hash) => hash.iter().map(|view| format!("{view:?}")).collect(),
             Value::Zset(zset) => return zset.iter().map(|pair| format!("{pair:?}")).collect(),
             _ => Vec::new(),

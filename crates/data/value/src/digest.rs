@@ -10,7 +10,7 @@
 //!   value:    mix(type as u32 BE), then
 //!             string  mix(bytes)
 //!             list    mix(element) in order
-//!             set     add(member)
+//!             set     add(member); with a TTL add(e), with e = mix(member), add("!!sexpire!!") from zero, as in Redis 8.12
 //!             zset    add(e) with e = mix(member), mix(score by shortest digits) from zero
 //!             hash    add(e) with e = mix(field), mix(value) from zero
 //!             stream  mix("ms.seq"), mix(field), mix(value) … in order; groups are left out
@@ -88,7 +88,7 @@ impl Digest {
         self.mix(&value.text());
     }
 
-    /// Mixes any value in. Fields whose time came before `now` are left out.
+    /// Mixes any value in. Fields and members whose time came before `now` are left out.
     pub fn value(&mut self, value: &Value, now: i64) {
         match value {
             Value::Raw(raw) if let Some(string) = raw.sparse() => {
@@ -102,7 +102,16 @@ impl Digest {
             }
             Value::Set(set) => {
                 self.type_code(SET);
-                set.iter().for_each(|member| self.add(&member.text()));
+                set.for_each(|member, expire| match expire {
+                    None => self.add(&member.text()),
+                    Some(at) if at < now => {}
+                    Some(_) => {
+                        let mut element = Self::default();
+                        element.mix(&member.text());
+                        element.add(b"!!sexpire!!");
+                        self.add(&element.0);
+                    }
+                });
             }
             Value::Zset(zset) => {
                 self.type_code(ZSET);
@@ -150,7 +159,7 @@ impl Digest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{End, Hash, Limits, List, Set, Zset};
+    use crate::{End, Expiring, Hash, Limits, List, Set, Zset};
 
     fn of(value: impl Into<Value>) -> String {
         let mut digest = Digest::default();
@@ -179,6 +188,14 @@ mod tests {
         assert_eq!(of(set), "f78f03e73417446588f1a1e36ba95a535f5478ca");
         assert_eq!(of(hash), "f9fe5dc393f2e1f77b47e51f343a022771bea82a");
         assert_eq!(of(zset), "81665110d6ecf49108e61fb35a794b34d8031c5c");
+    }
+
+    #[test]
+    fn a_member_ttl_counts_as_in_redis_8_12() {
+        let mut set = Set::new();
+        set.add(b"a", &Limits::default());
+        set.set_expire(b"a", Some(4_102_444_800_000));
+        assert_eq!(of(set), "34963bcf9154d0c2d2efafb4462096ae9ec035fb");
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | String | Its bytes; of a HyperLogLog, the registers | The cached count, which `PFCOUNT` changes on a replica |
 //! | List | The elements in order | |
-//! | Set, sorted set, hash | The sum of the elements, with scores and field deadlines. Expired fields too | Their order |
+//! | Set, sorted set, hash | The sum of the elements, with scores and expiry times. Expired elements too | Their order |
 //! | Stream | Entries, counters, groups, consumers, pending entries | Times, producers |
 //! | Array | The elements with their indexes, and the cursor | |
 //! | Any other | Its [`Digest`] | The graph of a vector set |
@@ -75,7 +75,7 @@ impl Fingerprint {
                 value.digest(&mut digest);
                 return ordered.bytes(&digest.0);
             }
-            Value::Set(set) => set.iter().for_each(|member| sum.add(Element::Member(&member.text()))),
+            Value::Set(set) => set.for_each(|member, expire| sum.add(Element::Member(&member.text(), expire))),
             Value::Hash(hash) => hash.iter().for_each(|field| sum.add(Element::Field(field))),
             Value::Zset(zset) => {
                 zset.iter().for_each(|(member, score)| sum.add(Element::Scored(&member.text(), score)));
@@ -142,7 +142,7 @@ impl ElementSum {
     /// Adds an element.
     pub fn add(&mut self, element: Element<'_>) {
         let hash = match element {
-            Element::Member(member) => self.of_type.bytes(member),
+            Element::Member(member, expire) => self.of_type.bytes(member).deadline(expire),
             Element::Field(view) => self.of_type.item(view.field).item(view.value).deadline(view.expire),
             // A listpack stores -0 as 0.
             Element::Scored(member, score) => self.of_type.bytes(member).number((score + 0.0).to_bits()),

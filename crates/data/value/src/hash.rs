@@ -26,7 +26,6 @@ pub use alive::Alive;
 
 use std::borrow::Cow;
 
-use structures::defrag::Defrag;
 use structures::dual::{Dual, DualMut, DualRef, SmallHash};
 use structures::footprint::Footprint;
 use structures::hash::hash;
@@ -318,13 +317,6 @@ impl Hash {
         small::listpack(self.iter().flat_map(|view| [view.field, view.value]))
     }
 
-    /// Requests the start of a small hash for the CPU cache.
-    pub(crate) fn prefetch(&self) {
-        if let DualRef::Small(small) = self.repr.get() {
-            small.prefetch();
-        }
-    }
-
     /// Its share of the field names that are stored apart from it, which [`Hash::memory`] omits.
     pub fn memory_of_names(&self) -> usize {
         if let As::Record(record) = self.storage() { record.memory_of_names() } else { 0 }
@@ -340,30 +332,9 @@ impl Hash {
             As::Pages(pages) => pages.footprint(),
         }
     }
-
-    /// What decides about lazy freeing: as in Valkey, the fields of a large hash.
-    pub fn free_effort(&self) -> usize {
-        self.pages().map_or(1, Pages::len)
-    }
-
-    #[inline]
-    pub(crate) fn pages(&self) -> Option<&Pages<2>> {
-        if let DualRef::Big(pages) = self.repr.get() { Some(pages) } else { None }
-    }
-
-    pub(crate) fn pages_mut(&mut self) -> Option<&mut Pages<2>> {
-        if let DualMut::Big(pages) = self.repr.get_mut() { Some(pages) } else { None }
-    }
-
-    /// Presents its allocations for defragmentation.
-    pub(crate) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
-        self.repr.defrag(defrag);
-        match self.repr.get_mut() {
-            DualMut::Small(small) => small.defrag(defrag),
-            DualMut::Big(pages) => pages.defrag(defrag),
-        }
-    }
 }
+
+crate::big::paged!(Hash, 2);
 
 /// The fields of a hash.
 pub struct Fields<'a> {

@@ -8,7 +8,7 @@
 //! |---|---|---|
 //! | string | `int`, `embstr`, `raw` | the first two live inside the keyspace entry; [`RawString`] is the third |
 //! | [`List`] | `listpack`, `quicklist` | |
-//! | [`Set`] | `intset`, `listpack`, `hashtable` | |
+//! | [`Set`] | `intset`, `listpack`, `hashtable` | members may expire in the last |
 //! | [`struct@Hash`] | `listpack`, `hashtable` | fields may expire in the latter |
 //! | [`Zset`] | `listpack`, `skiplist` | Redis' names; they are a leaf and a B+tree |
 //! | [`Stream`] | `stream` | blocks of entries |
@@ -32,11 +32,13 @@
 #![forbid(unsafe_code)]
 
 pub mod array;
+mod big;
 mod bitmap;
 mod bounds;
 mod changes;
 pub mod compression;
 pub mod digest;
+mod expiry;
 pub mod extension;
 pub mod fingerprint;
 pub mod hash;
@@ -62,12 +64,13 @@ use structures::number;
 pub use self::array::Array;
 pub use self::bitmap::Bitmap;
 pub use self::bounds::{LexBound, ScoreBound};
+pub use self::expiry::{ElementKind, Expiring};
 pub use self::extension::{DataType, Extension, ValueType};
 pub use self::hash::{Alive, FieldView, Hash, Met};
 pub use self::limits::Limits;
 pub use self::list::{End, List};
 pub use self::raw::{RawString, SHARED_MIN};
-pub use self::set::Set;
+pub use self::set::{AliveSet, Set};
 pub use self::snapshot::Element;
 pub use self::sparse::Sparse;
 pub use self::stream::{Stream, StreamId};

@@ -5,6 +5,30 @@ pub(crate) fn below(rng: &mut dyn FnMut() -> u64, n: usize) -> usize {
     ((u128::from(rng()) * n as u128) >> 64) as usize
 }
 
+/// How many attempts in a row may fail before [`draw_repeated`] lists what it can draw.
+const ATTEMPTS: u32 = 100;
+
+/// Shows `count` random things to `f`, perhaps several times, until it returns false. An `attempt` fails if it hits something that is
+/// not among `all`, which are listed only if that happens nearly always.
+pub(crate) fn draw_repeated<T: Copy>(
+    count: usize,
+    rng: &mut dyn FnMut() -> u64,
+    attempt: impl Fn(&mut dyn FnMut() -> u64) -> Option<T>,
+    all: impl FnOnce() -> Vec<T>,
+    mut f: impl FnMut(T) -> bool,
+) {
+    for done in 0..count {
+        let Some(drawn) = (0..ATTEMPTS).find_map(|_| attempt(rng)) else {
+            let all = all();
+            (done..count).all(|_| !all.is_empty() && f(all[below(rng, all.len())]));
+            return;
+        };
+        if !f(drawn) {
+            return;
+        }
+    }
+}
+
 /// Chooses `count` different things by their indexes below `total`, among those that `get` accepts. Every choice is equally likely.
 /// `None` if a [`Selection`] is the faster way: when `count` is large, or `get` accepts too few.
 pub(crate) fn draw_distinct<T>(

@@ -5,13 +5,18 @@
 //!      └────────────────── more than set-max-intset-entries ──────────────────────────────────────▲
 //! ```
 //!
+//! A set also becomes a `hashtable` when a member gets an expiry time. Commands read it through [`Set::alive`].
+//!
 //! Nothing converts back, but for [`Set::compact`]. With IDs among its members, a `listpack` is stored as a leaf (see `small`).
 //!
 //! Costs: pages O(log n) with a base of 64; the compact encodings O(n) within their limits, a look-up in an intset O(log n).
 
+mod expiry;
+
+pub use expiry::AliveSet;
+
 use std::borrow::Cow;
 
-use structures::defrag::Defrag;
 use structures::dual::{Dual, DualMut, DualRef, SmallSet, SmallSetMut, SmallSetRef};
 use structures::footprint::Footprint;
 use structures::hash::hash;
@@ -22,8 +27,8 @@ use structures::number;
 use structures::pages::{self, Element, Pages, Place};
 use structures::record::Arrival;
 
-use crate::random::{Selection, below, draw_distinct};
-use crate::{Item, Limits, small};
+use crate::random::below;
+use crate::{Expiring, Item, Limits, small};
 
 /// A set of members; see the module's page.
 #[derive(Clone)]
@@ -183,10 +188,10 @@ impl Set {
         self.repr = pages_of(self.iter());
     }
 
-    /// Makes the set an intset if all its members are integers and the limit allows it. For the results of SINTERSTORE, which
+    /// Makes the set an intset if all its members are integers without a TTL and the limit allows it. For the results of SINTERSTORE, which
     /// are collected before it is known what they are. O(n).
     pub fn compact(&mut self, limits: &Limits) {
-        if matches!(self.view(), As::Ints(_)) || self.len() > limits.intset_entries() {
+        if matches!(self.view(), As::Ints(_)) || self.len() > limits.intset_entries() || self.expiring() > 0 {
             return;
         }
         let ints: Option<Vec<i64>> = self.iter().map(|member| member.int()).collect();
@@ -319,20 +324,17 @@ impl Set {
         }
     }
 
-    /// Shows members to `f` and answers the next cursor, as SSCAN does: whole pages up to `count` members, the compact
-    /// encodings at once with cursor 0.
-    pub fn scan(&self, cursor: u64, count: usize, mut f: impl FnMut(Item<'_>)) -> u64 {
-        match self.view() {
-            As::Pages(pages) => pages.scan(cursor, count, |row| f(row.key())),
-            _ => {
-                self.iter().for_each(f);
-                0
-            }
+    /// Shows each member with its expiry time.
+    #[inline]
+    pub fn for_each<'a>(&'a self, mut f: impl FnMut(Item<'a>, Option<i64>)) {
+        match self.pages().filter(|pages| pages.expiring() > 0) {
+            Some(pages) => pages.iter().map(Element::<1>::of).for_each(|it| f(it.items[0], it.expire)),
+            None => self.iter().for_each(|member| f(member, None)),
         }
     }
 
     /// A member, every one with the same probability.
-    pub fn random(&self, rng: &mut dyn FnMut() -> u64) -> Option<Item<'_>> {
+    fn random(&self, rng: &mut dyn FnMut() -> u64) -> Option<Item<'_>> {
         if self.is_empty() {
             return None;
         }
@@ -342,26 +344,6 @@ impl Set {
             As::Leaf(leaf) => Some(leaf.row(below(rng, leaf.len())).key()),
             As::Pages(pages) => Some(pages.row(below(rng, pages.len())).key()),
         }
-    }
-
-    /// Shows `count` different members chosen at random, all if there are fewer, in no particular order.
-    pub fn sample<'a>(&'a self, count: usize, rng: &mut dyn FnMut() -> u64, f: impl FnMut(Item<'a>)) {
-        if let As::Pages(pages) = self.view()
-            && let Some(drawn) = draw_distinct(pages.len(), count, rng, |at| Some(pages.row(at).key()))
-        {
-            return drawn.into_iter().for_each(f);
-        }
-        let mut selection = Selection::new(self.len(), count);
-        self.iter().filter(|_| selection.next(rng)).for_each(f);
-    }
-
-    /// Lends a random member to `f` and removes it.
-    pub fn pop<R>(&mut self, rng: &mut dyn FnMut() -> u64, f: impl FnOnce(Item<'_>) -> R) -> Option<R> {
-        let member = self.random(rng)?;
-        let result = f(member);
-        let text = member.to_vec();
-        self.remove(&text);
-        Some(result)
     }
 
     // --- for codecs, snapshots and statistics
@@ -380,13 +362,6 @@ impl Set {
         }
     }
 
-    /// Requests the start of a small set for the CPU cache.
-    pub(crate) fn prefetch(&self) {
-        if let DualRef::Small(small) = self.repr.get() {
-            small.prefetch();
-        }
-    }
-
     /// The bytes allocated. O(1).
     #[inline]
     pub fn memory(&self) -> usize {
@@ -397,29 +372,9 @@ impl Set {
             As::Pages(pages) => pages.footprint(),
         }
     }
-
-    /// What decides about lazy freeing: as in Valkey, the members of a large set.
-    pub fn free_effort(&self) -> usize {
-        self.pages().map_or(1, Pages::len)
-    }
-
-    pub(crate) fn pages(&self) -> Option<&Pages<1>> {
-        if let DualRef::Big(pages) = self.repr.get() { Some(pages) } else { None }
-    }
-
-    pub(crate) fn pages_mut(&mut self) -> Option<&mut Pages<1>> {
-        if let DualMut::Big(pages) = self.repr.get_mut() { Some(pages) } else { None }
-    }
-
-    /// Presents its allocations for defragmentation.
-    pub(crate) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
-        self.repr.defrag(defrag);
-        match self.repr.get_mut() {
-            DualMut::Small(small) => small.defrag(defrag),
-            DualMut::Big(pages) => pages.defrag(defrag),
-        }
-    }
 }
+
+crate::big::paged!(Set, 1);
 
 /// The members of a set.
 pub struct Members<'a> {
@@ -431,6 +386,8 @@ enum Walk<'a> {
     Packed(listpack::Iter<'a>),
     Leaf(leaf::Rows<'a>),
     Pages(pages::Iter<'a>),
+    /// Without the members that are due at this moment.
+    Alive(pages::Iter<'a>, i64),
 }
 
 impl<'a> Iterator for Members<'a> {
@@ -447,6 +404,7 @@ impl<'a> Iterator for Members<'a> {
             Walk::Packed(items) => return items.next(),
             Walk::Leaf(rows) => rows.next(),
             Walk::Pages(rows) => rows.next(),
+            Walk::Alive(rows, moment) => return expiry::next_alive(rows, *moment),
         };
         Some(row?.key())
     }
@@ -566,9 +524,9 @@ mod tests {
                     0..=4 => prop_assert_eq!(set.add(&member, &limits), model.insert(member.clone())),
                     5 => prop_assert_eq!(set.remove(&member), model.remove(&member)),
                     6 => {
-                        let popped = set.pop(&mut rng, |member| member.to_vec());
+                        let popped = set.random(&mut rng).map(|member| member.to_vec());
                         prop_assert_eq!(popped.is_some(), !model.is_empty());
-                        if let Some(popped) = popped { prop_assert!(model.remove(&popped)); }
+                        if let Some(popped) = popped { prop_assert!(set.remove(&popped) && model.remove(&popped)); }
                     }
                     _ => set.compact(&limits),
                 }
@@ -585,13 +543,13 @@ mod tests {
             let mut scanned = BTreeSet::new();
             let mut cursor = 0;
             loop {
-                cursor = set.scan(cursor, 3, |member| { scanned.insert(member.to_vec()); });
+                cursor = set.alive(0).scan(cursor, 3, |member| { scanned.insert(member.to_vec()); });
                 if cursor == 0 { break; }
             }
             prop_assert_eq!(&scanned, &model);
             for count in [0, 1, 3, model.len(), model.len() + 1] {
                 let mut chosen = BTreeSet::new();
-                set.sample(count, &mut rng, |member| assert!(chosen.insert(member.to_vec())));
+                set.alive(0).sample(count, &mut rng, |member| assert!(chosen.insert(member.to_vec())));
                 prop_assert_eq!(chosen.len(), count.min(model.len()));
                 prop_assert!(chosen.is_subset(&model));
             }

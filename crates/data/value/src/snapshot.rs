@@ -12,14 +12,16 @@
 //!
 //! `k` is 0 or 1: two snapshots may walk a value at once.
 
+use structures::pages;
+
 use crate::Value;
 use crate::hash::FieldView;
 
 /// An element of a collection, as a snapshot gets it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Element<'a> {
-    /// A member of a set.
-    Member(&'a [u8]),
+    /// A member of a set, with its expiry time.
+    Member(&'a [u8], Option<i64>),
     /// A field of a hash.
     Field(FieldView<'a>),
     /// A member of a sorted set.
@@ -60,9 +62,10 @@ impl Value {
     /// those from `cursor` on (0 at first) until `budget` is spent. Answers the next cursor, or `None` when all were shown.
     pub fn walk_snapshot(&mut self, k: u8, cursor: u64, budget: usize, mut f: impl FnMut(Element<'_>)) -> Option<u64> {
         match self {
-            Self::Set(set) => set
-                .pages_mut()?
-                .walk_snapshot(k, cursor, budget, |row| row.key().with_bytes(|it| f(Element::Member(it)))),
+            Self::Set(set) => set.pages_mut()?.walk_snapshot(k, cursor, budget, |row| {
+                let pages::Element::<1> { items: [member], expire } = pages::Element::of(row);
+                member.with_bytes(|member| f(Element::Member(member, expire)));
+            }),
             Self::Hash(hash) => {
                 hash.pages_mut()?.walk_snapshot(k, cursor, budget, |row| f(Element::Field(FieldView::of(row))))
             }
@@ -103,7 +106,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::{Hash, Limits, Set, Zset};
+    use crate::{Expiring, Hash, Limits, Set, Zset};
 
     /// Name, and value or score as text.
     type State = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -125,7 +128,7 @@ mod tests {
 
     fn pair(element: Element<'_>) -> (Vec<u8>, Vec<u8>) {
         match element {
-            Element::Member(member) => (member.to_vec(), Vec::new()),
+            Element::Member(member, expire) => (member.to_vec(), format!("{expire:?}").into_bytes()),
             Element::Field(view) => (view.field.to_vec(), view.value.to_vec()),
             Element::Scored(member, score) => (member.to_vec(), score.to_string().into_bytes()),
         }
@@ -137,7 +140,10 @@ mod tests {
         let remove = number.is_multiple_of(4);
         match value {
             Value::Set(set) if remove => drop(set.remove(name)),
-            Value::Set(set) => drop(set.add(name, &TABLES)),
+            Value::Set(set) => {
+                set.add(name, &TABLES);
+                set.set_expire(name, (number > 127).then_some(i64::from(number)));
+            }
             Value::Hash(hash) if remove => drop(hash.remove(name)),
             Value::Hash(hash) => drop(hash.set(name, number.to_string().as_bytes(), &TABLES)),
             Value::Zset(zset) if remove => drop(zset.remove(name)),
@@ -148,7 +154,11 @@ mod tests {
 
     fn state(value: &Value) -> State {
         match value {
-            Value::Set(set) => set.iter().map(|member| (member.to_vec(), Vec::new())).collect(),
+            Value::Set(set) => {
+                let mut all = State::new();
+                set.for_each(|member, expire| all.extend([pair(Element::Member(&member.text(), expire))]));
+                all
+            }
             Value::Hash(hash) => hash.iter().map(|view| pair(Element::Field(view))).collect(),
             Value::Zset(zset) => zset.iter().map(|(m, s)| (m.to_vec(), s.to_string().into_bytes())).collect(),
             _ => State::new(),

@@ -83,8 +83,12 @@ impl Outgoing {
         for of in command::family::all().flat_map(|family| family.types) {
             filter.refused_types |= RdbFeatures::of_type(of).when(!types.iter().any(|known| known == of.capability));
         }
+        if !types.iter().any(|known| known == RdbFeatures::MEMBER_TIMES_CAPABILITY) {
+            filter.refused_types |= RdbFeatures::MEMBER_TIMES;
+            filter.accepts = Arc::new(has_no_member_ttls);
+        }
         if to_valkey {
-            filter.refused_types = RdbFeatures::EXTENSIONS;
+            filter.refused_types |= RdbFeatures::EXTENSIONS;
             filter.accepts = Arc::new(valkey_accepts);
         }
         let (scope, form) = (Scope::Slots(filter), Records::Commands);
@@ -205,6 +209,11 @@ impl Outgoing {
         self.above_soft_limit_since = exceeds(limit.soft_bytes).then_some(since);
         exceeds(limit.hard_bytes) || exceeds(limit.soft_bytes) && (now - since) / 1000 > limit.soft_seconds as i64
     }
+}
+
+fn has_no_member_ttls(row: &Row, args: &Args<'_>) -> bool {
+    let restores_them = row.fullname.starts_with("restore") && rdb::dump::has_member_ttls(args.at(3));
+    !restores_them && !row.is(command::traits::Traits::SETS_MEMBER_TTLS)
 }
 
 /// Whether Valkey can apply a command of the journal.

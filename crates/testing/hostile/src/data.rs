@@ -45,7 +45,10 @@ pub fn restored(payload: &[u8]) {
         b"list" => {
             "LRANGE k 0 -1; LINDEX k -2; LPOS k a RANK -1; LSET k 1 x; LINSERT k AFTER x y; LREM k 0 a; RPOP k 2"
         }
-        b"set" => "SMEMBERS k; SSCAN k 0; SINTER k k; SRANDMEMBER k -3; SADD k 7 x; SREM k 1 a; SPOP k 2",
+        b"set" => {
+            "SMEMBERS k; SSCAN k 0; SINTER k k; SRANDMEMBER k -3; STTL k MEMBERS 1 1; SUNIONSTORE k k; SADD k 7 x; \
+             SREM k 1 a; SPOP k 2"
+        }
         b"hash" => "HGETALL k; HSCAN k 0; HRANDFIELD k 2; HEXPIRE k 5 FIELDS 1 a; HSET k x y; HDEL k b; ; HLEN k",
         b"zset" => {
             "ZRANGE k 0 -1 WITHSCORES; ZRANK k a; ZRANGE k - + BYLEX; ZCOUNT k 0 5; ZUNION 2 k k; GEOPOS k a; \

@@ -150,9 +150,10 @@ pub fn primary(bytes: &[u8]) {
 pub fn screen(bytes: &[u8]) {
     let Some((&choice, stream)) = bytes.split_first() else { return };
     let end = |piece: usize| {
-        let mut screen = replication::Screen::new(keyspace::RdbFeatures::EXTENSIONS).expect("there are modules");
+        let lacking = keyspace::RdbFeatures::EXTENSIONS | keyspace::RdbFeatures::MEMBER_TIMES;
+        let mut screen = replication::Screen::new(lacking).expect("there are modules");
         let mut pieces = stream.chunks(piece).enumerate();
-        pieces.find_map(|(number, bytes)| screen.read(bytes).map(|(len, of)| (number * piece + len, of.name)))
+        pieces.find_map(|(number, bytes)| screen.read(bytes).map(|(len, of)| (number * piece + len, of)))
     };
     assert_eq!(end(1 + usize::from(choice)), end(stream.len().max(1)));
 }

@@ -199,8 +199,12 @@ fn way_back(server: &Server, modules: &[String]) -> Finding {
             "keep a backup from before the switchover",
         );
     }
-    let types =
-        [("hash field TTLs", RedisVersion(7, 4)), ("vector sets", RedisVersion(8, 0)), ("arrays", RedisVersion(8, 8))];
+    let types = [
+        ("hash field TTLs", RedisVersion(7, 4)),
+        ("vector sets", RedisVersion(8, 0)),
+        ("arrays", RedisVersion(8, 8)),
+        ("set member TTLs", RedisVersion(8, 12)),
+    ];
     let lacks = |(at, (_, since)): &(usize, &(&str, RedisVersion))| match redis {
         Some(redis) => redis < *since,
         None => *at > 0 || RedisVersion::parse(version.as_bytes()) < Some(RedisVersion(9, 0)),

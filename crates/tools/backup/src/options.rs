@@ -77,7 +77,7 @@ pub const RESTORE_FLAGS: Flags = &[
         "<shard=host:port>",
         "The new address of a shard in nodes.conf, optionally with @bus-port. Repeatable."
     ),
-    flag!("--hold-ttls", "Give keys and hash fields the TTLs that they had at the restored time, counted from now."),
+    flag!("--hold-ttls", "Give keys and their elements the TTLs that they had at the restored time, counted from now."),
     flag!("--extend-ttls", "<seconds>", "Add this to every TTL."),
     flag!("--drop-ttls", "Remove all TTLs."),
     flag!(

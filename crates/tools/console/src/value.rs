@@ -295,32 +295,40 @@ impl<'a> Reader<'a> {
         let elements = items.chunks(if kind == "set" { 1 } else { 2 }).filter(|element| self.filter.keeps(&element[0]));
         let items = Vec::from_iter(elements.flatten().cloned());
         let after = Some(cursor).filter(|cursor| cursor != "0");
-        if kind == "set" {
-            return Ok((&["member"], items.into_iter().map(|item| vec![Cell::Data(item)]).collect(), after));
-        }
-        let times = if kind == "hash" && !items.is_empty() { self.times(&items)? } else { Vec::new() };
-        let pairs = pairs(items.into_iter()).into_iter();
         if kind == "zset" {
-            let rows = pairs.map(|(member, value)| vec![score(&value), Cell::Data(member)]).collect();
-            return Ok((&["score", "member"], rows, after));
+            let rows =
+                pairs(items.into_iter()).into_iter().map(|(member, value)| vec![score(&value), Cell::Data(member)]);
+            return Ok((&["score", "member"], rows.collect(), after));
         }
-        let mut rows = Vec::from_iter(pairs.map(|(field, value)| vec![Cell::Data(field), Cell::Data(value)]));
+        let (columns, ask): (&[&str], _) = match kind {
+            "set" => (&["member", "time to live"], ["SPTTL", "MEMBERS"]),
+            _ => (&["field", "value", "time to live"], ["HPTTL", "FIELDS"]),
+        };
+        let width = columns.len() - 1;
+        let times = if items.is_empty() { Vec::new() } else { self.times(ask, &items, width)? };
+        let cells = |element: &[Vec<u8>]| Vec::from_iter(element.iter().cloned().map(Cell::Data));
+        let mut rows = Vec::from_iter(items.chunks_exact(width).map(cells));
         if times.iter().all(Option::is_none) {
-            return Ok((&["field", "value"], rows, after));
+            return Ok((&columns[..width], rows, after));
         }
         rows.iter_mut().zip(times).for_each(|(row, time)| row.push(Cell::label(time)));
-        Ok((&["field", "value", "time to live"], rows, after))
+        Ok((columns, rows, after))
     }
 
-    /// How many milliseconds the fields of a hash have left, where a server knows such times.
-    fn times(&mut self, items: &[Vec<u8>]) -> Result<Vec<Option<i64>>, Error> {
-        let fields: Vec<&[u8]> = items.iter().step_by(2).map(Vec::as_slice).collect();
-        let count = fields.len().to_string();
-        let head: [&[u8]; 4] = [b"HPTTL", self.key, b"FIELDS", count.as_bytes()];
-        let reply = self.client.call(&head.into_iter().chain(fields).collect::<Vec<_>>())?;
+    /// How many milliseconds the elements of `width` items have left, if the server has that command.
+    fn times(
+        &mut self,
+        [verb, keyword]: [&str; 2],
+        items: &[Vec<u8>],
+        width: usize,
+    ) -> Result<Vec<Option<i64>>, Error> {
+        let names: Vec<&[u8]> = items.iter().step_by(width).map(Vec::as_slice).collect();
+        let count = names.len().to_string();
+        let head = [verb.as_bytes(), self.key, keyword.as_bytes(), count.as_bytes()];
+        let reply = self.client.call(&head.into_iter().chain(names).collect::<Vec<_>>())?;
         let times = reply.as_array().unwrap_or_default().iter();
         let mut times: Vec<_> = times.map(|time| time.as_int().filter(|time| *time >= 0)).collect();
-        times.resize(items.len() / 2, None);
+        times.resize(items.len() / width, None);
         Ok(times)
     }
 

@@ -20,6 +20,7 @@ use inspect::text::shown_bytes;
 use rdb::{Acceptance, Content};
 use value::digest::Digest;
 use value::extension::Extension;
+use value::fingerprint::Fingerprint;
 use value::{Limits, ValueType};
 
 use crate::error::{Error, Result};
@@ -246,6 +247,9 @@ fn alike(old: &mut Link, ours: &mut Link, keys: &[Vec<u8>]) -> Result<Vec<bool>>
             (Value::Null, Value::Null) => true,
             (Value::Null, _) | (_, Value::Null) => false,
             _ if is_large[at] => theirs[at] == mine[at] && same_value(old, ours, key, true)?,
+            (one, other) if [one, other].into_iter().map(payload).any(rdb::dump::has_member_ttls) => {
+                decoded(one).as_ref().map(Fingerprint::of) == decoded(other).as_ref().map(Fingerprint::of)
+            }
             (one, other) => payload(one) == payload(other) || same_value(old, ours, key, false)?,
         };
         alike.push(same && same_time);
@@ -288,8 +292,8 @@ fn same_value(old: &mut Link, ours: &mut Link, key: &[u8], is_large: bool) -> Re
 /// differently, for example in other chunks.
 fn same_extension(old: &mut Link, ours: &mut Link, of: &ValueType, key: &[u8], is_large: bool) -> Result<bool> {
     if !is_large
-        && decoded(old, key)?
-            .zip(decoded(ours, key)?)
+        && extension(old, key)?
+            .zip(extension(ours, key)?)
             .is_some_and(|(theirs, mine)| digest(&theirs) == digest(&mine) || theirs.resembles(&mine))
     {
         return Ok(true);
@@ -305,12 +309,14 @@ fn same_extension(old: &mut Link, ours: &mut Link, of: &ValueType, key: &[u8], i
     Ok(is_large || !reads.is_empty())
 }
 
-fn decoded(link: &mut Link, key: &[u8]) -> Result<Option<Extension>> {
-    let payload = link.ask(&[b"DUMP".as_slice(), key])?;
-    let content =
-        rdb::dump::read(payload.as_bytes().unwrap_or_default(), &Limits::default(), Acceptance::Relaxed, true);
-    let Ok(Content::Value(value::Value::Extension(value))) = content else { return Ok(None) };
-    Ok(Some(value))
+fn decoded(dump: &Value) -> Option<value::Value> {
+    let content = rdb::dump::read(dump.as_bytes()?, &Limits::default(), Acceptance::Relaxed, true);
+    if let Ok(Content::Value(value)) = content { Some(value) } else { None }
+}
+
+fn extension(link: &mut Link, key: &[u8]) -> Result<Option<Extension>> {
+    let value = decoded(&link.ask(&[b"DUMP".as_slice(), key])?);
+    Ok(if let Some(value::Value::Extension(value)) = value { Some(value) } else { None })
 }
 
 fn digest(value: &Extension) -> Digest {

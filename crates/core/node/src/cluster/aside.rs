@@ -215,7 +215,7 @@ impl Aside {
             table.is_stale = false;
             table.slots.keys().copied().collect()
         };
-        let form = Form { version: Version::REDIS_8_8, compress: control.config.snapshot.rdbcompression };
+        let form = Form { version: Version::MEMBER_EXPIRY, compress: control.config.snapshot.rdbcompression };
         let mut written = Ok(());
         let result = disk::write_file(disk, disk::path(&file_name(control)), &mut |out| {
             let mut sum = Checksum::new(control.config.snapshot.rdbchecksum);

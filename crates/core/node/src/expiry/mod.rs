@@ -9,8 +9,8 @@
 //! scripts that run back to back leave it free only for microseconds. The I/O threads then sweep the marked shards between two
 //! iterations of their event loops, for at most a quarter of their time ([`Sweep::catch_up`]).
 //!
-//! Fields of hashes end in the same way: the keyspace knows the hashes that have fields with a time, and when the first of each
-//! is due.
+//! Hash fields and set members expire in the same way: the keyspace knows the keys that have elements with a TTL, and when the first
+//! of each is due.
 
 pub mod ttl_sampling;
 
@@ -32,7 +32,7 @@ use stats::Counters;
 /// Buckets looked at in one lock hold: a fraction of a millisecond even if all of their keys are due.
 const PER_HOLD: usize = 16;
 
-/// Fields of one hash that are removed in one lock hold, and so by one HDEL.
+/// Elements of one key that are removed in one lock hold, and so by one `HDEL` or `SREM`.
 const FIELDS_PER_HOLD: usize = 512;
 
 /// How often a cycle comes back to shards that are taken, all together, with 50 µs in between.

@@ -18,7 +18,7 @@ use platform::Host;
 use platform::background::map_in_parallel;
 use rdb::decode::{Run, Slice};
 use rdb::{Content, Damage, Event, Kind, Record};
-use value::Value;
+use value::ElementKind;
 
 use super::{Options, SnapshotError};
 
@@ -44,7 +44,7 @@ pub(super) struct Findings {
 /// A key that needs a log line or a journal record.
 pub(super) enum Remark {
     Expired(DbIndex, Vec<u8>),
-    ExpiredFields(DbIndex, Vec<u8>, Vec<Vec<u8>>),
+    ExpiredFields(DbIndex, Vec<u8>, ElementKind, Vec<Vec<u8>>),
     Skipped(Vec<u8>, Kind),
     Empty(Vec<u8>),
 }
@@ -69,15 +69,16 @@ impl Rules {
             return false;
         }
         if self.options.expire_fields
-            && let Content::Value(Value::Hash(hash)) = &mut record.content
+            && let Content::Value(value) = &mut record.content
+            && value.earliest_expire().is_some()
+            && let Some(kind) = value.element_kind()
         {
-            let mut fields = Vec::new();
-            hash.remove_expired(self.now.0, usize::MAX, |view| fields.push(view.field.to_vec()));
+            let fields = value.remove_expired(self.now.0, usize::MAX);
             if !fields.is_empty() {
-                findings.remarks.push(Remark::ExpiredFields(db, record.key.to_vec(), fields));
+                findings.remarks.push(Remark::ExpiredFields(db, record.key.to_vec(), kind, fields));
             }
-            findings.expired += u64::from(hash.is_empty());
-            return !hash.is_empty();
+            findings.expired += u64::from(value.is_empty());
+            return !value.is_empty();
         }
         true
     }

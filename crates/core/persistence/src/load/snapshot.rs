@@ -1,6 +1,6 @@
 //! The events of an RDB file become keys.
 //!
-//! A primary that may write at its start leaves out expired keys and hash fields. Replicas that continue from the snapshot's offset
+//! A primary that may write at its start leaves out expired keys, fields and members. Replicas that continue from the snapshot's offset
 //! still have them, so their deletions are the journal's first records. Every other load keeps them, because their `DEL` will follow.
 
 use config::directives::snapshot::{RdbVersionCheck, UnsupportedData};
@@ -30,7 +30,7 @@ const RECORD_BYTES: usize = 128;
 pub struct Options {
     /// Expired keys are loaded.
     pub keep_expired: bool,
-    /// Expired hash fields are left out, and their deletion is propagated.
+    /// Expired hash fields and set members are left out, and their deletion is propagated.
     pub expire_fields: bool,
     /// What has expired is judged by this time, in place of the clock.
     pub expire_at: Option<keyspace::UnixMillis>,
@@ -274,9 +274,9 @@ impl Loader {
                     let verb: &[u8] = if self.lazy_expire { b"UNLINK" } else { b"DEL" };
                     self.propagate_expiry(server, db, &[verb, &key]);
                 }
-                Remark::ExpiredFields(db, key, fields) => {
+                Remark::ExpiredFields(db, key, kind, fields) => {
                     let words: Vec<&[u8]> =
-                        [b"HDEL", &key[..]].into_iter().chain(fields.iter().map(Vec::as_slice)).collect();
+                        [kind.remove_command(), &key[..]].into_iter().chain(fields.iter().map(Vec::as_slice)).collect();
                     self.propagate_expiry(server, db, &words);
                 }
                 Remark::Skipped(key, kind) => {

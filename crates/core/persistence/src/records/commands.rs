@@ -5,7 +5,7 @@ use rdb::encode::{Form, PIECE, Pieces};
 use resp::{double, encode};
 use structures::entry::Payload;
 use structures::number;
-use value::{Element, FieldView, Item, Value};
+use value::{Element, ElementKind, FieldView, Item, Value};
 
 use super::stream;
 
@@ -25,18 +25,18 @@ pub(crate) struct Batch {
     args: Vec<u8>,
     words: usize,
     elements: usize,
-    /// The expiry times of its fields.
-    fields: Vec<(Vec<u8>, i64)>,
+    /// The expiry times of its fields or members.
+    times: Vec<(Vec<u8>, i64)>,
 }
 
 impl Batch {
     pub(super) fn new(key: &[u8], expire: Option<i64>) -> Batch {
-        Batch { key: key.to_vec(), expire, verb: b"", args: Vec::new(), words: 0, elements: 0, fields: Vec::new() }
+        Batch { key: key.to_vec(), expire, verb: b"", args: Vec::new(), words: 0, elements: 0, times: Vec::new() }
     }
 
     pub(super) fn element(&mut self, out: &mut Vec<u8>, element: Element<'_>) {
         match element {
-            Element::Member(member) => self.add(out, b"SADD", &[Item::Bytes(member)]),
+            Element::Member(member, expire) => self.member(out, Item::Bytes(member), expire),
             Element::Field(field) => self.field(out, field),
             Element::Scored(member, score) => self.scored(out, Item::Bytes(member), score),
         }
@@ -50,8 +50,13 @@ impl Batch {
         }
     }
 
+    fn member(&mut self, out: &mut Vec<u8>, member: Item<'_>, expire: Option<i64>) {
+        self.times.extend(expire.map(|at| (member.to_vec(), at)));
+        self.add(out, b"SADD", &[member]);
+    }
+
     fn field(&mut self, out: &mut Vec<u8>, field: FieldView<'_>) {
-        self.fields.extend(field.expire.map(|at| (field.field.to_vec(), at)));
+        self.times.extend(field.expire.map(|at| (field.field.to_vec(), at)));
         self.add(out, b"HSET", &[field.field, field.value]);
     }
 
@@ -75,13 +80,14 @@ impl Batch {
         encode::arg(out, self.verb);
         encode::arg(out, &self.key);
         out.append(&mut self.args);
-        for fields in self.fields.chunk_by(|a, b| a.1 == b.1) {
+        let kind = if self.verb == b"SADD" { ElementKind::Member } else { ElementKind::Field };
+        for fields in self.times.chunk_by(|a, b| a.1 == b.1) {
             let (at, count) = (number::int(fields[0].1), number::int(fields.len() as i64));
             encode::begin(out, 5 + fields.len());
-            let head = [&b"HPEXPIREAT"[..], &self.key, at.as_bytes(), b"FIELDS", count.as_bytes()];
+            let head = [kind.expire_command(), &self.key, at.as_bytes(), kind.keyword(), count.as_bytes()];
             head.into_iter().chain(fields.iter().map(|(field, _)| &field[..])).for_each(|word| encode::arg(out, word));
         }
-        self.fields.clear();
+        self.times.clear();
     }
 }
 
@@ -119,7 +125,7 @@ pub(super) async fn write(
                 pieces.offer(out).await;
             }
         }
-        Payload::Value(Value::Set(set)) => set.iter().for_each(|member| batch.add(out, b"SADD", &[member])),
+        Payload::Value(Value::Set(set)) => set.for_each(|member, expire| batch.member(out, member, expire)),
         Payload::Value(Value::Zset(zset)) => zset.iter().for_each(|(member, score)| batch.scored(out, member, score)),
         Payload::Value(Value::Hash(hash)) => hash.iter().for_each(|field| batch.field(out, field)),
         Payload::Value(Value::Stream(stream)) => {

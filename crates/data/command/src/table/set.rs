@@ -1,8 +1,35 @@
 //! Sets.
 
 use crate::keyspec::{KeyFlags as K, KeySpec};
-use crate::row::arg::{integer, key, pattern, string, word};
-use crate::row::{Categories as C, Flags as F, Group, Row};
+use crate::row::arg::{block, integer, key, oneof, pattern, string, unix_time, word};
+use crate::row::{Arg, Categories as C, Flags as F, Group, Row};
+use crate::traits::Traits;
+
+const MEMBERS: Arg = block("members", &[integer("nummembers"), string("member").multiple()]).token("MEMBERS");
+const CONDITION: Arg =
+    oneof("condition", &[word("nx", "NX"), word("xx", "XX"), word("gt", "GT"), word("lt", "LT")]).optional();
+
+/// A command that reads the TTLs of members.
+const fn reads_ttl(name: &'static str, summary: &'static str) -> Row {
+    Row::new(name, Group::Set, "8.12.0", -5)
+        .summary(summary)
+        .complexity("O(N), N = specified members.")
+        .flags(&[F::READONLY, F::FAST])
+        .categories(&[C::SET])
+        .keys(const { &[KeySpec::at(1).flags(&[K::RO, K::ACCESS])] })
+        .args(const { &[key("key", 0), MEMBERS] })
+}
+
+/// A command that changes them.
+const fn sets_ttl(name: &'static str, arity: i16, flags: &[F], summary: &'static str) -> Row {
+    Row::new(name, Group::Set, "8.12.0", arity)
+        .summary(summary)
+        .complexity("O(N), N = specified members.")
+        .flags(flags)
+        .categories(&[C::SET])
+        .keys(const { &[KeySpec::at(1).flags(&[K::RW, K::UPDATE])] })
+        .traits(Traits::SETS_MEMBER_TTLS)
+}
 
 pub static ROWS: &[Row] = &[
     Row::new("sadd", Group::Set, "1.0.0", -3)
@@ -13,6 +40,23 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::INSERT])])
         .args(&[key("key", 0), string("member").multiple()])
         .history(&[("2.4.0", "Takes several members.")]),
+    sets_ttl("saddex", -5, &[F::WRITE, F::DENYOOM, F::FAST], "Add members to a set together with their expiration")
+        .args(&[
+            key("key", 0),
+            oneof("condition", &[word("mnx", "MNX"), word("mxx", "MXX")]).optional(),
+            oneof(
+                "expiration",
+                &[
+                    integer("seconds").token("EX"),
+                    integer("milliseconds").token("PX"),
+                    unix_time("unix-time-seconds").token("EXAT"),
+                    unix_time("unix-time-milliseconds").token("PXAT"),
+                    word("keepttl", "KEEPTTL"),
+                ],
+            )
+            .optional(),
+            MEMBERS,
+        ]),
     Row::new("scard", Group::Set, "1.0.0", 2)
         .summary("Count the members of a set")
         .complexity("O(1)")
@@ -42,6 +86,15 @@ pub static ROWS: &[Row] = &[
         .categories(&[C::SET])
         .keys(&[KeySpec::at(1).flags(&[K::OW, K::UPDATE]), KeySpec::at(2).range(-1, 1, 0).flags(&[K::RO, K::ACCESS])])
         .args(&[key("destination", 0), key("key", 1).multiple()]),
+    sets_ttl("sexpire", -6, &[F::WRITE, F::FAST], "Set the TTL of set members in seconds").args(&[
+        key("key", 0),
+        integer("seconds"),
+        CONDITION,
+        MEMBERS,
+    ]),
+    sets_ttl("sexpireat", -6, &[F::WRITE, F::FAST], "Set the expiration of set members as a Unix time in seconds")
+        .args(&[key("key", 0), unix_time("unix-time-seconds"), CONDITION, MEMBERS]),
+    reads_ttl("sexpiretime", "Return the expiration of set members as a Unix time in seconds"),
     Row::new("sinter", Group::Set, "1.0.0", -2)
         .summary("Intersect sets")
         .complexity("At worst O(N*M), N = members of the smallest set, M = number of sets.")
@@ -93,6 +146,21 @@ pub static ROWS: &[Row] = &[
         .categories(&[C::SET])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::DELETE]), KeySpec::at(2).flags(&[K::RW, K::INSERT])])
         .args(&[key("source", 0), key("destination", 1), string("member")]),
+    sets_ttl("spersist", -5, &[F::WRITE, F::FAST], "Remove the TTL of set members").args(&[key("key", 0), MEMBERS]),
+    sets_ttl("spexpire", -6, &[F::WRITE, F::FAST], "Set the TTL of set members in milliseconds").args(&[
+        key("key", 0),
+        integer("milliseconds"),
+        CONDITION,
+        MEMBERS,
+    ]),
+    sets_ttl(
+        "spexpireat",
+        -6,
+        &[F::WRITE, F::FAST],
+        "Set the expiration of set members as a Unix time in milliseconds",
+    )
+    .args(&[key("key", 0), unix_time("unix-time-milliseconds"), CONDITION, MEMBERS]),
+    reads_ttl("spexpiretime", "Return the expiration of set members as a Unix time in milliseconds"),
     Row::new("spop", Group::Set, "1.0.0", -2)
         .summary("Pop random members from a set")
         .complexity("O(1), or O(N) with a count of N.")
@@ -102,6 +170,7 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0), integer("count").optional().since("3.2.0")])
         .tips(&["nondeterministic_output"])
         .history(&[("3.2.0", "New: `count` argument.")]),
+    reads_ttl("spttl", "Return the remaining TTL of set members in milliseconds").tips(&["nondeterministic_output"]),
     Row::new("srandmember", Group::Set, "1.0.0", -2)
         .summary("Return members of a set at random")
         .complexity("O(1), or O(N) with a count of N or -N.")
@@ -132,6 +201,7 @@ pub static ROWS: &[Row] = &[
             integer("count").token("COUNT").optional(),
         ])
         .tips(&["nondeterministic_output"]),
+    reads_ttl("sttl", "Return the remaining TTL of set members in seconds").tips(&["nondeterministic_output"]),
     Row::new("sunion", Group::Set, "1.0.0", -2)
         .summary("Return the union of sets")
         .complexity("O(N), N = members of all sets.")

@@ -6,14 +6,11 @@ use command::effects::class;
 use keyspace::Key;
 use resp::args::{Args, OwnedArgs};
 use resp::error::{self, Error};
-use smallvec::SmallVec;
 use structures::number;
 use value::{Hash, Met};
 
+pub(super) use crate::element_ttl::{Names, journal};
 use crate::options::{integer, is};
-
-/// Names of fields.
-pub(super) type Names<'a> = SmallVec<&'a [u8], 8>;
 
 /// Where FIELDS stands behind optional words, which begin at `first`.
 pub(super) fn find(args: &Args<'_>, first: usize) -> Result<usize, Error> {
@@ -102,22 +99,6 @@ impl Times {
             ctx.name_fields(self.over);
         }
     }
-}
-
-/// Fields have been removed because a command has given them a time that is past. Replicas are told to delete them.
-pub(super) fn ended(ctx: &mut Context<'_, '_>, key: &Key<'_>, names: &Names<'_>) {
-    ctx.space.stats.expired_fields += names.len() as u64;
-    ctx.changed(key, class::HASH, "hexpired", names.len() as u64);
-    ctx.name_fields(names);
-    journal(ctx, &[b"HDEL", key.bytes], names);
-    ctx.delete_if_empty::<Hash>(key);
-}
-
-/// Journals a command on these fields.
-pub(super) fn journal(ctx: &mut Context<'_, '_>, head: &[&[u8]], fields: &[&[u8]]) {
-    let words: SmallVec<&[u8], 16> = head.iter().chain(fields).copied().collect();
-    let db = ctx.space.db;
-    ctx.effects.rewrite(db, &words);
 }
 
 /// Journals what a field of a hash in which fields have times is now: replicas cannot be asked to work it out, since

@@ -4,13 +4,12 @@
 //! where the time is past.
 
 use command::context::{Context, Done};
-use command::effects::class;
 use keyspace::FieldTtl;
-use structures::number;
 use value::Hash;
 
-use super::fields::{self, Names, Times};
+use super::fields::{self, Names};
 use super::{answer, answer_or_null};
+use crate::element_ttl;
 use crate::options::expired_already;
 use crate::string::options::{Lifetime, Options, Verb};
 
@@ -34,8 +33,7 @@ pub(super) fn hgetex(ctx: &mut Context<'_, '_>) -> Done {
         return Ok(());
     }
     let ttl = if ends { FieldTtl::Past } else { until.map_or(FieldTtl::None, FieldTtl::At) };
-    let Some(mut hash) = ctx.space.edit_field_ttls(&key, ttl)? else { return Ok(()) };
-    let times = Times::of(&hash);
+    let Some(mut hash) = ctx.space.edit_field_ttls::<Hash>(&key, ttl)? else { return Ok(()) };
     let mut changed = Names::new();
     for field in named {
         let Some(view) = hash.alive(moment).view(field) else {
@@ -52,21 +50,7 @@ pub(super) fn hgetex(ctx: &mut Context<'_, '_>) -> Done {
     if changed.is_empty() {
         return Ok(());
     }
-    times.tell(ctx, &key, left);
-    if ends {
-        fields::ended(ctx, &key, &changed);
-        return Ok(());
-    }
-    let count = number::int(changed.len() as i64);
-    if let Some(at) = until {
-        ctx.space.timed(&key, at);
-        ctx.changed(&key, class::HASH, "hexpire", changed.len() as u64);
-        ctx.name_fields(&changed);
-        fields::journal(ctx, &[b"HPEXPIREAT", key.bytes, &number::int(at.0), b"FIELDS", &count], &changed);
-    } else {
-        ctx.changed(&key, class::HASH, "hpersist", changed.len() as u64);
-        ctx.name_fields(&changed);
-        fields::journal(ctx, &[b"HPERSIST", key.bytes, b"FIELDS", &count], &changed);
-    }
+    element_ttl::report::<Hash>(ctx, &key, &changed, ttl, left);
+    element_ttl::propagate::<Hash>(ctx, &key, &changed, ttl);
     Ok(())
 }

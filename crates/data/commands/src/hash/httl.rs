@@ -1,12 +1,11 @@
-//! HTTL, HPTTL, HEXPIRETIME, HPEXPIRETIME: when fields of a hash end.
-//!
-//! -2 stands for no field (or no key), -1 for a field without an end. Seconds are rounded to the nearest.
+//! HTTL, HPTTL, HEXPIRETIME, HPEXPIRETIME: when fields of a hash expire.
 
 use command::context::{Context, Done};
 use resp::error;
 use value::Hash;
 
 use super::fields;
+use crate::element_ttl;
 
 pub(super) fn httl(ctx: &mut Context<'_, '_>) -> Done {
     let now = ctx.now().0;
@@ -30,15 +29,5 @@ pub(super) fn hpexpiretime(ctx: &mut Context<'_, '_>) -> Done {
 fn answer(ctx: &mut Context<'_, '_>, base: i64, millis: i64) -> Done {
     let named =
         fields::plain(&ctx.args).map_err(|e| if e == error::hash::NUMFIELDS { error::common::SYNTAX } else { e })?;
-    let (key, moment) = (ctx.key(1), ctx.space.moment());
-    let hash = ctx.space.read::<Hash>(&key)?.map(|hash| hash.alive(moment));
-    ctx.reply.array(named.len());
-    for field in named {
-        ctx.reply.integer(match hash.and_then(|hash| hash.view(field)).map(|view| view.expire) {
-            None => -2,
-            Some(None) => -1,
-            Some(Some(at)) => at.saturating_sub(base).max(0).saturating_add(millis / 2) / millis,
-        });
-    }
-    Ok(())
+    element_ttl::times::<Hash>(ctx, named, base, millis)
 }

@@ -1,7 +1,7 @@
 //! DUMP: a value as bytes for RESTORE, here or on another server.
 //!
 //! The payload is the value as snapshots have it, its RDB version and a checksum. The version is the oldest that can hold the
-//! value (10 but for streams, arrays and expiring fields), where the peer writes its own newest: so what is dumped here is
+//! value (10 but for streams, arrays and expiring elements), where the peer writes its own newest: so what is dumped here is
 //! restored by older servers and by Redis. Neither the expiry nor the accesses are part of it.
 
 use command::context::{Context, Done};

@@ -174,32 +174,39 @@ fn run(ctx: &mut Context<'_, '_>, may_store: bool) -> Done {
         (elements, order)
     };
     match options.store {
-        Some(name) => store(ctx, &ctx.space.key(name), &elements, &order, &options),
+        Some(name) => store(ctx, &ctx.space.key(name), &elements, &order, &options, &source),
         None => answer(ctx, &elements, &order, &options.get),
     }
     Ok(())
 }
 
 /// What is to be sorted.
+#[derive(Default)]
 struct Source {
     len: usize,
     is_set: bool,
+    /// It is a set that may have expired members, which a replica would sort too.
+    may_hide: bool,
 }
 
 impl Source {
     fn find(ctx: &mut Context<'_, '_>, key: &Key<'_>) -> Result<Source, Error> {
+        let moment = ctx.space.moment();
         match ctx.space.find(key).map(|view| view.payload()) {
-            None => Ok(Source { len: 0, is_set: false }),
-            Some(Payload::Value(Value::List(list))) => Ok(Source { len: list.len(), is_set: false }),
-            Some(Payload::Value(Value::Set(set))) => Ok(Source { len: set.len(), is_set: true }),
-            Some(Payload::Value(Value::Zset(zset))) => Ok(Source { len: zset.len(), is_set: false }),
+            None => Ok(Source::default()),
+            Some(Payload::Value(Value::List(list))) => Ok(Source { len: list.len(), ..Source::default() }),
+            Some(Payload::Value(Value::Set(set))) => {
+                let set = set.alive(moment);
+                Ok(Source { len: set.len(), is_set: true, may_hide: set.may_hide() })
+            }
+            Some(Payload::Value(Value::Zset(zset))) => Ok(Source { len: zset.len(), ..Source::default() }),
             Some(_) => Err(error::common::WRONGTYPE),
         }
     }
 
     /// Copies a range of the elements, in their own order or counted from the end.
     fn load(&self, ctx: &mut Context<'_, '_>, key: &Key<'_>, range: Range<usize>, reverse: bool) -> Elements {
-        let mut elements = Elements::default();
+        let (mut elements, moment) = (Elements::default(), ctx.space.moment());
         if range.is_empty() {
             return elements;
         }
@@ -209,7 +216,7 @@ impl Source {
                 list.iter_from(first, reverse).for_each(range.len(), |item| elements.push(item));
             }
             Some(Payload::Value(Value::Set(set))) => {
-                set.iter().skip(range.start).take(range.len()).for_each(|item| elements.push(item));
+                set.alive(moment).iter().skip(range.start).take(range.len()).for_each(|item| elements.push(item));
             }
             Some(Payload::Value(Value::Zset(zset))) if reverse => {
                 let ranks = self.len - range.end..self.len - range.start;
@@ -283,7 +290,14 @@ fn answer(ctx: &mut Context<'_, '_>, elements: &Elements, order: &[usize], get: 
 }
 
 /// Stores the result as a list; an empty one deletes the destination. What GET finds nothing for is an empty string.
-fn store(ctx: &mut Context<'_, '_>, key: &Key<'_>, elements: &Elements, order: &[usize], options: &Options<'_>) {
+fn store(
+    ctx: &mut Context<'_, '_>,
+    key: &Key<'_>,
+    elements: &Elements,
+    order: &[usize],
+    options: &Options<'_>,
+    source: &Source,
+) {
     let (get, mut result) = (&options.get, Elements::default());
     for &at in order {
         let element = elements.get(at);
@@ -297,10 +311,14 @@ fn store(ctx: &mut Context<'_, '_>, key: &Key<'_>, elements: &Elements, order: &
     }
     let len = result.len();
     if len == 0 {
-        ctx.delete(key);
+        if ctx.delete(key) && source.may_hide {
+            ctx.effects.rewrite(ctx.space.db, &[b"DEL", key.bytes]);
+        }
     } else {
         let mut patterns = options.by.iter().chain(get);
-        if patterns.any(|pattern| (0..elements.len()).any(|at| pattern.names_expired_field(ctx, elements.get(at)))) {
+        if source.may_hide
+            || patterns.any(|pattern| (0..elements.len()).any(|at| pattern.names_expired_field(ctx, elements.get(at))))
+        {
             let push: Vec<&[u8]> = [b"RPUSH", key.bytes].into_iter().chain((0..len).map(|at| result.get(at))).collect();
             ctx.effects.rewrite(ctx.space.db, &[b"DEL", key.bytes]);
             ctx.effects.rewrite(ctx.space.db, &push);

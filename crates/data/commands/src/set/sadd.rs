@@ -1,17 +1,22 @@
 //! SADD: members into a set, which is made if it is absent.
 //!
 //! The count of all members to come, new or not, chooses the encoding before the first is added, so that a big SADD does
-//! not build a listpack only to convert it.
+//! not build a listpack only to convert it. A member that exists keeps its TTL.
 
 use command::context::{Context, Done};
 use command::effects::class;
 use value::Set;
 
+use super::expired;
+
 pub(super) fn sadd(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(1);
-    let limits = &ctx.env.limits;
+    let (limits, moment) = (&ctx.env.limits, ctx.space.moment());
     let members = ctx.args.from(2);
     let set = ctx.space.edit_or_create::<Set>(&key)?;
+    if expired::is_any(set, moment, members) {
+        return expired::remove_and_retry(ctx, 2, sadd);
+    }
     set.prepare(members.at(0), members.len(), limits);
     let mut added = 0;
     for member in members {

@@ -9,9 +9,9 @@
 
 use command::context::{Context, Done};
 use smallvec::SmallVec;
-use value::{Item, Limits, Set};
+use value::{AliveSet, Item, Limits, Set};
 
-use super::{Sets, answer, answer_all, gather, sift, store};
+use super::{Outcome, Sets, answer, answer_all, gather, sift};
 
 pub(super) fn sdiff(ctx: &mut Context<'_, '_>) -> Done {
     let mut sets = gather(ctx.space, ctx.args.from(1).iter())?;
@@ -32,7 +32,7 @@ pub(super) fn sdiff(ctx: &mut Context<'_, '_>) -> Done {
             let mut result = Set::new();
             result.prepare(b"", usize::MAX, &ctx.env.limits);
             subtract(&mut result, &sets, &ctx.env.limits);
-            answer_all(reply, &result);
+            answer_all(reply, result.alive(i64::MIN));
         }
     }
     Ok(())
@@ -55,8 +55,9 @@ pub(super) fn sdiffstore(ctx: &mut Context<'_, '_>) -> Done {
         }
         Way::Subtract => subtract(&mut result, &sets, limits),
     }
+    let outcome = Outcome::new(result, &sets, i64::min);
     drop(sets);
-    store(ctx, &target, result, "sdiffstore");
+    outcome.store(ctx, &target, "sdiffstore");
     Ok(())
 }
 
@@ -71,15 +72,15 @@ impl Way {
     /// Chooses the way, and puts the sets to be subtracted into the order that suits it.
     fn of(sets: &mut Sets<'_>) -> Way {
         let Some((&Some(first), others)) = sets.split_first() else { return Way::Nothing };
-        if others.iter().flatten().any(|set| std::ptr::eq(*set, first)) {
+        if others.iter().flatten().any(|set| std::ptr::eq(set.stored, first.stored)) {
             return Way::Nothing;
         }
         let there = sets.iter().flatten();
-        let (count, members) = there.fold((0, 0), |(count, members), set| (count + 1, members + set.len()));
-        if first.len() * count / 2 > members {
+        let (count, members) = there.fold((0, 0), |(count, members), set| (count + 1, members + set.stored.len()));
+        if first.stored.len() * count / 2 > members {
             return Way::Subtract;
         }
-        sets[1..].sort_by_key(|set| std::cmp::Reverse(set.map_or(0, Set::len)));
+        sets[1..].sort_by_key(|set| std::cmp::Reverse(set.map_or(0, |set| set.stored.len())));
         Way::LookUp
     }
 }
@@ -87,9 +88,8 @@ impl Way {
 /// Shows the members of the difference to `f` as long as it answers true.
 pub(super) fn look_up<'s>(sets: &Sets<'s>, f: impl FnMut(Item<'s>) -> bool) {
     let Some((Some(first), others)) = sets.split_first() else { return };
-    let others: SmallVec<&Set, 8> = others.iter().flatten().copied().collect();
-    let test = |hash, member: &[u8]| !others.iter().any(|set| set.contains_hashed(hash, member));
-    sift(first, &others, test, f);
+    let others: SmallVec<AliveSet<'_>, 8> = others.iter().flatten().copied().collect();
+    sift::<false>(*first, &others, f);
 }
 
 fn subtract(result: &mut Set, sets: &Sets<'_>, limits: &Limits) {

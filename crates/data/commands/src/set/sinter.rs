@@ -1,13 +1,13 @@
 //! SINTER, SINTERSTORE: the members that are in all of several sets.
 //!
 //! The members of the smallest set are looked for in the others, smaller ones first. A key that is absent makes the
-//! intersection empty, but the keys behind it must be sets all the same.
+//! intersection empty, but the keys behind it must be sets all the same. A stored member gets the earliest of its expiry times.
 
 use command::context::{Context, Done};
 use smallvec::SmallVec;
-use value::{Item, Set};
+use value::{AliveSet, Item, Set};
 
-use super::{Sets, answer, gather, sift, store};
+use super::{Outcome, Sets, answer, gather, sift};
 
 pub(super) fn sinter(ctx: &mut Context<'_, '_>) -> Done {
     let sets = gather(ctx.space, ctx.args.from(1).iter())?;
@@ -34,17 +34,18 @@ pub(super) fn sinterstore(ctx: &mut Context<'_, '_>) -> Done {
     });
     let mut result = Set::from_distinct(&members, limits);
     result.compact(limits);
+    let outcome = Outcome::new(result, &sets, i64::min);
     drop(sets);
-    store(ctx, &target, result, "sinterstore");
+    outcome.store(ctx, &target, "sinterstore");
     Ok(())
 }
 
 /// Shows the members of the intersection to `f` as long as it answers true.
 pub(super) fn intersect<'s>(sets: &Sets<'s>, f: impl FnMut(Item<'s>) -> bool) {
-    let there: Option<SmallVec<&Set, 8>> = sets.iter().copied().collect();
+    let there: Option<SmallVec<AliveSet<'_>, 8>> = sets.iter().copied().collect();
     let Some(mut sets) = there else { return };
-    sets.sort_by_key(|set| set.len());
-    sets.dedup_by(|a, b| std::ptr::eq(*a, *b));
+    sets.sort_by_key(|set| set.stored.len());
+    sets.dedup_by(|a, b| std::ptr::eq(a.stored, b.stored));
     let Some((smallest, others)) = sets.split_first() else { return };
-    sift(smallest, others, |hash, member| others.iter().all(|set| set.contains_hashed(hash, member)), f);
+    sift::<true>(*smallest, others, f);
 }

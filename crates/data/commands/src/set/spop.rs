@@ -8,12 +8,11 @@ use command::effects::class;
 use resp::error;
 use smallvec::SmallVec;
 use structures::number;
-use value::Set;
+use value::{Expiring, Set};
 
-use super::{answer, answer_all};
-
-/// Members in one journalled SREM.
-const BATCH: usize = 1024;
+use super::expired::BATCH;
+use super::{Removal, answer, answer_all};
+use crate::element_ttl::journal;
 
 /// A member's text; most fit without an allocation.
 type Text = SmallVec<u8, 32>;
@@ -27,33 +26,32 @@ pub(super) fn spop(ctx: &mut Context<'_, '_>) -> Done {
 }
 
 fn pop_one(ctx: &mut Context<'_, '_>) -> Done {
-    let key = ctx.key(1);
-    let Some(set) = ctx.space.edit::<Set>(&key)? else {
+    let (key, moment) = (ctx.key(1), ctx.space.moment());
+    let set = ctx.space.edit::<Set>(&key)?;
+    let drawn = set.as_ref().and_then(|set| set.alive(moment).random(&mut || ctx.random.draw()));
+    let (Some(member), Some(set)) = (drawn.map(|member| Text::from(&*member.text())), set) else {
         ctx.reply.null();
         return Ok(());
     };
-    let drawn = set.pop(&mut || ctx.random.draw(), |member| Text::from(&*member.text()));
-    let Some(member) = drawn else { return Ok(()) };
-    ctx.changed(&key, class::SET, "spop", 1);
-    let db = ctx.space.db;
-    ctx.effects.rewrite(db, &[b"SREM", key.bytes, &member]);
+    let had_ttls = set.expiring() > 0;
+    set.remove(&member);
+    Removal::of(set, had_ttls).report(ctx, &key, "spop", 1);
+    ctx.effects.rewrite(ctx.space.db, &[b"SREM", key.bytes, &member]);
     ctx.reply.bulk(&member);
-    ctx.delete_if_empty::<Set>(&key);
     Ok(())
 }
 
 fn pop_many(ctx: &mut Context<'_, '_>) -> Done {
-    let key = ctx.key(1);
-    let db = ctx.space.db;
+    let (key, db, moment) = (ctx.key(1), ctx.space.db, ctx.space.moment());
     let count = number::parse_i64(ctx.args.at(2)).and_then(|n| usize::try_from(n).ok());
     let count = count.ok_or(error::common::MUST_BE_POSITIVE)?;
-    let Some(set) = ctx.space.edit::<Set>(&key)?.filter(|_| count > 0) else {
+    let Some(set) = ctx.space.edit::<Set>(&key)?.filter(|set| count > 0 && !set.alive(moment).is_empty()) else {
         ctx.reply.set(0);
         return Ok(());
     };
-    let len = set.len();
+    let (len, had_ttls) = (set.alive(moment).len(), set.expiring() > 0);
     if count >= len {
-        answer_all(ctx.reply, set);
+        answer_all(ctx.reply, set.alive(moment));
         ctx.changed(&key, class::SET, "spop", len as u64);
         ctx.space.remove(&key, ctx.deletion());
         ctx.notify(&key, class::GENERIC, "del");
@@ -63,20 +61,14 @@ fn pop_many(ctx: &mut Context<'_, '_>) -> Done {
     }
     let mut drawn: Vec<Text> = Vec::with_capacity(count);
     ctx.reply.set(count);
-    set.sample(count, &mut || ctx.random.draw(), |member| {
+    set.alive(moment).sample(count, &mut || ctx.random.draw(), |member| {
         answer(ctx.reply, member);
         drawn.push(Text::from(&*member.text()));
     });
     for member in &drawn {
         set.remove(member);
     }
-    ctx.changed(&key, class::SET, "spop", count as u64);
-    let mut command: Vec<&[u8]> = Vec::with_capacity(count.min(BATCH) + 2);
-    for members in drawn.chunks(BATCH) {
-        command.clear();
-        command.extend([b"SREM", key.bytes]);
-        command.extend(members.iter().map(|member| &member[..]));
-        ctx.effects.rewrite(db, &command);
-    }
+    Removal::of(set, had_ttls).report(ctx, &key, "spop", count);
+    drawn.chunks(BATCH).for_each(|members| journal(ctx, &[b"SREM", key.bytes], members));
     Ok(())
 }

@@ -19,8 +19,8 @@ pub(super) fn srandmember(ctx: &mut Context<'_, '_>) -> Done {
 }
 
 fn one(ctx: &mut Context<'_, '_>) -> Done {
-    let key = ctx.key(1);
-    match ctx.space.read::<Set>(&key)?.and_then(|set| set.random(&mut || ctx.random.draw())) {
+    let (key, moment) = (ctx.key(1), ctx.space.moment());
+    match ctx.space.read::<Set>(&key)?.and_then(|set| set.alive(moment).random(&mut || ctx.random.draw())) {
         Some(member) => answer(ctx.reply, member),
         None => ctx.reply.null(),
     }
@@ -28,13 +28,13 @@ fn one(ctx: &mut Context<'_, '_>) -> Done {
 }
 
 fn many(ctx: &mut Context<'_, '_>) -> Done {
-    let key = ctx.key(1);
+    let (key, moment) = (ctx.key(1), ctx.space.moment());
     let count = integer(ctx.args.at(2))?;
     if count == i64::MIN {
         return Err(error::common::out_of_range_between(-i64::MAX, i64::MAX).into());
     }
     let limit = ctx.repetition_limit();
-    let Some(set) = ctx.space.read::<Set>(&key)? else {
+    let Some(set) = ctx.space.read::<Set>(&key)?.map(|set| set.alive(moment)).filter(|set| !set.is_empty()) else {
         ctx.reply.empty_array();
         return Ok(());
     };
@@ -43,13 +43,19 @@ fn many(ctx: &mut Context<'_, '_>) -> Done {
     let times = count.unsigned_abs() as usize;
     if count < 0 {
         reply.array(times);
-        for _ in 0..times {
-            let Some(member) = set.random(&mut draw) else { break };
+        set.draw(times, &mut draw, |member| {
             answer(reply, member);
-            if !limit.allows_more(reply)? {
-                break;
-            }
-        }
+            limit.allows_more(reply) == Ok(true)
+        });
+        limit.allows_more(reply)?;
+        return Ok(());
+    }
+    if set.may_hide() {
+        // Counting the members first would read all that have expired.
+        let mut drawn = Vec::new();
+        set.sample(times, &mut draw, |member| drawn.push(member));
+        reply.array(drawn.len());
+        drawn.into_iter().for_each(|member| answer(reply, member));
         return Ok(());
     }
     let times = times.min(set.len());

@@ -1,26 +1,24 @@
 //! SREM: members out of a set.
 
 use command::context::{Context, Done};
-use command::effects::class;
-use value::Set;
+use value::{Expiring, Set};
+
+use super::{Removal, expired};
 
 pub(super) fn srem(ctx: &mut Context<'_, '_>) -> Done {
-    let key = ctx.key(1);
+    let (key, members, moment) = (ctx.key(1), ctx.args.from(2), ctx.space.moment());
     let Some(set) = ctx.space.edit::<Set>(&key)? else {
         ctx.reply.integer(0);
         return Ok(());
     };
-    let mut removed = 0;
-    for member in ctx.args.from(2) {
-        removed += u64::from(set.remove(member));
+    let had_ttls = set.expiring() > 0;
+    if had_ttls && expired::is_any(set, moment, members) {
+        return expired::remove_and_retry(ctx, 2, srem);
     }
-    let emptied = set.is_empty();
-    if removed > 0 {
-        ctx.changed(&key, class::SET, "srem", removed);
+    let count = members.iter().filter(|member| set.remove(member)).count();
+    if count > 0 {
+        Removal::of(set, had_ttls).report(ctx, &key, "srem", count);
     }
-    if emptied {
-        ctx.delete_if_empty::<Set>(&key);
-    }
-    ctx.reply.integer(removed as i64);
+    ctx.reply.length(count);
     Ok(())
 }

@@ -11,7 +11,7 @@ use super::answer;
 use crate::keys::scan::{ScanOptions, Scanned, cursor};
 
 pub(super) fn sscan(ctx: &mut Context<'_, '_>) -> Done {
-    let key = ctx.key(1);
+    let (key, moment) = (ctx.key(1), ctx.space.moment());
     let (cursor, mark) = cursor(ctx.args.at(2), ctx.env.cursor_mark)?;
     let Some(set) = ctx.space.read::<Set>(&key)? else {
         ctx.reply.array(2);
@@ -24,7 +24,7 @@ pub(super) fn sscan(ctx: &mut Context<'_, '_>) -> Done {
     // The cursor stands before the members but is known behind them.
     let mut members = resp::reply::Reply::new(reply.proto);
     let mut count = 0;
-    let next = set.scan(cursor, options.count, |member| {
+    let next = set.alive(moment).scan(cursor, options.count, |member| {
         if options.matches(&member.text()) {
             answer(&mut members, member);
             count += 1;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use e2e::workload::{Comparison, Form, Workload, foundation};
 use keyspace::{ShardId, Space, UnixMillis};
 use structures::entry::Payload;
-use value::{Limits, Value};
+use value::{Expiring, Limits, Value};
 
 use super::Keyspace;
 
@@ -23,6 +23,7 @@ const EXTRA: &[&str] = &[
     "LREM l:1 0 c",
     "PEXPIRE l:3 5",
     "HPEXPIRE h:1 5 FIELDS 2 field:2 field:7",
+    "SADDEX t:1 PX 5 MEMBERS 2 3 8",
     "XADD g:1 IDMPAUTO ann * f v",
     "COPY g:1 g:2 REPLACE",
     "COPY v:1 v:2 REPLACE",
@@ -68,7 +69,9 @@ fn contents(value: &Value) -> String {
             String::from_utf8_lossy(&raw.bytes()).into_owned() + &structures::hash::hash(&raw.bytes()).to_string()
         }
         Value::List(list) => format!("{:?}", list.storage()),
-        Value::Set(set) => sorted(set.iter()),
+        Value::Set(set) => {
+            format!("{} {}", set.expiring(), sorted(set.iter().map(|it| (it, set.expire_at(i64::MIN, &it.text())))))
+        }
         Value::Hash(hash) => format!("{} {}", hash.expiring(), sorted(hash.iter())),
         Value::Zset(zset) => format!("{:?}", zset.iter().collect::<Vec<_>>()),
         Value::Extension(other) if other.get::<value::VectorSet>().is_none() => format!("{other:?}"),

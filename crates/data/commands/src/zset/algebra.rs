@@ -22,7 +22,7 @@ use keyspace::Space;
 use resp::error::{self, Error};
 use smallvec::SmallVec;
 use structures::hash::{State, hash};
-use value::{Item, ItemText, Set, Zset};
+use value::{AliveSet, Item, ItemText, Set, Zset};
 
 use crate::set::TOGETHER;
 
@@ -62,6 +62,8 @@ fn or_zero(score: f64) -> f64 {
 enum Members<'s> {
     Absent,
     Plain(&'s Set),
+    /// A set with member TTLs.
+    Expiring(AliveSet<'s>),
     Scored(&'s Zset),
 }
 
@@ -70,6 +72,7 @@ impl<'s> Members<'s> {
         match self {
             Members::Absent => 0,
             Members::Plain(set) => set.len(),
+            Members::Expiring(set) => set.stored.len(),
             Members::Scored(zset) => zset.len(),
         }
     }
@@ -79,6 +82,7 @@ impl<'s> Members<'s> {
         match self {
             Members::Absent => None,
             Members::Plain(set) => set.contains_hashed(hash, member).then_some(1.0),
+            Members::Expiring(set) => set.contains(member).then_some(1.0),
             Members::Scored(zset) => zset.score_hashed(hash, member),
         }
     }
@@ -86,7 +90,7 @@ impl<'s> Members<'s> {
     /// Asks for the memory in which members with these hashes will be looked for.
     fn fetch(self, hashes: &[u64]) {
         match self {
-            Members::Absent => {}
+            Members::Absent | Members::Expiring(_) => {}
             Members::Plain(set) => set.fetch(hashes),
             Members::Scored(zset) => zset.fetch(hashes),
         }
@@ -97,6 +101,7 @@ impl<'s> Members<'s> {
         match self {
             Members::Absent => true,
             Members::Plain(set) => set.iter().all(|member| f(member, 1.0)),
+            Members::Expiring(set) => set.iter().all(|member| f(member, 1.0)),
             Members::Scored(zset) => zset.iter().all(|(member, score)| f(member, score)),
         };
     }
@@ -147,6 +152,11 @@ pub(super) struct Input<'s> {
     pub(super) weight: f64,
 }
 
+/// Whether an input is a set with member TTLs.
+pub(super) fn has_ttls(inputs: &Inputs<'_>) -> bool {
+    inputs.iter().any(|input| matches!(input.members, Members::Expiring(_)))
+}
+
 /// The inputs of one command; most name a few.
 pub(super) type Inputs<'s> = SmallVec<Input<'s>, 8>;
 
@@ -178,7 +188,10 @@ pub(super) fn gather<'s, 'k>(
         let key = space.key(name);
         let members = match kind {
             Kind::Absent => Members::Absent,
-            Kind::Plain => space.read_again::<Set>(&key).map_or(Members::Absent, Members::Plain),
+            Kind::Plain => match space.read_again::<Set>(&key).map(|set| set.alive(space.moment())) {
+                Some(set) if set.stored.earliest_expire().is_some() => Members::Expiring(set),
+                set => set.map_or(Members::Absent, |set| Members::Plain(set.stored)),
+            },
             Kind::Scored => space.read_again::<Zset>(&key).map_or(Members::Absent, Members::Scored),
         };
         Input { members, weight: 1.0 }

@@ -8,7 +8,8 @@
 //! ```
 //!
 //! The types of the inputs are judged before the options. A stored result replaces whatever the target was, and may be
-//! one of the inputs. COUNT is unknown to older servers, so what it stores is journalled as the members.
+//! one of the inputs. It is propagated as its members with COUNT, which older servers lack, and if an input has member TTLs: a replica
+//! would count those that have expired, and Redis refuses such an input.
 
 use command::context::{Context, Done};
 use command::row::Row;
@@ -20,8 +21,9 @@ use resp::reply::Reply;
 use structures::number;
 use value::{Item, Zset};
 
-use super::algebra::{Aggregate, Inputs, Ranked, difference, gather, intersect, intersection, union};
+use super::algebra::{Aggregate, Inputs, Ranked, difference, gather, has_ttls, intersect, intersection, union};
 use super::{begin, show, store};
+use crate::element_ttl::journal;
 use crate::options::{integer, is};
 
 /// Members of one ZADD in the journal.
@@ -131,47 +133,34 @@ pub(super) fn zdiff(ctx: &mut Context<'_, '_>) -> Done {
 }
 
 pub(super) fn zunionstore(ctx: &mut Context<'_, '_>) -> Done {
-    let (inputs, options) = inputs(ctx.space, ctx.row, &ctx.args, 2, Verb::Weighted)?;
-    let result = Zset::from_ordered(&union(inputs, options.aggregate), &ctx.env.limits);
-    store_weighted(ctx, options.aggregate, result, "zunionstore");
-    Ok(())
+    compute_and_store(ctx, Verb::Weighted, "zunionstore", union)
 }
 
 pub(super) fn zinterstore(ctx: &mut Context<'_, '_>) -> Done {
-    let (inputs, options) = inputs(ctx.space, ctx.row, &ctx.args, 2, Verb::Weighted)?;
-    let result = Zset::from_ordered(&intersection(inputs, options.aggregate), &ctx.env.limits);
-    store_weighted(ctx, options.aggregate, result, "zinterstore");
-    Ok(())
-}
-
-/// Stores a union or an intersection.
-fn store_weighted(ctx: &mut Context<'_, '_>, aggregate: Aggregate, result: Zset, event: &'static str) {
-    let members: Vec<Vec<u8>> = match aggregate {
-        Aggregate::Count => {
-            let words =
-                |(member, score): (Item<'_>, f64)| [double::format(score).as_bytes().to_vec(), member.text().to_vec()];
-            result.iter().flat_map(words).collect()
-        }
-        _ => Vec::new(),
-    };
-    let target = ctx.key(1);
-    store(ctx, &target, result, event);
-    if aggregate == Aggregate::Count && ctx.effects.dirty > 0 {
-        let db = ctx.space.db;
-        ctx.effects.rewrite(db, &[b"DEL", target.bytes]);
-        for some in members.chunks(2 * PER_COMMAND) {
-            let words: Vec<&[u8]> =
-                [&b"ZADD"[..], target.bytes].into_iter().chain(some.iter().map(Vec::as_slice)).collect();
-            ctx.effects.rewrite(db, &words);
-        }
-    }
+    compute_and_store(ctx, Verb::Weighted, "zinterstore", intersection)
 }
 
 pub(super) fn zdiffstore(ctx: &mut Context<'_, '_>) -> Done {
-    let (inputs, _) = inputs(ctx.space, ctx.row, &ctx.args, 2, Verb::Bare)?;
-    let result = Zset::from_ordered(&difference(inputs), &ctx.env.limits);
+    compute_and_store(ctx, Verb::Bare, "zdiffstore", |inputs, _| difference(inputs))
+}
+
+fn compute_and_store(
+    ctx: &mut Context<'_, '_>,
+    verb: Verb,
+    event: &'static str,
+    compute: impl FnOnce(Inputs<'_>, Aggregate) -> Ranked<'_>,
+) -> Done {
+    let (inputs, options) = inputs(ctx.space, ctx.row, &ctx.args, 2, verb)?;
+    let propagates_result = options.aggregate == Aggregate::Count || has_ttls(&inputs);
+    let result = Zset::from_ordered(&compute(inputs, options.aggregate), &ctx.env.limits);
+    let words = |(member, score): (Item<'_>, f64)| [double::format(score).as_bytes().to_vec(), member.to_vec()];
+    let members: Vec<Vec<u8>> = if propagates_result { result.iter().flat_map(words).collect() } else { Vec::new() };
     let target = ctx.key(1);
-    store(ctx, &target, result, "zdiffstore");
+    store(ctx, &target, result, event);
+    if propagates_result && ctx.effects.dirty > 0 {
+        ctx.effects.rewrite(ctx.space.db, &[b"DEL", target.bytes]);
+        members.chunks(2 * PER_COMMAND).for_each(|some| journal(ctx, &[b"ZADD", target.bytes], some));
+    }
     Ok(())
 }
 

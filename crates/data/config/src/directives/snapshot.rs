@@ -30,6 +30,7 @@ choice! {
         Redis = "redis",
         Redis70 = "redis-7.0",
         Redis88 = "redis-8.8",
+        Redis812 = "redis-8.12",
     }
 }
 
@@ -66,6 +67,11 @@ impl RdbCompatibility {
     /// The Redis that must be able to read files because the user has not chosen another reader.
     pub fn inherited(self) -> Option<RedisVersion> {
         self.origin.filter(|_| self.chosen.is_none())
+    }
+
+    /// Whether replicas that are Redis 8 are known to be 8.12 or later. They do not declare their version.
+    pub fn has_redis_8_12_replicas(self) -> bool {
+        self.chosen == Some(RdbCompatibleWith::Redis812) || self.inherited() >= Some(RedisVersion(8, 12))
     }
 
     /// The value in effect.
@@ -127,8 +133,8 @@ section! {
     /// Whether to reject an RDB file that contains data of an unsupported module, or load it without those keys.
     rdb_unsupported_data: UnsupportedData = UnsupportedData::Refuse => "rdb-unsupported-data", choice();
     /// Which server must be able to read RDB files and `DUMP` payloads where the formats differ. `redis-7.0` also writes
-    /// streams in that version's format; `redis-8.8` also uses its stream commands in replication. If it is not set, data
-    /// that came from Redis stays readable by that Redis.
+    /// streams in that version's format; `redis-8.8` also uses its stream commands in replication, and `redis-8.12` also
+    /// sends the TTLs of set members to Redis replicas. If it is not set, data that came from Redis stays readable by that Redis.
     rdb_compatible_with: RdbCompatibility = RdbCompatibility::DEFAULT => "rdb-compatible-with", Compatibility;
     /// Name of the RDB file, inside `dir`.
     dbfilename: Vec<u8> = b"dump.rdb".to_vec() => "dbfilename", text(file_name), [protected, per_host];

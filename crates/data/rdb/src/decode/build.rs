@@ -6,6 +6,7 @@
 
 pub(crate) mod array;
 mod fields;
+mod members;
 mod skip;
 mod stream;
 
@@ -66,6 +67,8 @@ pub(crate) enum Build {
     Set {
         left: u64,
         set: Set,
+        /// The time from which the expiries of its members count.
+        earliest: Option<i64>,
     },
     Zset {
         left: u64,
@@ -121,13 +124,18 @@ impl Build {
             }
             Kind::LIST => Self::List { left: reader.length()?, list: List::new() },
             Kind::QUICKLIST | Kind::QUICKLIST_2 => Self::Nodes { left: reader.length()?, list: Quicklist::new(), kind },
-            Kind::SET => {
+            Kind::SET_LISTPACK_EX => {
+                reader.i64_le()?;
+                return Ok(Begun::Done(members::from_listpack(&reader.text()?, limits)?));
+            }
+            Kind::SET | Kind::SET_METADATA => {
+                let earliest = (kind == Kind::SET_METADATA).then(|| reader.i64_le()).transpose()?;
                 let left = reader.length()?;
                 let mut set = Set::new();
                 if exceeds(left, limits.set_intset_entries) {
                     set.prepare(b"", limits.set_listpack_entries.saturating_add(1), limits);
                 }
-                Self::Set { left, set }
+                Self::Set { left, set, earliest }
             }
             Kind::ZSET | Kind::ZSET_2 => Self::Zset { left: reader.length()?, members: Box::default(), kind },
             Kind::HASH | Kind::HASH_2 | Kind::HASH_METADATA => {
@@ -236,7 +244,12 @@ impl Build {
                 list.push(End::Back, [element.bytes(first)?], limits);
                 left
             }
-            Self::Set { left, set } => {
+            Self::Set { left, set, earliest: Some(earliest) } => {
+                let expire = relative(reader.length()?, *earliest)?;
+                members::add(set, Kind::SET_METADATA, reader.text()?.bytes(first)?, expire, limits)?;
+                left
+            }
+            Self::Set { left, set, earliest: None } => {
                 let member = reader.text()?;
                 if !set.add(member.bytes(first)?, limits) {
                     return Err(Damage::Duplicate(Kind::SET).into());

@@ -129,9 +129,12 @@ fn skip_collection(reader: &mut Reader<'_>, kind: Kind) -> Step<bool> {
         | Kind::HASH_LISTPACK
         | Kind::ZSET_LISTPACK
         | Kind::SET_LISTPACK => return reader.text().map(|_| true),
-        Kind::HASH_LISTPACK_EX => return reader.take(8).and_then(|_| reader.text()).map(|_| true),
+        Kind::HASH_LISTPACK_EX | Kind::SET_LISTPACK_EX => {
+            return reader.take(8).and_then(|_| reader.text()).map(|_| true);
+        }
         Kind::MODULE_2 => return reader.length().and_then(|_| skip_module(reader, usize::MAX)).map(|_| true),
         Kind::LIST | Kind::SET | Kind::QUICKLIST => (0, 1, 0),
+        Kind::SET_METADATA => reader.take(8).map(|_| (1, 1, 0))?,
         Kind::QUICKLIST_2 => (1, 1, 0),
         Kind::ZSET_2 => (0, 1, 8),
         Kind::HASH => (0, 2, 0),

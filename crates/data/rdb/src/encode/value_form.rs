@@ -10,6 +10,7 @@
 //! | stream | `STREAM_3`, for readers before Redis 7.2 `STREAM_2`; for Redis 8.6 and 8.8 `STREAM_4` and `STREAM_5` where it needs them |
 //! | array | `ARRAY` of Redis 8.8 |
 //! | vector set, and the types of families | `MODULE_2`, as the module of Redis 8 writes it |
+//! | set with members that expire | `SET_METADATA` of Redis 8.12 |
 //! | hash with fields that expire | `HASH_2` for Valkey 9, `HASH_METADATA` for Redis 7.4 and later, as [`Form::version`] says |
 //!
 //! A listpack that not all readers would understand (`Listpack::is_portable`) is written as the larger encoding is.
@@ -25,7 +26,7 @@ use value::{Array, Element, FieldView, Hash, Item, List, Set, Value, Zset};
 use super::{Form, Meta, PIECE, Pieces, WHOLE, compressed, length};
 use crate::{Kind, Version};
 
-/// An array, or fields with an expiry, cannot be written in the version that the reader understands.
+/// An array, or elements with an expiry, cannot be written in the version that the reader understands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TooNew;
 
@@ -36,7 +37,7 @@ const PACKED_NODE: u64 = 2;
 /// The expiry of a field that has none, beside fields that have.
 const NO_EXPIRY: i64 = -1;
 
-/// How the fields of a hash tell when they expire.
+/// How the expiry times of fields or members are written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FieldTimes {
     /// None does.
@@ -44,7 +45,7 @@ pub enum FieldTimes {
     None,
     /// `HASH_2`: 8 bytes behind each value.
     Behind,
-    /// `HASH_METADATA`: a length before each field, which counts from this time on, plus one; 0 is never.
+    /// `HASH_METADATA`, `SET_METADATA`: a length before each element, which counts from this time on, plus one; 0 is never.
     From(i64),
 }
 
@@ -56,10 +57,17 @@ impl FieldTimes {
             Self::From(_) => Kind::HASH_METADATA,
         }
     }
-}
 
-fn set_kind(set: &Set) -> Kind {
-    if set.intset().is_some() { Kind::SET_INTSET } else { Kind::SET }
+    fn set_kind(self) -> Kind {
+        if self == Self::None { Kind::SET } else { Kind::SET_METADATA }
+    }
+
+    /// Appends what stands before an element with this expiry time.
+    fn before(self, out: &mut Vec<u8>, expire: Option<i64>) {
+        if let Self::From(earliest) = self {
+            length(out, expire.map_or(0, |expire| expire.max(earliest).abs_diff(earliest) + 1));
+        }
+    }
 }
 
 /// No field expires before this time, if any does at all.
@@ -71,8 +79,13 @@ fn has_times(content: Payload<'_, Value>) -> bool {
     matches!(content, Payload::Value(Value::Hash(hash)) if hash.expiring() > 0)
 }
 
-pub(crate) fn is_array(content: Payload<'_, Value>) -> bool {
-    matches!(content, Payload::Value(value) if value.get::<Array>().is_some())
+/// The version of a value that has the same format for every reader.
+pub(crate) fn only_version(content: Payload<'_, Value>) -> Option<Version> {
+    match content {
+        Payload::Value(Value::Set(set)) => set.earliest_expire().map(|_| Version::MEMBER_EXPIRY),
+        Payload::Value(value) => value.get::<Array>().map(|_| Version::REDIS_8_8),
+        _ => None,
+    }
 }
 
 impl Form {
@@ -91,8 +104,7 @@ impl Form {
                 Kind::STREAM_4 => Version::REDIS_8_6,
                 _ => self.version.min(Version::ACTIVE_TIMES),
             },
-            _ if is_array(content) => Version::REDIS_8_8,
-            _ => Version::COMMON,
+            _ => only_version(content).unwrap_or(Version::COMMON),
         }
     }
 
@@ -100,7 +112,8 @@ impl Form {
         Ok(match content {
             Payload::Int(_) | Payload::Bytes { .. } | Payload::Value(Value::Raw(_)) => Kind::STRING,
             Payload::Value(Value::List(_)) => Kind::QUICKLIST_2,
-            Payload::Value(Value::Set(set)) => set_kind(set),
+            Payload::Value(Value::Set(set)) if set.intset().is_some() => Kind::SET_INTSET,
+            Payload::Value(Value::Set(set)) => self.member_times(set.earliest_expire())?.set_kind(),
             Payload::Value(Value::Zset(zset)) if zset.has_portable_listpack() => Kind::ZSET_LISTPACK,
             Payload::Value(Value::Zset(_)) => Kind::ZSET_2,
             Payload::Value(Value::Hash(hash)) => match self.field_times(first_expiry(hash))? {
@@ -124,6 +137,12 @@ impl Form {
             Some(_) if self.version >= Version::FIELD_EXPIRY => Ok(FieldTimes::Behind),
             Some(_) => Err(TooNew),
         }
+    }
+
+    /// The same for the members of a set.
+    fn member_times(self, earliest: Option<i64>) -> Result<FieldTimes, TooNew> {
+        (earliest.is_none() || self.version.is_redis_since(Version::MEMBER_EXPIRY)).ok_or(TooNew)?;
+        self.field_times(earliest)
     }
 
     /// Appends a key with its whole value. Nothing is appended if the value cannot be written. O(value).
@@ -242,8 +261,12 @@ impl Form {
             Some(ints) => self.blob(out, ints.as_bytes()),
             // A listpack of a set is not known before Redis 7.2.
             None => {
-                length(out, set.len() as u64);
-                set.iter().for_each(|member| self.item(out, member));
+                let times = self.member_times(set.earliest_expire()).unwrap_or_default();
+                Self::count_fields(out, times, set.len());
+                set.for_each(|member, expire| {
+                    times.before(out, expire);
+                    self.item(out, member);
+                });
             }
         }
     }
@@ -269,7 +292,7 @@ impl Form {
         }
     }
 
-    /// What stands before the first field.
+    /// What stands before the first field or member.
     fn count_fields(out: &mut Vec<u8>, times: FieldTimes, len: usize) {
         if let FieldTimes::From(earliest) = times {
             out.extend_from_slice(&earliest.to_le_bytes());
@@ -279,10 +302,19 @@ impl Form {
 
     // --- big values in steps
 
-    /// Begins a set of `len` members; as many calls of [`Form::element`] must follow.
-    pub fn begin_set(self, out: &mut Vec<u8>, key: &[u8], meta: &Meta, len: usize) {
-        self.head(out, key, meta, Kind::SET);
-        length(out, len as u64);
+    /// Begins a set as [`Form::begin_hash`] begins a hash.
+    pub fn begin_set(
+        self,
+        out: &mut Vec<u8>,
+        key: &[u8],
+        meta: &Meta,
+        len: usize,
+        earliest: Option<i64>,
+    ) -> Result<FieldTimes, TooNew> {
+        let times = self.member_times(earliest)?;
+        self.head(out, key, meta, times.set_kind());
+        Self::count_fields(out, times, len);
+        Ok(times)
     }
 
     /// Begins a sorted set of `len` members; as many calls of [`Form::element`] must follow.
@@ -307,11 +339,13 @@ impl Form {
         Ok(times)
     }
 
-    /// Appends an element of a collection that was begun. `times` is what [`Form::begin_hash`] has answered, and means
-    /// nothing to other types.
+    /// Appends an element of a collection that was begun. `times` is what the beginning of a hash or set has returned.
     pub fn element(self, out: &mut Vec<u8>, element: Element<'_>, times: FieldTimes) {
         match element {
-            Element::Member(member) => self.text(out, member),
+            Element::Member(member, expire) => {
+                times.before(out, expire);
+                self.text(out, member);
+            }
             Element::Field(field) => self.field(out, field, times),
             Element::Scored(member, score) => self.scored(out, Item::Bytes(member), score),
         }
@@ -336,10 +370,7 @@ impl Form {
     }
 
     fn field(self, out: &mut Vec<u8>, field: FieldView<'_>, times: FieldTimes) {
-        if let FieldTimes::From(earliest) = times {
-            let distance = field.expire.map_or(0, |expire| expire.max(earliest).abs_diff(earliest) + 1);
-            length(out, distance);
-        }
+        times.before(out, field.expire);
         self.item(out, field.field);
         self.item(out, field.value);
         if times == FieldTimes::Behind {

@@ -10,6 +10,8 @@ use value::{Item, Stream, StreamId, Value, VectorSet};
 /// Payloads of Redis 8.6 and 8.8; `round_trip/redis_8.rs` tells what is in them.
 pub const STREAM_8_6: &[u8] = include_bytes!("../../../../../fuzz/seeds/restore/stream_8_6");
 pub const STREAM_8_8: &[u8] = include_bytes!("../../../../../fuzz/seeds/restore/stream_8_8");
+pub const SET_TTL_LISTPACK: &[u8] = include_bytes!("../../../../../fuzz/seeds/restore/set_ttl_listpack");
+pub const SET_TTL_TABLE: &[u8] = include_bytes!("../../../../../fuzz/seeds/restore/set_ttl_table");
 pub const ARRAY: &[u8] = include_bytes!("../../../../../fuzz/seeds/restore/array");
 
 /// A value without its encoding.

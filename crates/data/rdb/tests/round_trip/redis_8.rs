@@ -10,7 +10,7 @@
 use rdb::{Acceptance, Content, Form, Version, dump};
 use value::{Array, Limits};
 
-use crate::common::{ARRAY, Plain, STREAM_8_6, STREAM_8_8, entry, plain, read};
+use crate::common::{ARRAY, Plain, SET_TTL_LISTPACK, SET_TTL_TABLE, STREAM_8_6, STREAM_8_8, entry, plain, read};
 
 fn restored(payload: &[u8]) -> Content<'_> {
     dump::read(payload, &Limits::default(), Acceptance::Strict, true).unwrap()
@@ -47,5 +47,23 @@ fn a_file_may_come_byte_by_byte() {
     let file = read(&include_bytes!("../../../../../fuzz/seeds/rdb/redis_8_8")[1..], 1, Default::default()).unwrap();
     for (key, payload) in [("a", ARRAY), ("s", STREAM_8_8)] {
         assert_eq!(file.keys[&(0, key.into())].0, plain(&restored(payload)));
+    }
+}
+
+/// The payloads are of Redis 8.12.2, for the sets 1, 2, 3 and `m0` to `m139` after one `SPEXPIREAT`.
+#[test]
+fn members_keep_their_expiry_times() {
+    for (payload, len, names, at) in
+        [(SET_TTL_LISTPACK, 3, ["1", "3"], 4_102_444_800_005), (SET_TTL_TABLE, 140, ["m1", "m99"], 4_102_444_800_007)]
+    {
+        let again = dumped(payload, Version::NEWEST);
+        assert_eq!((again[0], again[again.len() - 10]), (35, 17), "the type and the version");
+        for payload in [payload, &again] {
+            let Content::Value(value) = restored(payload) else { panic!("it is a set") };
+            let mut times = Vec::new();
+            value.for_each_expiring(|name, at| times.push((name.to_vec(), at)));
+            times.sort();
+            assert_eq!((value.len(), times), (len, names.map(|name| (name.into(), at)).into()));
+        }
     }
 }

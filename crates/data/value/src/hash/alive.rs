@@ -5,10 +5,7 @@
 
 use super::{FieldView, Hash};
 use crate::Item;
-use crate::random::{Selection, below, draw_distinct};
-
-/// How often a field is drawn at random before those that are left are counted.
-const DRAWS: u32 = 100;
+use crate::random::{Selection, draw_distinct, draw_repeated};
 
 /// The fields of a hash that are there at a moment; see the module's page.
 #[derive(Clone, Copy)]
@@ -78,22 +75,9 @@ impl<'a> Alive<'a> {
 
     /// Shows `count` fields drawn at random to `f`, each with the same probability and perhaps several times, until it
     /// answers false. Nothing is shown where no field is there.
-    pub fn draw(&self, count: usize, rng: &mut dyn FnMut() -> u64, mut f: impl FnMut(FieldView<'a>) -> bool) {
-        // Where nearly all are due, looking for one of the others at random would take for ever.
-        let mut left: Option<Vec<FieldView<'a>>> = None;
-        for _ in 0..count {
-            let drawn = match &left {
-                Some(_) => None,
-                None => (0..DRAWS).find_map(|_| self.hash.random(rng).filter(|view| !view.is_due(self.moment))),
-            };
-            let view = drawn.or_else(|| {
-                let left = left.get_or_insert_with(|| self.iter().collect());
-                (!left.is_empty()).then(|| left[below(rng, left.len())])
-            });
-            if !view.is_some_and(&mut f) {
-                return;
-            }
-        }
+    pub fn draw(&self, count: usize, rng: &mut dyn FnMut() -> u64, f: impl FnMut(FieldView<'a>) -> bool) {
+        let attempt = |rng: &mut dyn FnMut() -> u64| self.hash.random(rng).filter(|view| !view.is_due(self.moment));
+        draw_repeated(count, rng, attempt, || self.iter().collect(), f);
     }
 
     /// Shows `count` different fields chosen at random, all if there are fewer, in no particular order.

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use structures::pages::Element;
-use structures::random::Random;
 
+use super::Hash;
 use super::storage::{As, AsMut, may_expire, place_in};
-use super::{FieldView, Hash};
+use crate::{ElementKind, Expiring, Item};
 
 impl Hash {
     /// Sets or takes away the expiry of a field, in milliseconds of Unix time; answers whether there is such a field.
@@ -53,36 +53,44 @@ impl Hash {
         }
     }
 
-    /// See [`structures::pages::Pages::find_due`].
-    fn find_due(&mut self, now: i64, draw: u64, most: usize, mut found: impl FnMut(FieldView<'_>) -> bool) {
-        match self.storage_mut() {
-            AsMut::Pages(pages) => pages.find_due(now, draw, most, |element| found(element.into())),
-            AsMut::Leaf(page) if may_expire(page) => {
-                self.iter().filter(|view| view.is_due(now)).take(most).for_each(|view| _ = found(view));
-            }
-            _ => {}
-        }
-    }
-
-    /// Removes up to `most` fields whose time came before `now`, each shown to `f` first; answers how many. Unless `most` is
-    /// `usize::MAX`, the work is bounded, and some may be left for the next call.
-    pub fn remove_expired(&mut self, now: i64, most: usize, mut f: impl FnMut(FieldView<'_>)) -> usize {
-        let mut names = Vec::new();
-        self.find_due(now, Random::new(now.cast_unsigned()).draw(), most, |view| {
-            f(view);
-            names.push(view.field.to_vec());
-            true
-        });
-        names.iter().filter(|name| self.remove(name)).count()
-    }
-
     /// Up to `most` fields whose time came before `now`, with their times. The random `draw` says where the search begins.
     pub fn due_fields(&mut self, now: i64, draw: u64, most: usize) -> BTreeMap<Vec<u8>, i64> {
         let mut found = BTreeMap::new();
-        self.find_due(now, draw, most, |view| {
-            found.extend(view.expire.map(|at| (view.field.to_vec(), at)));
+        self.find_due(now, draw, most, |field, expire| {
+            found.extend(expire.map(|at| (field.to_vec(), at)));
             false
         });
         found
+    }
+}
+
+impl Expiring for Hash {
+    const KIND: ElementKind = ElementKind::Field;
+
+    fn expiring(&self) -> usize {
+        Hash::expiring(self)
+    }
+
+    fn expire_at(&self, moment: i64, field: &[u8]) -> Option<Option<i64>> {
+        self.alive(moment).view(field).map(|view| view.expire)
+    }
+
+    fn set_expire(&mut self, field: &[u8], expire: Option<i64>) -> bool {
+        Hash::set_expire(self, field, expire)
+    }
+
+    fn remove(&mut self, field: &[u8]) -> bool {
+        Hash::remove(self, field)
+    }
+
+    fn find_due(&mut self, now: i64, draw: u64, most: usize, mut found: impl FnMut(Item<'_>, Option<i64>) -> bool) {
+        match self.storage_mut() {
+            AsMut::Pages(pages) => pages.find_due(now, draw, most, |element| found(element.items[0], element.expire)),
+            AsMut::Leaf(page) if may_expire(page) => {
+                let due = self.iter().filter(|view| view.is_due(now)).take(most);
+                due.for_each(|view| _ = found(view.field, view.expire));
+            }
+            _ => {}
+        }
     }
 }

@@ -2,10 +2,11 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use structures::defrag::{Cursor, MoveAll};
+use structures::defrag::{Cursor, Defrag, MoveAll};
 use structures::record::{Arrival, NameTable};
 
 use super::*;
+use crate::Expiring;
 use crate::random::test_rng;
 
 type Model = BTreeMap<Vec<u8>, (Vec<u8>, Option<i64>)>;
@@ -185,10 +186,7 @@ proptest! {
                     if let Some(entry) = model.get_mut(&field) { entry.1 = expire; }
                 }
                 _ => {
-                    let mut gone = Vec::new();
-                    let count = hash.remove_expired(time, 100, |view| gone.push(view.field.to_vec()));
-                    prop_assert_eq!(count, gone.len());
-                    for name in gone {
+                    for name in hash.remove_expired(time, 100) {
                         let (_, expire) = model.remove(&name).unwrap();
                         prop_assert!(expire.unwrap() < time);
                     }

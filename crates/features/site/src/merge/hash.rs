@@ -10,7 +10,7 @@ use value::Hash;
 pub(crate) fn set_deadlines(ctx: &mut Context<'_, '_>, key: &Key<'_>, deadlines: &[(&[u8], Option<i64>)]) {
     for &(field, deadline) in deadlines {
         let ttl = deadline.map(UnixMillis).map_or(FieldTtl::None, FieldTtl::At);
-        let Ok(Some(mut hash)) = ctx.space.edit_field_ttls(key, ttl) else { return };
+        let Ok(Some(mut hash)) = ctx.space.edit_field_ttls::<Hash>(key, ttl) else { return };
         if hash.view(field).is_none_or(|view| view.expire == deadline) {
             continue;
         }

@@ -175,7 +175,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("sync_partial_ok sync_partial_err", "Partial resyncs accepted and denied."),
         ("repl_parallel_commands", "Replica: commands from the primary that were applied on several threads, to catch up."),
         ("expired_keys", "Keys expired."),
-        ("expired_fields expired_subkeys", "Hash fields expired."),
+        ("expired_fields expired_subkeys", "Hash fields and set members expired."),
         ("expired_stale_perc", "Estimated percentage of keys with a TTL that have expired but are not yet deleted."),
         ("expired_keys_with_volatile_items_stale_perc", "Always `0.00`; not estimated."),
         ("expired_time_cap_reached_count expire_cycle_cpu_milliseconds",

@@ -195,7 +195,7 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("total_net_input_bytes", "net_input_bytes_total", Counter, Same, "Bytes read from the network."),
     ("total_net_output_bytes", "net_output_bytes_total", Counter, Same, "Bytes written to the network."),
     ("expired_keys", "expired_keys_total", Counter, Same, "Keys expired."),
-    ("expired_fields", "expired_fields_total", Counter, Same, "Hash fields expired."),
+    ("expired_fields", "expired_fields_total", Counter, Same, "Hash fields and set members expired."),
     (
         "expired_stale_perc",
         "expired_stale_percentage",

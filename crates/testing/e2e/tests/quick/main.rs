@@ -41,6 +41,7 @@ mod indexes;
 mod info_format;
 mod long_values;
 mod member_login;
+mod member_ttls;
 mod memory;
 mod memory_owners;
 mod migrate;

@@ -63,7 +63,7 @@ function hyperloglog({ cardinality, encoding }) {
 }
 
 function elements({ about, pages }) {
-  // Only some pages of a hash may have a TTL column.
+  // Only some pages of a hash or set may have a TTL column.
   const names = [...new Set(pages.flatMap(page => page.columns))]
   const rows = pages.flatMap(page => page.rows.map(row => [Object.fromEntries(page.columns.map((name, at) => [name, row[at]])), page]))
   const head = names.map(name => name === 'place' && about.type === 'zset' ? ['Rank', 'number'] : column(name))

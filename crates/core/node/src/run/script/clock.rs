@@ -17,7 +17,8 @@ use crate::run::Ready;
 
 /// Commands whose reply depends on how the script's time compares with a time that is stored in the key.
 fn reveals_time(row: &Row) -> bool {
-    matches!(row.fullname, "ttl" | "pttl" | "httl" | "hpttl" | "xpending" | "xinfo|consumers" | "object|idletime")
+    matches!(row.fullname, "ttl" | "pttl" | "httl" | "hpttl" | "sttl" | "spttl")
+        || matches!(row.fullname, "xpending" | "xinfo|consumers" | "object|idletime")
         || row.is(Traits::COMPARES_TIME)
 }
 

@@ -75,7 +75,7 @@ pub(super) fn syncslots(call: &mut Call<'_, '_>) -> Done {
         }
         // Valkey does not reply, which is how a source tells the two apart.
         "CAPA" if words.contains(&TYPES_CAPABILITY.as_bytes()) => {
-            let mut answer = vec![CAPABILITY];
+            let mut answer = vec![CAPABILITY, keyspace::RdbFeatures::MEMBER_TIMES_CAPABILITY];
             answer.extend(value::extension::types().iter().map(|of| of.capability));
             answer.dedup();
             call.client.out.status(&answer.join(" "))

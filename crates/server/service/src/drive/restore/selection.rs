@@ -30,7 +30,7 @@ impl Selection {
     }
 }
 
-/// A change to the TTLs of keys and hash fields.
+/// A change to the TTLs of keys, hash fields and set members.
 #[derive(Clone, Copy, Debug)]
 pub enum Ttls {
     /// They end so many milliseconds later.
@@ -47,7 +47,7 @@ pub struct Dumped {
     pub name: Vec<u8>,
     /// The Unix time in milliseconds at which it expires.
     pub expiry: Option<i64>,
-    /// For a hash whose fields all expire, the time of the last.
+    /// For a hash or set whose elements all expire, the time of the last.
     pub fields_expiry: Option<i64>,
     /// Its value, as from `DUMP`.
     pub payload: Vec<u8>,
@@ -69,18 +69,16 @@ impl Restore<'_> {
         for (db, view) in self.views().filter(|(db, view)| selection.contains(*db, view.key())) {
             let mut add = |words: &[&[u8]]| commands.push((db, OwnedArgs::from_slices(words)));
             let (key, later) = (view.key(), |at: i64, by| at.saturating_add(by).to_string());
-            if let Payload::Value(Value::Hash(hash)) = view.payload()
-                && hash.expiring() > 0
+            if let Payload::Value(value) = view.payload()
+                && let Some(kind) = value.element_kind()
             {
-                for (field, at) in hash.iter().filter_map(|it| Some((it.field.text(), it.expire?))) {
-                    match ttls {
-                        _ if at < time => add(&[b"HDEL", key, &field]),
-                        Ttls::Extend(by) => {
-                            add(&[b"HPEXPIREAT", key, later(at, by).as_bytes(), b"FIELDS", b"1", &field])
-                        }
-                        Ttls::Drop => add(&[b"HPERSIST", key, b"FIELDS", b"1", &field]),
+                value.for_each_expiring(|name, at| match ttls {
+                    _ if at < time => add(&[kind.remove_command(), key, &name.text()]),
+                    Ttls::Extend(by) => {
+                        add(&[kind.expire_command(), key, later(at, by).as_bytes(), kind.keyword(), b"1", &name.text()])
                     }
-                }
+                    Ttls::Drop => add(&[kind.persist_command(), key, kind.keyword(), b"1", &name.text()]),
+                });
             }
             match (view.expire(), ttls) {
                 (None, _) => {}
@@ -127,6 +125,8 @@ impl Restore<'_> {
 }
 
 fn fields_expiry(view: &View<'_>) -> Option<i64> {
-    let Payload::Value(Value::Hash(hash)) = view.payload() else { return None };
-    hash.iter().try_fold(0_i64, |last, it| it.expire.map(|at| last.max(at)))
+    let Payload::Value(value) = view.payload() else { return None };
+    let (mut count, mut last) = (0, None);
+    value.for_each_expiring(|_, at| (count, last) = (count + 1, last.max(Some(at))));
+    last.filter(|_| count == value.len())
 }

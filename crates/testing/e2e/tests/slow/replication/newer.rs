@@ -16,8 +16,9 @@ fn a_replica_without_a_command_ends_with_the_same_data() {
         theirs.follow(ours.port());
         let mut client = ours.connect();
         client.pipeline(&foundation()).unwrap();
-        // Vectors and arrays have no other words.
-        let has_words = |name: &str| !name.starts_with('V') && !name.starts_with("AR");
+        // Vectors, arrays and member TTLs cannot be propagated as older commands.
+        let has_words =
+            |name: &str| !["V", "AR", "SADDEX", "SEXPIRE", "SPEXPIRE"].iter().any(|start| name.starts_with(start));
         let of_ours =
             |seed| Workload::strict(seed, |name| has_words(name) && knows(&ours, name)).only(|form| !form.blocks());
         let (mut newer, mut any) = (of_ours(seed).only(|form| !common.contains(form.text)), of_ours(seed));
