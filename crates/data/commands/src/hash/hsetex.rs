@@ -125,5 +125,31 @@ fn write(
         None if keeps => fields::journal(ctx, &[b"HSETEX", key.bytes, b"KEEPTTL", b"FIELDS", &count], &words),
         None => fields::journal(ctx, &[b"HSETEX", key.bytes, b"FIELDS", &count], &words),
     }
+    // That HDEL may have deleted the key on a replica, together with its TTL.
+    if !due.is_empty()
+        && let Some(at) = ctx.space.peek(key).and_then(|view| view.expire())
+    {
+        fields::journal(ctx, &[b"PEXPIREAT", key.bytes], &[number::int(at.0).as_bytes()]);
+    }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use keyspace::OnExpired;
+
+    use crate::testing::Keyspace;
+
+    #[test]
+    fn a_replica_keeps_the_ttl_of_a_key_whose_only_field_had_expired() {
+        let [mut primary, mut replica] = [(); 2].map(|()| Keyspace::new());
+        (replica.on_expired, replica.env.obey) = (OnExpired::Obey, true);
+        for line in ["HSETEX h PX 150 FIELDS 1 f v", "PEXPIREAT h 4102444800000", "HSETEX h KEEPTTL FIELDS 1 f w"] {
+            primary.run(line);
+            primary.effects().iter().for_each(|effect| drop(replica.run(effect)));
+            primary.now += 100;
+        }
+        assert_eq!(replica.run("HTTL h FIELDS 1 f"), "[-1]");
+        assert_eq!([primary, replica].map(|mut it| it.run("PEXPIRETIME h")), ["4102444800000"; 2]);
+    }
 }
