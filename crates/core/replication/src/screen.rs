@@ -1,8 +1,8 @@
 //! Finds the first write in a replica's stream that the replica cannot store.
 //!
 //! Redis and Valkey skip a replicated command that they do not know, and acknowledge its offset. So the stream of a replica that lacks
-//! a module, or TTLs of set members, must end before such a write. Reading the bytes as they are sent covers every source: clients, scripts, the backlog on
-//! disk, and the stream that this server relays from its own primary.
+//! a module, or TTLs of set members, must end before such a write. Reading the bytes as they are sent covers every source:
+//! clients, scripts, the backlog on disk, and the stream that this server relays from its own primary.
 //!
 //! ```text
 //!   *3 $7 MOD.SET│ …                          a write command of the module

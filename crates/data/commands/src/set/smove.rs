@@ -1,8 +1,8 @@
 //! SMOVE: a member from one set to another, with its TTL.
 //!
-//! A member that the target has already is removed from the source all the same, and takes the source's TTL or lack of one. From a set
-//! to itself nothing moves, and the answer is whether the member is there. What is under the target matters only if there
-//! is a source.
+//! A member that the target has already is removed from the source all the same, and takes the source's TTL or lack of one.
+//! From a set to itself nothing moves, and the answer is whether the member is there. What is under the target matters only if
+//! there is a source.
 
 use command::context::{Context, Done};
 use command::effects::class;
