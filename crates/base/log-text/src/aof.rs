@@ -98,6 +98,14 @@ pub fn unreadable(file: &str, offset: u64, error: &str) -> String {
     )
 }
 
+/// A command of a feature that this server lacks. A rewrite alone would not help, because the base would have its data.
+pub fn unsupported(file: &str, offset: u64, feature: &str, remedy: &str) -> String {
+    format!(
+        "Error reading the append only file {file}: the command at offset {offset} uses {feature}, which Rubellite does \
+         not support. The file is unchanged. {remedy}"
+    )
+}
+
 /// A command has failed, which ends the load. `offset` is that of its transaction, if it has one.
 pub fn failed(file: &str, offset: u64, command: &str, error: &str) -> String {
     format!(

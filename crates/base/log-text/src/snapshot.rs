@@ -111,6 +111,11 @@ pub fn skipped_key(key: &str, kind: &str) -> String {
     format!("Loading RDB, skipping key '{key}' of the unsupported type {kind}")
 }
 
+/// A write that Valkey has inlined in a snapshot. `offset` is that of its end.
+pub fn inlined_refused(offset: u64, error: &str) -> String {
+    format!("The inline command before offset {offset} of the RDB file cannot be applied: {error}")
+}
+
 /// What a module has kept beside its keys.
 pub fn skipped_notes(module: &str) -> String {
     format!("Loading RDB, skipping AUX data of module type '{module}'")

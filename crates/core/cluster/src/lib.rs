@@ -78,6 +78,7 @@ pub use migration::{
 };
 pub use newtypes::{Slot, SlotSet};
 pub use node::Announced;
+pub use nodes_conf::has_unknown_field;
 pub use ownership::{SlotLog, SlotOutcome, Ticket};
 pub use recovery::Loaded;
 pub use turn::Now;

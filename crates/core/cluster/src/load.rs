@@ -29,6 +29,9 @@ impl Cluster {
                     t.notice(|| text::loaded(self.nodes.myself().id.as_str()));
                     return Ok(());
                 }
+                Err(error @ nodes_conf::Damage::Unknown(_)) => {
+                    return Err(format!("The cluster config file has an {error}, probably of a newer server"));
+                }
                 Err(error) => {
                     t.warning(|| format!("The {which} copy of the cluster configuration is damaged: {error}"));
                     damage = Some(error);

@@ -15,7 +15,8 @@
 //! line, which comes last, or does not have its checksum any more. A damaged file is not guessed at: the copy before it is used, and only when there is
 //! none does the node refuse to start.
 //!
-//! Reading never reserves more than the file holds; lines that are not understood are damage.
+//! Reading never reserves more than the file holds; lines that are not understood are damage. An unknown field or flag is not: a
+//! later release may have written it, so the file is refused, and the copy before it is not used.
 
 use crate::codec::Flags;
 use crate::codec::cursor::{is_address, is_auxiliary};
@@ -44,6 +45,8 @@ pub(crate) struct NodesConf {
     pub required: Level,
     pub migrating: BTreeMap<Slot, NodeId>,
     pub importing: BTreeMap<Slot, NodeId>,
+    /// The first field or flag that is unknown.
+    unknown: Option<String>,
 }
 
 /// One line.
@@ -76,6 +79,8 @@ pub(crate) enum Damage {
     /// No line, or more than one, is this node's own.
     Myself,
     Twice(NodeId),
+    /// The file is intact, but has this unknown field or flag.
+    Unknown(String),
 }
 
 impl std::fmt::Display for Damage {
@@ -87,6 +92,7 @@ impl std::fmt::Display for Damage {
             Damage::Line(number) => write!(f, "cannot parse line {number}"),
             Damage::Myself => f.write_str("exactly one node must have the flag 'myself'"),
             Damage::Twice(id) => write!(f, "node {id} is listed twice"),
+            Damage::Unknown(name) => write!(f, "unknown field or flag '{name}'"),
         }
     }
 }
@@ -110,6 +116,7 @@ pub(crate) fn read(file: &[u8], tls: bool) -> Result<NodesConf, Damage> {
         required: Level::Nothing,
         migrating: BTreeMap::new(),
         importing: BTreeMap::new(),
+        unknown: None,
     };
     let (mut vars, mut at) = (false, 0);
     for (number, line) in file.split_inclusive(|byte| *byte == b'\n').enumerate() {
@@ -138,7 +145,12 @@ pub(crate) fn read(file: &[u8], tls: bool) -> Result<NodesConf, Damage> {
     if conf.nodes.iter().filter(|node| node.flags.any(Flags::MYSELF)).count() != 1 {
         return Err(Damage::Myself);
     }
-    Ok(conf)
+    conf.unknown.take().map(Damage::Unknown).map_or(Ok(conf), Err)
+}
+
+/// Whether a file is intact, but has a field or flag that this release does not know. An older copy must not replace it.
+pub fn has_unknown_field(file: &[u8]) -> bool {
+    matches!(read(file, false), Err(Damage::Unknown(_)))
 }
 
 impl NodesConf {
@@ -181,14 +193,14 @@ impl NodesConf {
             address: Address::default(),
             announced: Announced::default(),
             shard: None,
-            flags: read_flags(flags)?,
+            flags: read_flags(flags, &mut self.unknown)?,
             primary: if primary.starts_with(b"-") { None } else { Some(NodeId::parse(primary)?) },
             pinged: number(pinged)? != 0,
             ponged: number(ponged)? != 0,
             config_epoch: Epoch(number(epoch)?),
             slots: SlotSet::new(),
         };
-        node.read_place(place, tls)?;
+        node.read_place(place, tls, &mut self.unknown)?;
         for word in slots {
             self.read_slots(&mut node, word)?;
         }
@@ -219,7 +231,7 @@ impl NodesConf {
 
 impl SavedNode {
     /// `ip:port@bus,hostname,name=value,…`
-    fn read_place(&mut self, place: &[u8], tls: bool) -> Option<()> {
+    fn read_place(&mut self, place: &[u8], tls: bool, unknown: &mut Option<String>) -> Option<()> {
         let mut fields = place.split(|byte| *byte == b',');
         let address = fields.next()?;
         if let Some(hostname) = fields.next() {
@@ -242,7 +254,9 @@ impl SavedNode {
                 b"client-tcp-port" => self.announced.client_port = port(value)?,
                 b"client-tls-port" => self.announced.client_tls_port = port(value)?,
                 b"availability-zone" => self.announced.availability_zone = value.to_vec(),
-                _ => return None,
+                // Valkey's nodes send it again in each ping.
+                b"replica-priority" => _ = number(value)?,
+                _ => note_unknown(name, unknown)?,
             }
         }
         let colon = address.iter().rposition(|byte| *byte == b':')?;
@@ -264,7 +278,12 @@ impl SavedNode {
     }
 }
 
-fn read_flags(words: &[u8]) -> Option<Flags> {
+/// `None` if no field or flag could have this name.
+fn note_unknown(name: &[u8], unknown: &mut Option<String>) -> Option<()> {
+    (!name.is_empty() && is_auxiliary(name)).then(|| _ = unknown.get_or_insert_with(|| name.escape_ascii().to_string()))
+}
+
+fn read_flags(words: &[u8], unknown: &mut Option<String>) -> Option<Flags> {
     let mut flags = Flags::NONE;
     for word in words.split(|byte| *byte == b',') {
         flags |= match word.to_ascii_lowercase().as_slice() {
@@ -277,7 +296,7 @@ fn read_flags(words: &[u8]) -> Option<Flags> {
             b"noaddr" => Flags::NOADDR | Flags::FAIL,
             b"nofailover" => Flags::NOFAILOVER,
             b"noflags" => Flags::NONE,
-            _ => return None,
+            _ => note_unknown(word, unknown).map(|()| Flags::NONE)?,
         };
     }
     Some(flags)
@@ -429,6 +448,16 @@ mod tests {
         assert!(read(text.replace("10.0.0.1", "192.168.77.5").as_bytes(), false).is_ok());
         assert_eq!(read(text.replace("0-16383", "0-16382").as_bytes(), false), Err(Damage::Checksum));
         assert_eq!(read(text.replace("currentEpoch 3", "currentEpoch 4").as_bytes(), false), Err(Damage::Checksum));
+    }
+
+    #[test]
+    fn an_unknown_field_is_named_unless_the_checksum_shows_damage() {
+        let file = |field: &str, flag: &str| lines(&format!("{ID} :1@2,,{field} myself,{flag} - 0 0 1 connected\n"));
+        assert!(read(&file("replica-priority=7", "master"), false).is_ok());
+        assert_eq!(read(&file("colour=red", "master"), false), Err(Damage::Unknown("colour".into())));
+        assert_eq!(read(&file("tcp-port=1", "arbiter"), false), Err(Damage::Unknown("arbiter".into())));
+        let changed = String::from_utf8(file("tcp-port=1", "master")).unwrap().replace("tcp", "tcq");
+        assert_eq!(read(changed.as_bytes(), false), Err(Damage::Checksum));
     }
 
     #[test]

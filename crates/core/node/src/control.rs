@@ -403,7 +403,7 @@ fn env_of(config: &Config) -> Env {
         rdb_version: u32::from(persistence::version::newest_rdb(config.snapshot.rdb_compatible_with.reader()).0),
         for_redis_8_8: config.snapshot.rdb_compatible_with.reader() == RdbCompatibleWith::Redis88,
         rdb_relaxed: config.snapshot.rdb_version_check == RdbVersionCheck::Relaxed,
-        rdb_compression: config.snapshot.rdbcompression,
+        rdb_compression: config.snapshot.rdbcompression.is_on(),
         ..Env::default()
     }
 }

@@ -53,7 +53,7 @@ const SLOW_BYTES: usize = 1 << 20;
 /// How much of the stream is buffered during a client pause. The primary keeps the rest.
 const MOST_HELD: usize = 64 << 20;
 /// The newest Valkey version whose data this server reads.
-const READS_VERSION: &str = "9.1.0";
+const READS_VERSION: &str = "9.2.0";
 
 /// Follows whichever primary the state machine names.
 pub struct Follower<'s, L> {

@@ -40,7 +40,7 @@ pub use manifest::{File, Manifest, Role};
 pub use name::Names;
 pub use scan::{Item, Lack, Place, Scanner, Tail};
 
-/// Whether a file that begins with these bytes (6 are enough) begins with a snapshot.
+/// Whether a file that begins with these bytes (6 are enough) begins with a snapshot, which Valkey may have compressed.
 pub fn begins_with_snapshot(bytes: &[u8]) -> bool {
-    bytes.starts_with(b"REDIS0") || bytes.starts_with(b"VALKEY")
+    [&b"REDIS0"[..], b"VALKEY", b"VCS"].iter().any(|magic| bytes.starts_with(magic))
 }

@@ -13,9 +13,12 @@
 //! Strings are lent from the input where they stand there as they are: a string costs no allocation here. The checksum is
 //! computed over long runs of what was read, not step by step.
 //!
+//! A compressed file is decompressed a piece at a time, when a step needs more. Its offsets are those of the decompressed bytes.
+//!
 //! Costs: one copy of the input (in [`Decoder::feed`]), one pass of CRC64, the building of the values.
 
 mod build;
+mod inline;
 mod run;
 mod short;
 mod step;
@@ -26,12 +29,17 @@ use structures::crc64::crc64;
 use value::stream::Producers;
 use value::{Limits, Value};
 
+use crate::envelope::Decompressor;
 use crate::read::{Halt, Reader};
-use crate::{Acceptance, Content, Damage, Error, Event, Header, Kind, Record, Refusal, Summed, producers};
+use crate::{Acceptance, Bounds, Content, Damage, Error, Event, Header, Kind, Record, Refusal, Summed, producers};
 
-pub(crate) use build::{Begun, Build, Done, array};
+pub(crate) use build::template::Templates;
+pub(crate) use build::{Begun, Build, Dialect, Done, array};
 pub use run::{Run, Slice};
 use step::{State, Token};
+
+/// What a step may need beside its longest string.
+const STEP_OVERHEAD: usize = 1 << 20;
 
 /// What is done while a file is read; the checking program tells it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,11 +86,19 @@ pub struct Options {
     /// Whether the data of modules are passed over and reported, as
     /// [`Content::Skipped`] and [`Event::ModuleAux`], instead of being damage.
     pub skip: bool,
+    /// How far compressed data may expand.
+    pub bounds: Bounds,
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Self { limits: Limits::default(), acceptance: Acceptance::Strict, checksum: true, skip: false }
+        Self {
+            limits: Limits::default(),
+            acceptance: Acceptance::Strict,
+            checksum: true,
+            skip: false,
+            bounds: Bounds::DEFAULT,
+        }
     }
 }
 
@@ -134,6 +150,9 @@ pub struct Decoder {
     slots: Vec<(u16, u16)>,
     /// What the next stream remembers of its producers.
     note: Option<Arc<Producers>>,
+    templates: Arc<Templates>,
+    /// The input of a compressed file goes through this.
+    decompressor: Option<Box<Decompressor>>,
 }
 
 impl Decoder {
@@ -160,6 +179,8 @@ impl Decoder {
             second: Vec::new(),
             slots: Vec::new(),
             note: None,
+            templates: Arc::default(),
+            decompressor: None,
         }
     }
 
@@ -170,6 +191,9 @@ impl Decoder {
 
     /// Appends a chunk to the input.
     pub fn feed(&mut self, chunk: &[u8]) {
+        if let Some(decompressor) = &mut self.decompressor {
+            return decompressor.feed(chunk);
+        }
         self.let_go();
         self.expected = self.expected.saturating_sub(chunk.len());
         grow(&mut self.buffer, chunk.len(), self.needed);
@@ -190,7 +214,11 @@ impl Decoder {
     /// How many bytes must at least be fed before [`Decoder::next`] can get further; 0 at the end of the file. Whoever reads from a
     /// pipe reads no more than this where he must not read beyond the file.
     pub fn wanted(&self) -> usize {
-        if matches!(self.state, State::Done) { 0 } else { self.needed.saturating_sub(self.buffer.len()).max(1) }
+        match self.state {
+            State::Done => 0,
+            _ if self.decompressor.is_some() => 1,
+            _ => self.needed.saturating_sub(self.buffer.len()).max(1),
+        }
     }
 
     /// Whether the end of the file was reached.
@@ -200,7 +228,7 @@ impl Decoder {
 
     /// What was fed and not read: what follows the file, once the end was reached.
     pub fn rest(&self) -> &[u8] {
-        &self.buffer[self.at..]
+        self.decompressor.as_deref().map_or(&self.buffer[self.at..], Decompressor::rest)
     }
 
     /// The header, once it was read, whether it is accepted or not.
@@ -251,20 +279,23 @@ impl Decoder {
     /// ```
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Result<Option<Event<'_>>, Error> {
-        if self.buffer.len() < self.needed {
+        if self.buffer.len() < self.needed && !self.decompress()? {
             return Ok(None);
         }
         let token = loop {
             match self.step() {
                 Ok(Some(token)) => break token,
                 Ok(None) => {}
-                Err(Halt::More(_)) if self.finished => {
-                    let offset = self.base + self.buffer.len() as u64;
-                    return Err(Error { offset, damage: Damage::Truncated });
-                }
                 Err(Halt::More(needed)) => {
                     self.needed = needed;
-                    return Ok(None);
+                    if self.decompress()? {
+                        continue;
+                    }
+                    if !self.finished {
+                        return Ok(None);
+                    }
+                    self.needed = 0;
+                    return Err(Error { offset: self.base + self.buffer.len() as u64, damage: Damage::Truncated });
                 }
                 Err(Halt::Damage(damage)) => {
                     return Err(Error { offset: self.base + self.at as u64, damage });
@@ -276,6 +307,23 @@ impl Decoder {
         };
         self.needed = 0;
         Ok(Some(self.event(token)))
+    }
+
+    /// Decompresses more of a compressed file. Returns false if there is no more so far.
+    fn decompress(&mut self) -> Result<bool, Error> {
+        if self.decompressor.is_some() {
+            self.let_go();
+        }
+        let offset = self.offset();
+        let Some(decompressor) = &mut self.decompressor else { return Ok(false) };
+        let announced = match &self.state {
+            State::Long { left, text } => left.saturating_add(text.len()),
+            _ => self.needed.saturating_sub(self.at + STEP_OVERHEAD),
+        };
+        if announced > self.options.bounds.max_string {
+            return Err(Error { offset, damage: Damage::TooLarge });
+        }
+        decompressor.read(&mut self.buffer).map_err(|damage| Error { offset, damage })
     }
 
     /// Whether a record comes next, and nothing that belongs to it has been read.
@@ -311,6 +359,7 @@ impl Decoder {
             Token::SlotImport => Event::SlotImport { name: first, slots: &self.slots },
             Token::Function(code) => Event::Function(code.lend(buffer, first)),
             Token::AuxRecord(record) => Event::AuxRecord(record),
+            Token::Command(words) => Event::Command(words.into_iter().map(|word| &buffer[word]).collect()),
             Token::ModuleAux { module, is_empty } => Event::ModuleAux { module, is_empty },
             Token::String { key, value } => {
                 let value = value.lend(buffer, second);
@@ -369,12 +418,20 @@ impl Decoder {
         self.doing = Doing::CheckSum;
         let stored = if has_sum { reader.u64_le()? } else { 0 };
         let end = reader.at();
+        match &self.decompressor {
+            Some(_) if end < self.buffer.len() => return Err(Damage::Trailing.into()),
+            // The frame's checksum is yet to come.
+            Some(decompressor) if decompressor.is_in_frame() => return Err(Halt::More(end + 1)),
+            _ => {}
+        }
         self.at = after_mark;
         self.sum_up();
         let summed = if !has_sum {
             Summed::TooOld
         } else if !self.options.checksum {
             Summed::Ignored
+        } else if stored == 0 && self.decompressor.is_some() {
+            Summed::Compressed
         } else if stored == 0 {
             Summed::Absent
         } else if stored == self.sum {

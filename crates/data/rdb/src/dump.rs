@@ -5,6 +5,8 @@
 //!   | type | value | version u16 LE | crc64 u64 LE |      the checksum is that of all bytes before it
 //!   +------+-------+----------------+--------------+
 //! ```
+//!
+//! Redis after 8.8 logs some payloads with a checksum of zero, which means that it has computed none.
 
 use structures::crc64::crc64;
 use structures::entry::Payload;
@@ -12,10 +14,10 @@ use structures::number;
 use value::extension::Subject;
 use value::{Limits, Value, ValueType};
 
-use crate::decode::{Begun, Build};
+use crate::decode::{Begun, Build, Dialect, Templates};
 use crate::encode::{TooNew, is_array};
 use crate::read::{Halt, Reader, Text};
-use crate::{Acceptance, Content, Damage, Error, Form, Kind, Version, module};
+use crate::{Acceptance, Bounds, Content, Damage, Error, Feature, Form, Kind, Version, kind, module};
 
 const FOOTER: usize = 10;
 
@@ -58,6 +60,15 @@ pub fn is_of_redis_type(payload: &[u8]) -> bool {
     payload.first().is_some_and(|byte| Kind(*byte) == Kind::MODULE_2 || Kind(*byte).is_of_redis())
 }
 
+/// Whether a payload is in a form that this server reads and never writes, so that its replicas may not read it.
+pub fn is_unportable(payload: &[u8]) -> bool {
+    let (Some(&byte), Some((_, version))) = (payload.first(), open(payload, Acceptance::Relaxed, false)) else {
+        return false;
+    };
+    let is_converted = matches!(Kind(byte), Kind::HASH_2 | Kind::HASH_LISTPACK_EX_EARLY | Kind::BITMAP);
+    version.is_foreign() && (is_converted || Kind(byte).has_template() || payload.ends_with(&[0; 8]))
+}
+
 /// The registered module type that a payload claims to hold.
 pub fn module_type(payload: &[u8]) -> Option<&'static ValueType> {
     let id = Reader::new(payload.strip_prefix(&[Kind::MODULE_2.0])?, 0).length().ok()?;
@@ -69,8 +80,10 @@ pub fn module_type(payload: &[u8]) -> Option<&'static ValueType> {
 pub enum Refused {
     /// Its version or its checksum: the payload comes from elsewhere or was damaged on its way.
     Seal,
-    /// A type that may mean anything in the foreign version of the payload.
+    /// A type that is unknown, in a version of a server that may know more.
     Foreign(u8),
+    /// A value of a feature that this server lacks.
+    Feature(Feature),
     /// The value itself.
     Value(Error),
 }
@@ -82,44 +95,52 @@ pub fn read<'a>(
     acceptance: Acceptance,
     check_sum: bool,
 ) -> Result<Content<'a>, Refused> {
-    read_within(payload, limits, acceptance, check_sum, usize::MAX)
+    read_within(payload, limits, acceptance, check_sum, Bounds::DEFAULT)
 }
 
-/// [`read`] that refuses a module's value before decompression adds more than `expansion` bytes to it.
+/// [`read`] within these bounds.
 pub fn read_within<'a>(
     payload: &'a [u8],
     limits: &Limits,
     acceptance: Acceptance,
     check_sum: bool,
-    expansion: usize,
+    bounds: Bounds,
 ) -> Result<Content<'a>, Refused> {
     let (body, version) = open(payload, acceptance, check_sum).ok_or(Refused::Seal)?;
     let refuse = |offset: usize, damage| Refused::Value(Error { offset: offset as u64, damage });
     let &byte = body.first().ok_or_else(|| refuse(0, Damage::Truncated))?;
     let kind = Kind(byte);
-    if kind == Kind::HASH_2 && version.is_foreign() {
-        return Err(Refused::Foreign(byte));
-    }
     let known = match kind {
         Kind::HASH_2 => true,
         _ if kind.is_of_redis() => version.is_foreign(),
         _ => kind.is_common(),
     };
     if !known {
-        return Err(refuse(0, Damage::Type(byte)));
+        return Err(match byte {
+            kind::PATH_HASH if version.is_future() => Refused::Feature(Feature::PathHashes),
+            _ if version.is_foreign() || version.is_future() => Refused::Foreign(byte),
+            _ => refuse(0, Damage::Type(byte)),
+        });
     }
     let mut reader = Reader::new(body, 1);
-    reader.expansion = expansion;
-    let result = read_value(kind, &mut reader, limits);
-    match result {
+    reader.bounds = bounds;
+    let dialect = Dialect { is_redis: version.is_foreign(), templates: &Templates::new() };
+    match read_value(kind, &mut reader, limits, dialect) {
         Ok(content) if reader.at() == body.len() => Ok(content),
+        // Valkey's reply to this type of Redis.
+        _ if kind == Kind::HASH_2 && dialect.is_redis => Err(Refused::Foreign(byte)),
         Ok(_) => Err(refuse(reader.at(), Damage::Trailing)),
         Err(Halt::More(_)) => Err(refuse(body.len(), Damage::Truncated)),
         Err(Halt::Damage(damage)) => Err(refuse(reader.mark(), damage)),
     }
 }
 
-fn read_value<'a>(kind: Kind, reader: &mut Reader<'a>, limits: &Limits) -> Result<Content<'a>, Halt> {
+fn read_value<'a>(
+    kind: Kind,
+    reader: &mut Reader<'a>,
+    limits: &Limits,
+    dialect: Dialect<'_>,
+) -> Result<Content<'a>, Halt> {
     if kind == Kind::STRING {
         let start = reader.at();
         if let Text::Plain(bytes) = reader.text()? {
@@ -127,7 +148,7 @@ fn read_value<'a>(kind: Kind, reader: &mut Reader<'a>, limits: &Limits) -> Resul
         }
         reader.rewind(start);
     }
-    let mut build = match Build::begin(kind, reader, limits, false)? {
+    let mut build = match Build::begin(kind, reader, limits, false, dialect)? {
         Begun::Done(done) => return Ok(done.into()),
         Begun::Elements(build) => build,
     };
@@ -147,6 +168,7 @@ pub(crate) fn open(payload: &[u8], acceptance: Acceptance, check_sum: bool) -> O
         return None;
     }
     let stored = u64::from_le_bytes(sum.try_into().ok()?);
-    let good = !check_sum || crc64(0, &payload[..payload.len() - 8]) == stored;
+    let is_unsummed = stored == 0 && version.is_foreign() && version > Version::REDIS_8_8;
+    let good = !check_sum || is_unsummed || crc64(0, &payload[..payload.len() - 8]) == stored;
     good.then_some((body, version))
 }

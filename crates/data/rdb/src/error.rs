@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::Kind;
+use crate::{Feature, Kind};
 
 /// Damage at a place.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +21,12 @@ pub enum Damage {
     Signature,
     /// A version that is not read; see [`crate::Acceptance`].
     Version(u16),
+    /// A compressed input whose envelope has an unknown field.
+    Envelope { version: u8, codec: u8, payload: u8 },
+    /// A frame of a compressed input cannot be decompressed, for this reason.
+    Frame(Box<str>),
+    /// Data of a feature that this server lacks.
+    Feature(Feature),
     /// The input ended inside something.
     Truncated,
     /// A length begins with this byte, which no length does, or is the marker of a special string.
@@ -47,7 +53,7 @@ pub enum Damage {
     Invalid(&'static str),
     /// A value of a known module type in an encoding version that is not read.
     ModuleVersion(Box<str>, u16),
-    /// A module's value whose compressed strings would exceed the caller's limit.
+    /// A compressed value that would exceed the caller's [`Bounds`](crate::Bounds).
     TooLarge,
     /// A collection holds an element twice.
     Duplicate(Kind),
@@ -147,6 +153,11 @@ impl fmt::Display for Damage {
         match self {
             Self::Signature => write!(f, "Wrong signature trying to load DB from file"),
             Self::Version(version) => write!(f, "Can't handle RDB format version {version}"),
+            Self::Envelope { version, codec, payload } => {
+                write!(f, "Unsupported compression (envelope version {version}, codec {codec}, payload {payload})")
+            }
+            Self::Frame(why) => write!(f, "Invalid compressed frame: {why}"),
+            Self::Feature(feature) => write!(f, "Rubellite does not support {}", feature.name()),
             Self::Truncated => write!(f, "Unexpected EOF reading RDB file"),
             Self::Length(byte) => write!(f, "Unknown length encoding {byte}"),
             Self::StringEncoding(code) => write!(f, "Unknown RDB string encoding type {code}"),
@@ -168,12 +179,12 @@ impl fmt::Display for Damage {
             Self::ModuleVersion(name, version) => {
                 write!(f, "Unsupported encoding version {version} of the module type '{name}'")
             }
-            Self::TooLarge => write!(f, "Module value that is too large to decompress"),
+            Self::TooLarge => write!(f, "Value that is too large to decompress"),
             Self::Duplicate(kind) => write!(f, "Duplicate elements in a value of type {} ({})", kind.0, kind.name()),
             Self::Score(_) => write!(f, "Zset with NAN score detected"),
             Self::FieldExpiry => write!(f, "Hash field with an invalid expiry"),
             Self::Container(_) => write!(f, "Quicklist integrity check failed."),
-            Self::FunctionPreRelease => write!(f, "Pre-release function format not supported."),
+            Self::FunctionPreRelease => write!(f, "Pre-release function format not supported"),
             Self::SlotImportName => write!(f, "Invalid slot import job name length in RDB"),
             Self::SlotRange => write!(f, "Invalid slot import range in RDB"),
             Self::ModuleAux => write!(f, "bad when_opcode"),

@@ -25,6 +25,8 @@ pub enum Event<'a> {
     ModuleAux { module: Box<str>, is_empty: bool },
     /// The same, decoded, for a registered module.
     AuxRecord(value::extension::AuxRecord),
+    /// A write to the selected database, which applies to the keys before it. Valkey inlines these in a forkless full sync.
+    Command(Vec<&'a [u8]>),
     /// A key with its value.
     Key(Record<'a>),
     /// The end. What follows in the input is not part of the file.
@@ -69,6 +71,8 @@ pub enum Summed {
     Good,
     /// Whoever wrote the file computed none.
     Absent,
+    /// The file has none, but is compressed, and any checksums of its frame fit.
+    Compressed,
     /// Versions before 5 have none.
     TooOld,
     /// We were told not to look.

@@ -31,8 +31,10 @@ impl Kind {
     pub const STREAM_2: Self = Self(19);
     pub const SET_LISTPACK: Self = Self(20);
     pub const STREAM_3: Self = Self(21);
-    /// Valkey: fields with an expiry each.
+    /// Valkey: fields with an expiry each. In Redis' versions it is an early `HASH_METADATA`, with absolute times.
     pub const HASH_2: Self = Self(22);
+    /// Redis before the release of 7.4: `HASH_LISTPACK_EX` without the earliest time. In Valkey's versions it is a path hash.
+    pub const HASH_LISTPACK_EX_EARLY: Self = Self(23);
     /// Redis 7.4: fields with an expiry each, relative to the first that is due.
     pub const HASH_METADATA: Self = Self(24);
     /// Redis 7.4: a listpack of fields, values and expiries.
@@ -43,6 +45,16 @@ impl Kind {
     pub const STREAM_5: Self = Self(27);
     /// Redis 8.8.
     pub const ARRAY: Self = Self(28);
+    /// Redis 8.10: a hash's template, and a listpack of its values.
+    pub const TEMPLATE_LISTPACK: Self = Self(29);
+    /// The same with the ID of a template that the file has defined.
+    pub const TEMPLATE_LISTPACK_REF: Self = Self(30);
+    /// Redis 8.10: a hash's template, and its values one by one.
+    pub const TEMPLATE_ARRAY: Self = Self(31);
+    /// The same with the ID of a template that the file has defined.
+    pub const TEMPLATE_ARRAY_REF: Self = Self(32);
+    /// Redis 8.12: a Roaring bitmap.
+    pub const BITMAP: Self = Self(33);
 
     /// The name that the checking program prints, if the type is known.
     pub fn name(self) -> &'static str {
@@ -69,11 +81,15 @@ impl Kind {
             Self::SET_LISTPACK => "set-listpack",
             Self::STREAM_3 => "stream-v3",
             Self::HASH_2 => "hash-volatile-items",
+            Self::HASH_LISTPACK_EX_EARLY => "hash-listpack-md-pre-release",
             Self::HASH_METADATA => "hash-hashtable-md",
             Self::HASH_LISTPACK_EX => "hash-listpack-md",
             Self::STREAM_4 => "stream-v4",
             Self::STREAM_5 => "stream-v5",
             Self::ARRAY => "array",
+            Self::TEMPLATE_LISTPACK | Self::TEMPLATE_LISTPACK_REF => "hash-template-listpack",
+            Self::TEMPLATE_ARRAY | Self::TEMPLATE_ARRAY_REF => "hash-template-array",
+            Self::BITMAP => "bitmap",
             _ => "unknown",
         }
     }
@@ -83,9 +99,14 @@ impl Kind {
         matches!(self, Self::STREAM | Self::STREAM_2 | Self::STREAM_3 | Self::STREAM_4 | Self::STREAM_5)
     }
 
+    /// Whether this is a hash with a template.
+    pub(crate) fn has_template(self) -> bool {
+        (Self::TEMPLATE_LISTPACK..=Self::TEMPLATE_ARRAY_REF).contains(&self)
+    }
+
     /// Whether it is one that we know of those that only Redis' own later versions hold.
     pub(crate) fn is_of_redis(self) -> bool {
-        (Self::HASH_METADATA..=Self::ARRAY).contains(&self)
+        (Self::HASH_LISTPACK_EX_EARLY..=Self::BITMAP).contains(&self)
     }
 
     /// Whether files of version 11 may hold it.
@@ -97,7 +118,16 @@ impl Kind {
 /// A foreign file's bytes in this range may mean anything.
 pub(crate) const FOREIGN: std::ops::RangeInclusive<u8> = 22..=243;
 
+/// Valkey's type.
+pub(crate) const PATH_HASH: u8 = 23;
+
+/// Redis' opcodes.
+pub(crate) const BLESSED: u8 = 241;
+pub(crate) const TEMPLATE: u8 = 242;
+/// Valkey's opcodes.
+pub(crate) const INLINE_COMMAND: u8 = 242;
 pub(crate) const SLOT_IMPORT: u8 = 243;
+
 pub(crate) const SLOT_INFO: u8 = 244;
 pub(crate) const FUNCTION_2: u8 = 245;
 pub(crate) const FUNCTION_PRE_GA: u8 = 246;

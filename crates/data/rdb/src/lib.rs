@@ -13,7 +13,7 @@
 //!
 //! - [`decode::Decoder`] takes chunks of any size and yields [`Event`]s. It buffers at most one collection element, so file
 //!   size is unlimited. It reads Redis and Valkey files, including legacy encodings (zipmaps, ziplists, linked lists,
-//!   textual doubles), and fully validates each structure.
+//!   textual doubles), and fully validates each structure. It decompresses a file that has an [`envelope`].
 //! - [`encode::Form`] writes records whole or, for large collections, element by element. [`encode::Checksum`] is separate,
 //!   so encoding can run under a lock and checksumming outside it.
 //! - [`dump`] handles the payloads of DUMP and RESTORE, [`functions`] those of FUNCTION DUMP and RESTORE.
@@ -21,7 +21,7 @@
 //!
 //! Invariants:
 //! 1. No input panics, and memory stays below a fixed multiple of the bytes received. Lengths in the input are never
-//!    preallocated.
+//!    preallocated. Bitmaps and compressed files can expand further, so [`Bounds`] limit each of their strings.
 //! 2. Every error has a cause and an offset ([`Error`]).
 //! 3. Version 10 is written unless the data need a later one, so Redis 7.0 and later can read the file.
 //!
@@ -31,8 +31,10 @@
 pub mod decode;
 pub mod dump;
 pub mod encode;
+pub mod envelope;
 mod error;
 mod event;
+mod feature;
 pub mod functions;
 pub mod kind;
 mod module;
@@ -46,6 +48,8 @@ pub use decode::Decoder;
 pub use encode::{Checksum, Form, Meta};
 pub use error::{Damage, Error, StreamDamage};
 pub use event::{Content, Event, Record, Summed};
+pub use feature::Feature;
 pub use kind::Kind;
+pub use read::Bounds;
 pub use refusal::{Refusal, Remedy};
 pub use version::{Acceptance, Header, Magic, Version};

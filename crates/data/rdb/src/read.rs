@@ -94,19 +94,38 @@ impl<'a> Text<'a> {
     }
 }
 
+/// How far compressed data may expand.
+#[derive(Clone, Copy, Debug)]
+pub struct Bounds {
+    /// The bytes that decompression may add to a bitmap or to the value of a module.
+    pub expansion: usize,
+    /// The longest bitmap, and the longest string of a compressed file.
+    pub max_string: usize,
+}
+
+impl Bounds {
+    /// For a server with the default `proto-max-bulk-len`.
+    pub const DEFAULT: Self = Self { expansion: usize::MAX, max_string: 512 << 20 };
+
+    /// For files and primaries, whose writer may have had the default although this server has a lower `proto-max-bulk-len`.
+    pub fn of_stored(max_string: usize) -> Self {
+        Self { max_string: max_string.max(Self::DEFAULT.max_string), ..Self::DEFAULT }
+    }
+}
+
 /// A place in a slice.
 #[derive(Clone, Debug)]
 pub(crate) struct Reader<'a> {
     bytes: &'a [u8],
     at: usize,
     mark: usize,
-    /// The bytes that decompression may still add to the strings in the value of a module.
-    pub(crate) expansion: usize,
+    /// What is left of them for the current value.
+    pub(crate) bounds: Bounds,
 }
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(bytes: &'a [u8], at: usize) -> Self {
-        Self { bytes, at, mark: at, expansion: usize::MAX }
+        Self { bytes, at, mark: at, bounds: Bounds::DEFAULT }
     }
 
     /// The bytes read so far.
@@ -140,7 +159,7 @@ impl<'a> Reader<'a> {
         Ok(bytes)
     }
 
-    fn array<const N: usize>(&mut self) -> Step<[u8; N]> {
+    pub(crate) fn array<const N: usize>(&mut self) -> Step<[u8; N]> {
         let bytes = self.take(N)?;
         Ok(bytes.try_into().unwrap_or([0; N]))
     }

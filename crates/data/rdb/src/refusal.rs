@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use crate::{Damage, Error, Version};
+use crate::{Damage, Error, Feature, Version};
 
 /// An error with the key that it is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +25,14 @@ pub enum Remedy {
     LeaveOut,
     /// The server that wrote the file has to write another one.
     AskWriter,
+    /// The same, without the data of this feature.
+    Remove(Feature),
+    /// The same, without functions.
+    RemoveFunctions,
+    /// The same, uncompressed.
+    Decompress,
+    /// A higher `proto-max-bulk-len`.
+    RaiseLimit,
     /// `rdbchecksum no`, or a copy.
     Unchecked,
     /// A copy of the file.
@@ -43,7 +51,10 @@ impl Refusal {
                 Remedy::LeaveOut
             }
             Damage::Type(_) | Damage::Foreign(_) if self.is_foreign() => Remedy::AskWriter,
-            Damage::FunctionPreRelease => Remedy::AskWriter,
+            Damage::Feature(feature) => Remedy::Remove(feature),
+            Damage::FunctionPreRelease => Remedy::RemoveFunctions,
+            Damage::Envelope { .. } => Remedy::Decompress,
+            Damage::TooLarge => Remedy::RaiseLimit,
             Damage::Checksum { .. } => Remedy::Unchecked,
             _ => Remedy::Restore,
         }
@@ -66,6 +77,19 @@ impl fmt::Display for Remedy {
             Self::AskWriter => {
                 "A newer server wrote this file: delete or convert the unsupported data on that server, and save again"
             }
+            Self::Remove(feature) => {
+                return write!(
+                    f,
+                    "In each database of the server that wrote the data, {}. Then run SAVE there, or BGREWRITEAOF for an AOF",
+                    feature.removal()
+                );
+            }
+            Self::RemoveFunctions => {
+                "A release candidate of Redis 7.0 wrote this file: run FUNCTION FLUSH and SAVE on that server, and load \
+                 the functions again afterwards"
+            }
+            Self::Decompress => "Set 'rdbcompression yes' on the server that wrote this file, and save again",
+            Self::RaiseLimit => "Set 'proto-max-bulk-len' as on the server that wrote this file",
             Self::Unchecked => "Restore a backup, or set 'rdbchecksum no' to load the file without verification",
             Self::Restore => "The file is corrupt: restore a backup",
             Self::OtherFile => "This is not an RDB file: check 'dir' and 'dbfilename'",

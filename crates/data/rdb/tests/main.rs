@@ -2,5 +2,6 @@
 
 mod common;
 mod hostile;
+mod newer_peers;
 mod peers;
 mod round_trip;

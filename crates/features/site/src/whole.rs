@@ -4,7 +4,7 @@
 //! the key's `DUMP` payload, which is made only when the cell is sent or merged.
 
 use crate::crdt::{Delta, Kind};
-use rdb::{Acceptance, Content, Form, dump};
+use rdb::{Acceptance, Bounds, Content, Form, dump};
 use structures::entry::Payload;
 use value::extension::SitePolicy;
 use value::{Limits, Value, ValueType};
@@ -30,7 +30,7 @@ pub(crate) fn encode(value: &Value) -> Option<Vec<u8>> {
 /// The inverse of [`encode`]; `None` for a damaged payload, or one of another type.
 pub(crate) fn decode(payload: &[u8], limits: &Limits) -> Option<Value> {
     dump::module_type(payload).filter(|of| is_type(of))?;
-    match dump::read_within(payload, limits, Acceptance::Strict, true, 0) {
+    match dump::read_within(payload, limits, Acceptance::Strict, true, Bounds { expansion: 0, ..Bounds::DEFAULT }) {
         Ok(Content::Value(value)) => Some(value),
         _ => None,
     }

@@ -19,12 +19,13 @@ use operate::settings;
 use crate::deployment::Deployment;
 use crate::options::Request;
 use crate::record::Record;
+use crate::unsupported;
 
 /// Commands that are named.
 const NAMED: usize = 8;
 
-/// Redis' command for moving slots. Only operators run it, and Rubellite has its own.
-const SLOT_MIGRATION: &str = "cluster|migration";
+/// Commands that only operators run: Redis' way of moving slots, and the removal of blessings before an adoption.
+const EXEMPT: [&str; 3] = ["cluster|migration", "bless|scan", "bless|clear"];
 
 /// Commands without which nobody can be adopted.
 const NEEDED: [&str; 3] = ["CONFIG GET *", "INFO all", "CLIENT LIST"];
@@ -52,6 +53,10 @@ pub fn findings(deployment: &Deployment, request: &Request) -> Vec<Finding> {
         findings.extend(rights(server));
         findings.extend(commands(server, command::table::rows()));
         findings.extend(scripts(server));
+        let primary = deployment.picture.primary_of(server);
+        if primary.is_none_or(|primary| old.iter().all(|other| other.address != primary.address)) {
+            findings.extend(unsupported::keys(server, &request.access));
+        }
         if server.is_here() || deployment.grows {
             findings.extend(configuration(server, &request.access));
             findings.extend(unix_socket(server, request.drops_socket));
@@ -112,7 +117,8 @@ fn commands(server: &Server, ours: impl Iterator<Item = &'static Row>) -> Vec<Fi
     });
     // Redis 8 has a module whose commands are in capitals there.
     let used = used.map(|(name, _)| name.to_ascii_lowercase());
-    let missing: Vec<String> = used.filter(|name| !known.contains(name.as_str()) && name != SLOT_MIGRATION).collect();
+    let is_exempt = |name: &str| EXEMPT.contains(&name);
+    let missing: Vec<String> = used.filter(|name| !known.contains(name.as_str()) && !is_exempt(name)).collect();
     if missing.is_empty() {
         return Vec::new();
     }

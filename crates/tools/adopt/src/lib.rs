@@ -57,6 +57,7 @@ mod record;
 mod run;
 mod serving;
 mod step;
+mod unsupported;
 mod work;
 
 use arguments::{Arguments, Failure};

@@ -18,6 +18,11 @@ use aof::scan::Fault;
 use aof::{Annotation, Item, Lack, Manifest, Scanner};
 use client::os_text;
 use command::registry::{Mode as CommandMode, Registry};
+use node::import::Renamed;
+use rdb::dump::{self, Refused};
+use rdb::{Acceptance, Feature, Remedy};
+use resp::args::Args;
+use value::Limits;
 
 use crate::checksums::Checksums;
 use crate::console::Console;
@@ -280,7 +285,7 @@ impl Check<'_, '_> {
         last: bool,
     ) -> Result<Scan, Aborted> {
         let mut chunk = vec![0; CHUNK];
-        let mut renamed = node::import::Renamed::default();
+        let mut renamed = Renamed::default();
         loop {
             let (start, unit) = (scanner.offset(), scanner.good_up_to());
             match scanner.next() {
@@ -293,12 +298,9 @@ impl Check<'_, '_> {
                     continue;
                 }
                 Ok(Some(Item::Command(args, _))) => {
-                    if self.unknown.is_none()
-                        && let Err(error) =
-                            node::import::knows(&self.registry, &service::commands::ALL, &mut renamed, &args)
-                    {
-                        let error = String::from_utf8_lossy_owned(error);
-                        self.unknown = Some((start, log_text::aof::unreadable(name, start, &error)));
+                    if self.unknown.is_none() {
+                        self.unknown =
+                            refusal(&self.registry, &mut renamed, &args, name, start).map(|why| (start, why));
                     }
                     self.checksums.add(scanner.bytes_since(start));
                     continue;
@@ -374,6 +376,25 @@ impl Check<'_, '_> {
         }
         Ok(Scan::Late { offset, seconds })
     }
+}
+
+/// Why a server would stop at this command, whatever its data are.
+fn refusal(registry: &Registry, renamed: &mut Renamed, args: &Args<'_>, file: &str, offset: u64) -> Option<String> {
+    let unreadable = |error: &str| log_text::aof::unreadable(file, offset, error);
+    let unsupported =
+        |it: Feature| log_text::aof::unsupported(file, offset, it.name(), &Remedy::Remove(it).to_string());
+    if let Err(error) = node::import::knows(registry, &service::commands::ALL, renamed, args) {
+        let error = String::from_utf8_lossy_owned(error);
+        return Some(Feature::of_command(args.at(0)).map_or_else(|| unreadable(&error), unsupported));
+    }
+    let is_restore = [&b"restore"[..], b"restore-asking"].iter().any(|name| args.at(0).eq_ignore_ascii_case(name));
+    let payload = args.get(3).filter(|_| is_restore)?;
+    Some(match dump::read(payload, &Limits::default(), Acceptance::Relaxed, true).err()? {
+        Refused::Feature(feature) => unsupported(feature),
+        Refused::Foreign(kind) => unreadable(&format!("RESTORE of the unknown type {kind}")),
+        Refused::Seal => unreadable("RESTORE with a wrong version or checksum"),
+        Refused::Value(error) => unreadable(&format!("RESTORE of an unreadable payload ({})", error.damage)),
+    })
 }
 
 /// The files by which a server with `durability replicated` vouches for an AOF. They are in the directory above the AOF's own.

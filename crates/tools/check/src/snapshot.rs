@@ -1,5 +1,6 @@
 //! `check-rdb`: reads a snapshot to its end and tells what it holds, or where it is damaged.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fmt;
@@ -8,9 +9,12 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use client::os_text;
+use command::registry::{Mode, Registry};
 use keyspace::shadow;
+use node::import::{Renamed, knows};
 use rdb::decode::{Doing, Options};
 use rdb::{Acceptance, Content, Damage, Decoder, Event, Header, Remedy, Summed};
+use resp::args::OwnedArgs;
 
 use crate::console::Console;
 use crate::profile::Profiles;
@@ -35,6 +39,9 @@ struct Counts {
     expired: u64,
     functions: u64,
     scripts: u64,
+    commands: u64,
+    /// Of the file, which may be compressed.
+    bytes: u64,
     greatest_db: u64,
     /// The databases already reported.
     selected: BTreeSet<u64>,
@@ -118,11 +125,13 @@ struct Check<'c, 't> {
     now: i64,
     counts: Counts,
     db: u64,
+    registry: LazyCell<Registry>,
 }
 
 impl<'c, 't> Check<'c, 't> {
     fn new(console: &'c mut Console<'t>, request: Request, now: i64) -> Self {
-        Self { console, request, now, counts: Counts::default(), db: 0 }
+        let registry: LazyCell<Registry> = LazyCell::new(|| Registry::new(Mode::Server));
+        Self { console, request, now, counts: Counts::default(), db: 0, registry }
     }
 
     fn info(&mut self, offset: u64, text: fmt::Arguments<'_>) {
@@ -157,7 +166,7 @@ impl<'c, 't> Check<'c, 't> {
             self.info(offset, format_args!("\\o/ RDB looks OK! \\o/"));
         }
         self.summary();
-        Some(Checked { len: offset, rest: decoder.rest().to_vec() })
+        Some(Checked { len: self.counts.bytes - decoder.rest().len() as u64, rest: decoder.rest().to_vec() })
     }
 
     /// Reads to the end of the snapshot; false, and all is told, if it is damaged.
@@ -182,7 +191,10 @@ impl<'c, 't> Check<'c, 't> {
                 }
                 match file.read(&mut chunk) {
                     Ok(0) => decoder.finish(),
-                    Ok(count) => decoder.feed(&chunk[..count]),
+                    Ok(count) => {
+                        self.counts.bytes += count as u64;
+                        decoder.feed(&chunk[..count]);
+                    }
                     Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                     Err(error) => {
                         self.damage(decoder, decoder.offset(), &format!("Cannot read the file: {}", os_text(&error)));
@@ -233,6 +245,14 @@ impl<'c, 't> Check<'c, 't> {
             }
             Event::AuxRecord(record) => return Some(format!("MODULE AUX for: {}", record.of.name)),
             Event::Function(_) => self.counts.functions += 1,
+            Event::Command(words) => {
+                self.counts.commands += 1;
+                let command = OwnedArgs::from_slices(&words);
+                if knows(&self.registry, &service::commands::ALL, &mut Renamed::default(), &command.as_args()).is_err()
+                {
+                    self.counts.leave_out(|| format!("the inline command '{}'", shown(words[0])));
+                }
+            }
             Event::Key(record) => {
                 self.counts.keys += 1;
                 if let Content::Skipped(_) = record.content {
@@ -246,6 +266,7 @@ impl<'c, 't> Check<'c, 't> {
                 }
             }
             Event::Eof(Summed::Good) => return Some("Checksum OK".to_owned()),
+            Event::Eof(Summed::Compressed) => return Some("Compressed frame OK".to_owned()),
             Event::Eof(Summed::Absent) => {
                 return Some("RDB file was saved with checksum disabled: no check performed.".to_owned());
             }
@@ -269,13 +290,16 @@ impl<'c, 't> Check<'c, 't> {
     }
 
     fn summary(&mut self) {
-        let Counts { keys, expires, expired, functions, scripts, .. } = self.counts;
+        let Counts { keys, expires, expired, functions, scripts, commands, .. } = self.counts;
         self.console.line(format_args!("[info] {keys} keys read"));
         self.console.line(format_args!("[info] {expires} expires"));
         self.console.line(format_args!("[info] {expired} already expired"));
         self.console.line(format_args!("[info] {functions} functions"));
         if scripts > 0 {
             self.console.line(format_args!("[info] {scripts} lua scripts read"));
+        }
+        if commands > 0 {
+            self.console.line(format_args!("[info] {commands} inline commands read"));
         }
         if self.request.stats {
             self.table();

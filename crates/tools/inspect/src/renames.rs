@@ -7,6 +7,9 @@ use client::Value;
 /// The names in one `COMMAND INFO`. All at once would take long enough to show in the slow log.
 const BATCH: usize = 24;
 
+/// Redis hides these from clients, although no line has disabled them.
+const INTERNAL: [&str; 2] = ["bitconvert", "bitroarop"];
+
 /// Commands that do not answer to their original names, in lower case.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Hidden {
@@ -23,6 +26,7 @@ impl Hidden {
             return Ok(None);
         }
         all.extend(names(&ask(&["ACL", "CAT", "slow"])?));
+        all.retain(|name| !INTERNAL.contains(&name.as_str()));
         let (all, mut missing) = (Vec::from_iter(all), Vec::new());
         for batch in all.chunks(BATCH) {
             let reply = ask(&Vec::from_iter(["COMMAND", "INFO"].into_iter().chain(batch.iter().map(String::as_str))))?;

@@ -20,7 +20,7 @@ use inspect::text::shown_bytes;
 use rdb::{Acceptance, Content};
 use value::digest::Digest;
 use value::extension::Extension;
-use value::{Limits, ValueType};
+use value::{Limits, RawString, ValueType};
 
 use crate::error::{Error, Result};
 use crate::link::Link;
@@ -245,7 +245,7 @@ fn alike(old: &mut Link, ours: &mut Link, keys: &[Vec<u8>]) -> Result<Vec<bool>>
         let same = match (&theirs[at], &mine[at]) {
             (Value::Null, Value::Null) => true,
             (Value::Null, _) | (_, Value::Null) => false,
-            _ if is_large[at] => theirs[at] == mine[at] && same_value(old, ours, key, true)?,
+            _ if is_large[at] => same_value(old, ours, key, true)?,
             (one, other) => payload(one) == payload(other) || same_value(old, ours, key, false)?,
         };
         alike.push(same && same_time);
@@ -263,6 +263,9 @@ fn same_value(old: &mut Link, ours: &mut Link, key: &[u8], is_large: bool) -> Re
     let kind = old.ask(&[b"TYPE".as_slice(), key])?;
     let (length, read): (&[&str], &[&str]) = match kind.as_bytes().unwrap_or_default() {
         b"string" => (&["STRLEN", "K"], &["GET", "K"]),
+        // Redis' compressed bitmaps are strings here, and refuse GET there.
+        b"bitmap" if !is_large => return Ok(string(old, key)?.zip(string(ours, key)?).is_some_and(|(a, b)| a == b)),
+        b"bitmap" => (&["BITCOUNT", "K"], &[]),
         b"list" => (&["LLEN", "K"], &["LRANGE", "K", "0", "-1"]),
         b"set" => (&["SCARD", "K"], &["SMEMBERS", "K"]),
         b"hash" => (&["HLEN", "K"], &["HGETALL", "K"]),
@@ -303,6 +306,16 @@ fn same_extension(old: &mut Link, ours: &mut Link, of: &ValueType, key: &[u8], i
         }
     }
     Ok(is_large || !reads.is_empty())
+}
+
+fn string(link: &mut Link, key: &[u8]) -> Result<Option<RawString>> {
+    let payload = link.ask(&[b"DUMP".as_slice(), key])?;
+    Ok(match rdb::dump::read(payload.as_bytes().unwrap_or_default(), &Limits::default(), Acceptance::Relaxed, true) {
+        Ok(Content::Int(number)) => Some(RawString::from_bytes(number.to_string().as_bytes())),
+        Ok(Content::Bytes(bytes)) => Some(RawString::from_bytes(bytes)),
+        Ok(Content::Value(value::Value::Raw(string))) => Some(string),
+        _ => None,
+    })
 }
 
 fn decoded(link: &mut Link, key: &[u8]) -> Result<Option<Extension>> {

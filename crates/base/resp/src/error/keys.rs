@@ -56,6 +56,11 @@ pub fn foreign_type(rdb_type: u8) -> Error {
     formatted(format_args!("ERR Unsupported foreign data type: {rdb_type}"))
 }
 
+/// `feature` is a plural, such as "path hashes".
+pub fn unsupported_feature(feature: &str) -> Error {
+    formatted(format_args!("ERR Unsupported data type: this server has no {feature}"))
+}
+
 // --- MIGRATE
 pub const MIGRATE_CONNECT: Error = Error::fixed("IOERR error or timeout connecting to the client");
 pub const MIGRATE_WRITING: Error = Error::fixed("IOERR error or timeout writing to target instance");

@@ -215,7 +215,7 @@ impl Aside {
             table.is_stale = false;
             table.slots.keys().copied().collect()
         };
-        let form = Form { version: Version::REDIS_8_8, compress: control.config.snapshot.rdbcompression };
+        let form = Form { version: Version::REDIS_8_8, compress: control.config.snapshot.rdbcompression.is_on() };
         let mut written = Ok(());
         let result = disk::write_file(disk, disk::path(&file_name(control)), &mut |out| {
             let mut sum = Checksum::new(control.config.snapshot.rdbchecksum);
@@ -274,7 +274,7 @@ impl Aside {
             limits: control.env.limits,
             acceptance: Acceptance::Relaxed,
             checksum: control.config.snapshot.rdbchecksum,
-            skip: false,
+            ..Options::default()
         });
         decoder.feed(file);
         decoder.finish();

@@ -11,11 +11,12 @@ use config::directives::replication::Durability;
 use engine::background::Sleeper;
 use engine::lease::{Attempt, Taken};
 use keyspace::{AccessClock, DbIndex, Space, UnixMillis};
-use persistence::load::{Context, Importer, LoadError, Logged, OnRefusal, delay_micros};
+use persistence::load::{Context, Importer, LoadError, Logged, OnRefusal, Refused, delay_micros};
 use persistence::origin::Writer;
 use persistence::save::SaveError;
 use persistence::{Persistence, SlotImports, StoredCatalog};
 use platform::disk;
+use resp::args::Args;
 use resp::error::Error;
 use script::Library;
 use value::Limits;
@@ -144,6 +145,10 @@ impl Importer for Files<'_, '_> {
             refused(command, refusal)
         })?;
         Ok(self.replay.commands - before)
+    }
+
+    fn execute(&mut self, args: Args<'_>) -> Result<(), Refused> {
+        self.replay.execute(self.executor, args)
     }
 
     fn flush(&mut self) {

@@ -71,10 +71,14 @@ impl Reader<'_> {
             .then(|| (path.into(), why))
     }
 
-    /// `None` if the snapshot has no checksum.
+    /// `None` if the snapshot has no checksum, or is compressed.
     fn has_wrong_checksum(&mut self, path: &Path) -> Result<Option<bool>, DiskError> {
         let Some(mut file) = self.platform.disk.open(path)? else { return Ok(None) };
         let (mut stored, mut sum, mut buffer) = ([0; 8], Checksum::new(true), vec![0; self.piece]);
+        file.read_at(0, &mut stored)?;
+        if stored.starts_with(rdb::envelope::MAGIC) {
+            return Ok(None);
+        }
         let mut left = file.size()?.saturating_sub(8);
         file.read_at(left, &mut stored)?;
         while left > 0 {

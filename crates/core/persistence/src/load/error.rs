@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use platform::disk::{DiskError, NOT_THERE};
-use rdb::{Damage, Refusal};
+use rdb::{Damage, Feature, Refusal, Remedy};
 
 use crate::aof::AofError;
 
@@ -19,6 +19,10 @@ pub enum SnapshotError {
     Duplicate { offset: u64, key: Vec<u8> },
     /// They have active-active metadata that cannot be decoded.
     Record { offset: u64, record: journal::BadRecord },
+    /// They have inlined writes, which this load cannot run.
+    Inlined,
+    /// An inlined write is unknown or has failed, as this text says.
+    Command(String),
     /// A function library cannot be loaded.
     Function(resp::error::Error),
     /// The definition of an index is damaged, or uses what this server does not support.
@@ -54,6 +58,8 @@ pub enum LoadError {
     UnknownCommand { name: String, offset: u64, error: Vec<u8> },
     /// The same for a command that has replied with an error. `command` has its first words.
     FailedCommand { name: String, offset: u64, command: String, error: Vec<u8> },
+    /// The same for a command of a feature that this server is known to lack.
+    Unsupported { name: String, offset: u64, feature: Feature },
     /// The command at this offset reaches beyond the end of the file, over other commands.
     Length { name: String, offset: u64 },
     /// A file has a wrong checksum after its first `unchanged` bytes. `position` is the path of the position file.
@@ -92,6 +98,8 @@ impl fmt::Display for SnapshotError {
                 text::damaged(*offset, &text::duplicate(&key.escape_ascii().to_string()))
             }
             SnapshotError::Record { offset, record } => text::damaged(*offset, &record.to_string()),
+            SnapshotError::Inlined => "The snapshot has inline commands, which this replica has not asked for".to_owned(),
+            SnapshotError::Command(what) => text::refused(what, None, &Remedy::LeaveOut.to_string()),
             SnapshotError::Catalog(error) => format!(
                 "The index definitions in the RDB file cannot be loaded: {}. With 'rdb-unsupported-data skip' the keys are loaded \
                  without indexes",
@@ -133,6 +141,9 @@ impl fmt::Display for LoadError {
             LoadError::FailedCommand { name, offset, command, error } => {
                 aof::failed(name, *offset, command, &error.escape_ascii().to_string())
             }
+            LoadError::Unsupported { name, offset, feature } => {
+                aof::unsupported(name, *offset, feature.name(), &Remedy::Remove(*feature).to_string())
+            }
             LoadError::Length { name, offset } => aof::bad_length(name, *offset),
             LoadError::Changed { name, unchanged, position } => {
                 aof::changed(name, *unchanged, &position.to_string_lossy())
@@ -155,6 +166,9 @@ fn describe(refusal: &Refusal) -> String {
         Damage::Version(version) => log_text::snapshot::unknown_version(u32::from(*version)),
         Damage::Type(byte) => log_text::snapshot::unknown_type(*byte),
         Damage::Foreign(byte) => log_text::snapshot::foreign_type(*byte, version),
+        Damage::Feature(_) | Damage::Envelope { .. } | Damage::TooLarge | Damage::FunctionPreRelease => {
+            damage.to_string()
+        }
         Damage::Checksum { .. } => {
             log_text::snapshot::damaged(*offset, &log_text::snapshot::wrong_checksum(&damage.to_string()))
         }

@@ -11,7 +11,9 @@ use platform::Platform;
 use platform::disk::{self, DiskError};
 
 use super::pieces::Pieces;
-use super::{Batches, Context, Importer, LoadError, Loader, Logged, Options, Refused, Scanned, Summary, tail};
+use super::{
+    Batches, Context, Importer, LoadError, Loader, Logged, Options, Refused, Scanned, SnapshotError, Summary, tail,
+};
 use crate::Persistence;
 use crate::aof::verify::Verifier;
 use crate::aof::{outlasts_failures, read_manifest, resume};
@@ -81,6 +83,16 @@ impl<'a> Reader<'a> {
         self.importer.pause(keys)
     }
 
+    /// Loads the next bytes of a snapshot, with the writes that are inlined in them.
+    fn feed(&mut self, loader: &mut Loader, mut bytes: &[u8]) -> Result<(), SnapshotError> {
+        loop {
+            loader.feed(self.server, &mut self.importer.space(), std::mem::take(&mut bytes))?;
+            if !loader.run_inlined(self.server, |args| self.importer.execute(args))? {
+                return Ok(());
+            }
+        }
+    }
+
     /// Loads one snapshot file; `None` when there is none.
     pub(super) fn snapshot(&mut self, path: &Path, options: Options) -> Result<Option<Summary>, LoadError> {
         let opened = self.platform.disk.open(path);
@@ -95,7 +107,14 @@ impl<'a> Reader<'a> {
             if n == 0 {
                 break;
             }
-            loader.feed(self.server, &mut self.importer.space(), &buffer[..n])?;
+            match self.feed(&mut loader, &buffer[..n]) {
+                // No command has run yet, so the second pass only replaces the keys of the first.
+                Err(SnapshotError::Inlined) if !options.keep_expired => {
+                    self.persistence.loading.update(|figures| figures.loaded = 0);
+                    return self.snapshot(path, Options { keep_expired: true, expire_fields: false, ..options });
+                }
+                fed => fed?,
+            }
             self.pause(n, loader.keys() - std::mem::replace(&mut keys, loader.keys()))?;
         }
         let summary = loader.finish(self.server, &mut self.importer.space())?;
@@ -165,7 +184,7 @@ impl<'a> Reader<'a> {
                     return Err(LoadError::Base { name, error: None });
                 }
                 read += n as u64;
-                let fed = loader.feed(self.server, &mut self.importer.space(), &buffer[..n]);
+                let fed = self.feed(&mut loader, &buffer[..n]);
                 fed.map_err(|error| LoadError::Base { name: name.clone(), error: Some(error) })?;
                 if !loader.is_done() {
                     self.pause(n, loader.keys() - std::mem::replace(&mut keys, loader.keys()))?;
@@ -313,6 +332,9 @@ impl<'a> Reader<'a> {
             // The base of a writable replica has its own writes, on which its primary's commands can fail.
             let may_differ = self.server.is_replica() && !config.replication.replica_read_only;
             match refused {
+                Refused::Unknown(_) if !skips && let Some(feature) = rdb::Feature::of_command(command.args.at(0)) => {
+                    Err(LoadError::Unsupported { name: name.into(), offset, feature })
+                }
                 Refused::Unknown(error) if !skips => {
                     Err(LoadError::UnknownCommand { name: name.into(), offset, error })
                 }

@@ -36,6 +36,7 @@ use std::sync::Arc;
 
 use config::Config;
 use keyspace::{AccessClock, Space, UnixMillis};
+use resp::args::Args;
 use value::Limits;
 
 pub use self::batches::{Batch, Batches, Logged, Scanned, Start};
@@ -93,6 +94,8 @@ pub trait Importer {
     fn begin_file(&mut self);
     /// Applies commands, and reports each that has had no effect. Returns how many have run; loading skips some.
     fn apply(&mut self, commands: &[Logged<'_>], refused: OnRefusal<'_, LoadError>) -> Result<u64, LoadError>;
+    /// Applies one command.
+    fn execute(&mut self, args: Args<'_>) -> Result<(), Refused>;
     /// Removes all that has been loaded.
     fn flush(&mut self);
     /// Writes all that has been loaded to the snapshot file.

@@ -2,6 +2,9 @@
 //!
 //! A primary that may write at its start leaves out expired keys and hash fields. Replicas that continue from the snapshot's offset
 //! still have them, so their deletions are the journal's first records. Every other load keeps them, because their `DEL` will follow.
+//!
+//! Valkey inlines writes in the snapshot of a forkless full sync. [`Loader::feed`] stops at each, for [`Loader::run_inlined`]. They must find
+//! the keys that they found when they ran, so such a file is loaded only with its expired keys.
 
 use config::directives::snapshot::{RdbVersionCheck, UnsupportedData};
 use journal::{History, ReplId, ReplOffset};
@@ -9,13 +12,14 @@ use keyspace::shadow::{self, Note};
 use keyspace::{DbIndex, Space};
 use platform::background::Parallelism;
 use platform::{Platform, replication_id};
-use rdb::{Acceptance, Decoder, Event, Header};
+use rdb::{Acceptance, Bounds, Decoder, Event, Header};
+use resp::args::{Args, OwnedArgs};
 use value::Limits;
 
 use super::compress::Forecast;
 use super::keys::{Findings, Remark, Rules};
 use super::sizing::Sizing;
-use super::{Context, SnapshotError};
+use super::{Context, Refused, SnapshotError};
 use crate::origin::Writer;
 use crate::{Persistence, SlotImports, StoredCatalog, missing};
 
@@ -93,6 +97,8 @@ pub struct Loader {
     lazy_expire: bool,
     /// On an active-active site, the limits for the shadows that are loaded.
     shadows: Option<Limits>,
+    /// The write at which the load has stopped.
+    inlined: Option<OwnedArgs>,
 }
 
 impl Loader {
@@ -107,14 +113,26 @@ impl Loader {
             },
             checksum: config.snapshot.rdbchecksum,
             skip: config.snapshot.rdb_unsupported_data == UnsupportedData::Skip,
+            bounds: Bounds::of_stored(config.clients.proto_max_bulk_len as usize),
         });
         let lazy_expire = config.lazyfree.lazy_expire;
         let shadows = config.site.name.is_some().then(|| server.limits());
         // Another site may have extended a deadline.
         let options =
             if shadows.is_some() { Options { keep_expired: true, expire_fields: false, ..options } } else { options };
-        let (summary, sizing, forecast) = Default::default();
-        Loader { decoder, db: DbIndex(0), summary, sizing, forecast, options, adopted: false, lazy_expire, shadows }
+        let (summary, sizing, forecast, inlined) = Default::default();
+        Loader {
+            decoder,
+            db: DbIndex(0),
+            summary,
+            sizing,
+            forecast,
+            options,
+            adopted: false,
+            lazy_expire,
+            shadows,
+            inlined,
+        }
     }
 
     /// Says how long the file is.
@@ -126,6 +144,26 @@ impl Loader {
     pub fn feed(&mut self, server: &dyn Context, space: &mut Space<'_>, chunk: &[u8]) -> Result<(), SnapshotError> {
         self.decoder.feed(chunk);
         self.step(server, space).inspect_err(|_| self.sizing.finish(space))
+    }
+
+    /// If [`Loader::feed`] has stopped at an inlined write, runs that and returns true. The next call of `feed` continues after it, and
+    /// needs no new bytes.
+    pub fn run_inlined(
+        &mut self,
+        server: &dyn Context,
+        mut execute: impl FnMut(Args<'_>) -> Result<(), Refused>,
+    ) -> Result<bool, SnapshotError> {
+        let Some(command) = self.inlined.take() else { return Ok(false) };
+        let select = OwnedArgs::from_slices(&["SELECT", &self.db.0.to_string()]);
+        let result = execute(select.as_args()).and_then(|()| execute(command.as_args()));
+        if let Err(Refused::Unknown(error) | Refused::Failed(error)) = result {
+            let what = log_text::snapshot::inlined_refused(self.decoder.offset(), &error.escape_ascii().to_string());
+            if server.config().snapshot.rdb_unsupported_data != UnsupportedData::Skip {
+                return Err(SnapshotError::Command(what));
+            }
+            self.summary.leave_out(&server.persistence().platform, &what);
+        }
+        Ok(true)
     }
 
     /// There are no more bytes.
@@ -196,8 +234,15 @@ impl Loader {
                 self.summary.writer.note_format(header.version);
             }
             match event {
-                Event::Aux { .. } | Event::Key(_) | Event::ModuleAux { .. } | Event::Eof(_)
+                Event::Command(_) if self.options.from_primary || !self.options.keep_expired => {
+                    return Err(SnapshotError::Inlined);
+                }
+                Event::Aux { .. } | Event::Key(_) | Event::Command(_) | Event::ModuleAux { .. } | Event::Eof(_)
                     if self.options.is_trial => {}
+                Event::Command(words) => {
+                    self.inlined = Some(OwnedArgs::from_slices(&words));
+                    return Ok(());
+                }
                 Event::Header(_) if self.options.flush => {
                     (0..databases as u16).for_each(|db| {
                         space.flush(DbIndex(db));

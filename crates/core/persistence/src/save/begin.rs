@@ -85,7 +85,8 @@ impl Persistence {
     /// A complete transfer without keys, for `REPLCONF rdb-filter-only`.
     pub fn sync_without_keys(&self, data: &Dataset<'_>, with_functions: bool) -> Arc<Transfer> {
         let transfer = Transfer::new(&self.journal, replication_id(&*self.platform.host), ReplicaFormat::FOR_ALL, true);
-        let form = Records::Rdb(Form { version: Version::COMMON, compress: data.config.snapshot.rdbcompression });
+        let form =
+            Records::Rdb(Form { version: Version::COMMON, compress: data.config.snapshot.rdbcompression.is_on() });
         let functions = if with_functions { &data.functions[..] } else { &[] };
         let mut bytes = export::head(form, &self.aux_fields(data, false), functions);
         Form::eof(&mut bytes);
@@ -107,7 +108,7 @@ impl Persistence {
         let (form, metadata) = match target {
             Target::AofBase { is_rdb: false, .. } => (Records::Commands, annotations(data)),
             _ => {
-                let form = Form { version, compress: data.config.snapshot.rdbcompression };
+                let form = Form { version, compress: data.config.snapshot.rdbcompression.is_on() };
                 (Records::Rdb(form), [self.aux_fields(data, is_rewrite), extra].concat())
             }
         };

@@ -53,7 +53,8 @@ impl Persistence {
         out: &mut dyn FnMut(&[u8]) -> disk::Result<()>,
     ) -> Result<(), SaveError> {
         let config = data.config.clone();
-        let form = Records::Rdb(Form { version: self.file_version(data), compress: config.snapshot.rdbcompression });
+        let form =
+            Records::Rdb(Form { version: self.file_version(data), compress: config.snapshot.rdbcompression.is_on() });
         let mut checksum = Checksum::new(config.snapshot.rdbchecksum);
         let mut write = |bytes: &mut Vec<u8>| -> Result<(), DiskError> {
             checksum.update(bytes);

@@ -2,9 +2,30 @@
 
 use crate::keyspec::{KeyFlags as K, KeyRule, KeySpec};
 use crate::row::arg::{block, integer, key, oneof, string, word};
-use crate::row::{Categories as C, Flags as F, Group, Row};
+use crate::row::{Arg, Categories as C, Flags as F, Group, Row};
+
+const OPERATION: Arg = oneof(
+    "operation",
+    &[
+        word("and", "AND"),
+        word("or", "OR"),
+        word("xor", "XOR"),
+        word("not", "NOT"),
+        word("diff", "DIFF").since("8.2.0"),
+        word("diff1", "DIFF1").since("8.2.0"),
+        word("andor", "ANDOR").since("8.2.0"),
+        word("one", "ONE").since("8.2.0"),
+    ],
+);
 
 pub static ROWS: &[Row] = &[
+    Row::new("bitconvert", Group::Bitmap, "8.12.0", 2)
+        .summary("Replay Redis' conversion of a string to a compressed bitmap (internal)")
+        .complexity("O(1)")
+        .flags(&[F::WRITE, F::DENYOOM])
+        .categories(&[C::BITMAP])
+        .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::UPDATE])])
+        .args(&[key("key", 0)]),
     Row::new("bitcount", Group::Bitmap, "2.6.0", -2)
         .summary("Count the bits that are set in a string, or in a part of it")
         .complexity("O(N)")
@@ -86,23 +107,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[C::BITMAP])
         .keys(&[KeySpec::at(2).flags(&[K::OW, K::UPDATE]), KeySpec::at(3).range(-1, 1, 0).flags(&[K::RO, K::ACCESS])])
-        .args(&[
-            oneof(
-                "operation",
-                &[
-                    word("and", "AND"),
-                    word("or", "OR"),
-                    word("xor", "XOR"),
-                    word("not", "NOT"),
-                    word("diff", "DIFF").since("8.2.0"),
-                    word("diff1", "DIFF1").since("8.2.0"),
-                    word("andor", "ANDOR").since("8.2.0"),
-                    word("one", "ONE").since("8.2.0"),
-                ],
-            ),
-            key("destkey", 0),
-            key("key", 1).multiple(),
-        ])
+        .args(&[OPERATION, key("destkey", 0), key("key", 1).multiple()])
         .history(&[("8.2.0", "New: `DIFF`, `DIFF1`, `ANDOR` and `ONE` operations.")]),
     Row::new("bitpos", Group::Bitmap, "2.8.7", -3)
         .summary("Find the first bit with a given value in a string")
@@ -130,6 +135,13 @@ pub static ROWS: &[Row] = &[
             .optional(),
         ])
         .history(&[("7.0.0", "New: `BYTE|BIT` option.")]),
+    Row::new("bitroarop", Group::Bitmap, "8.12.0", -4)
+        .summary("Replay a BITOP whose result Redis has stored as a compressed bitmap (internal)")
+        .complexity("O(N)")
+        .flags(&[F::WRITE, F::DENYOOM])
+        .categories(&[C::BITMAP])
+        .keys(&[KeySpec::at(2).flags(&[K::OW, K::UPDATE]), KeySpec::at(3).range(-1, 1, 0).flags(&[K::RO, K::ACCESS])])
+        .args(&[OPERATION, key("destkey", 0), key("key", 1).multiple()]),
     Row::new("getbit", Group::Bitmap, "2.2.0", 3)
         .summary("Read one bit of a string")
         .complexity("O(1)")

@@ -52,8 +52,9 @@ pub(super) fn bitop(ctx: &mut Context<'_, '_>) -> Done {
     let (db, key) = (ctx.space.db, ctx.key(2));
     let known_to_all = matches!(op, Op::And | Op::Or | Op::Xor | Op::Not);
     let len = result.len();
+    let is_deleted = len == 0 && ctx.delete(&key);
     if len == 0 {
-        if ctx.delete(&key) && !known_to_all {
+        if is_deleted && !known_to_all {
             ctx.effects.rewrite(db, &[b"DEL", key.bytes]);
         }
     } else {
@@ -68,6 +69,10 @@ pub(super) fn bitop(ctx: &mut Context<'_, '_>) -> Done {
         } else if let Some(result) = logged {
             ctx.effects.rewrite(db, &[b"SET", key.bytes, &result.bytes()]);
         }
+    }
+    if known_to_all && ctx.row.fullname == "bitroarop" && (len > 0 || is_deleted) {
+        let words: Vec<&[u8]> = [&b"BITOP"[..]].into_iter().chain(ctx.args.from(1)).collect();
+        ctx.effects.rewrite(db, &words);
     }
     ctx.reply.length(len);
     Ok(())

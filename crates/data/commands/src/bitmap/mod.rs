@@ -5,6 +5,7 @@ use command::context::Context;
 use resp::error::{self, Error};
 use structures::number;
 
+mod bitconvert;
 mod bitcount;
 mod bitfield;
 mod bitop;
@@ -13,11 +14,13 @@ mod range;
 mod setbit;
 
 pub(crate) const TABLE: &[Binding] = &[
+    keys("bitconvert", bitconvert::bitconvert),
     keys("bitcount", bitcount::bitcount),
     keys("bitfield", bitfield::bitfield),
     keys("bitfield_ro", bitfield::bitfield_ro),
     keys("bitop", bitop::bitop),
     keys("bitpos", bitpos::bitpos),
+    keys("bitroarop", bitop::bitop),
     keys("getbit", setbit::getbit),
     keys("setbit", setbit::setbit),
 ];

@@ -2,19 +2,20 @@
 //!
 //! The payload is read to its last byte before anything is changed, or was read before the command had a lock; what is damaged, of a version or a type that is not
 //! known, or empty, is refused. A TTL that has passed already leaves no key, and one that is relative is journalled as
-//! an absolute one.
+//! an absolute one. A payload that only the latest Redis reads, such as a hash with a template, is journalled as `DUMP` writes it.
 
 use command::context::{Context, Done};
 use command::effects::class;
 use command::unpacked::Unpacked;
 use keyspace::{Expiry, Key, UnixMillis};
 use rdb::dump::{self, Refused};
-use rdb::{Acceptance, Content};
+use rdb::{Acceptance, Bounds, Content, Form, Version};
 use resp::args::Args;
 use resp::error::{self, Error};
 use smallvec::SmallVec;
 use structures::number;
 use value::Value;
+use value::extension::Subject;
 
 use crate::options::{integer, is};
 
@@ -103,21 +104,39 @@ pub(super) fn restore(ctx: &mut Context<'_, '_>) -> Done {
     if let Some(accesses) = options.accesses {
         note(ctx, &key, accesses);
     }
-    if let Some(at) = expire.filter(|_| !options.absolute) {
-        let text = number::int(at.0);
+    let deadline = expire.filter(|_| !options.absolute).map(|at| number::int(at.0));
+    let portable = portable_payload(ctx, &key);
+    if deadline.is_some() || portable.is_some() {
         let mut words: SmallVec<&[u8], 8> = ctx.args.iter().collect();
         words[0] = ctx.logged_name();
-        words[2] = &text;
-        words.push(b"ABSTTL");
+        words[3] = portable.as_deref().unwrap_or(words[3]);
+        if let Some(text) = &deadline {
+            words[2] = text;
+            words.push(b"ABSTTL");
+        }
         ctx.effects.rewrite(ctx.space.db, &words);
     }
     Ok(())
 }
 
+/// A payload of the restored key, if replicas may not be able to read the one that the client has sent.
+fn portable_payload(ctx: &Context<'_, '_>, key: &Key<'_>) -> Option<Vec<u8>> {
+    if ctx.env.obey || !dump::is_unportable(ctx.args.at(3)) {
+        return None;
+    }
+    let (view, mut payload) = (ctx.space.glance(key)?, Vec::new());
+    let form =
+        dump::for_transfer(Form { version: Version(ctx.env.rdb_version as u16), compress: true }, view.payload());
+    dump::write_for(form, &mut payload, Subject { key: key.bytes, keeps_links: false }, view.payload()).ok()?;
+    Some(payload)
+}
+
 fn read<'a>(ctx: &mut Context<'a, '_>, payload: &'a [u8]) -> Result<Content<'a>, Error> {
     let acceptance = if ctx.env.rdb_relaxed { Acceptance::Relaxed } else { Acceptance::Strict };
     let limit = ctx.allocation_limit();
-    match dump::read_within(payload, &ctx.env.limits, acceptance, !ctx.env.skip_checksum, limit) {
+    let max_string = ctx.env.max_string;
+    let bounds = if ctx.env.obey { Bounds::of_stored(max_string) } else { Bounds { expansion: limit, max_string } };
+    match dump::read_within(payload, &ctx.env.limits, acceptance, !ctx.env.skip_checksum, bounds) {
         Err(Refused::Value(e)) if e.damage == rdb::Damage::TooLarge && limit < ctx.env.max_string => {
             Err(error::common::OOM)
         }
@@ -130,6 +149,7 @@ fn read<'a>(ctx: &mut Context<'a, '_>, payload: &'a [u8]) -> Result<Content<'a>,
         Ok(content) => Ok(content),
         Err(Refused::Seal) => Err(error::keys::DUMP_VERSION),
         Err(Refused::Foreign(kind)) => Err(error::keys::foreign_type(kind)),
+        Err(Refused::Feature(feature)) => Err(error::keys::unsupported_feature(feature.name())),
     }
 }
 
@@ -214,6 +234,28 @@ mod tests {
         s.now += 5001;
         assert_eq!(s.run("GET a"), "nil");
         assert_eq!(s.run("GET b"), "nil");
+    }
+
+    #[test]
+    fn a_hash_with_a_template_is_journalled_as_an_ordinary_one() {
+        let mut s = Keyspace::new();
+        let payload = include_bytes!("../../../../../fuzz/seeds/restore/template_unsummed");
+        assert_eq!(s.call(&[b"RESTORE", &b"a"[..], b"0", payload]), "OK");
+        let effects = s.effects().to_vec();
+        let ordinary = dumped(&mut s, "a");
+        s.call(&[b"RESTORE", &b"b"[..], b"0", &ordinary]);
+        assert_eq!(effects, [s.effects()[0].replacen("RESTORE b", "RESTORE a", 1)]);
+    }
+
+    #[test]
+    fn a_bitmap_is_no_longer_than_a_string_may_be() {
+        let mut s = Keyspace::new();
+        let payload = include_bytes!("../../../../../fuzz/seeds/restore/bitmap_runs");
+        s.env.max_string = 1_000_000;
+        assert!(s.call(&[b"RESTORE", &b"a"[..], b"0", payload]).contains("proto-max-bulk-len"));
+        s.env.max_string = 1_000_001;
+        assert_eq!(s.call(&[b"RESTORE", &b"a"[..], b"0", payload]), "OK");
+        assert_eq!(s.run("STRLEN a"), "1000001");
     }
 
     #[test]

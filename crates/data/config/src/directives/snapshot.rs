@@ -108,6 +108,24 @@ choice! {
     }
 }
 
+choice! {
+    /// Whether RDB data are compressed. Valkey 9.2 compresses a whole file under `lz4` and `zstd`, which earlier servers cannot read.
+    RdbCompression {
+        No = "no",
+        Yes = "yes",
+        Lzf = "lzf",
+        Lz4 = "lz4",
+        Zstd = "zstd",
+    }
+}
+
+impl RdbCompression {
+    /// Whether strings are compressed with LZF.
+    pub fn is_on(self) -> bool {
+        self != Self::No
+    }
+}
+
 section! {
     /// RDB files.
     Snapshot in snapshot;
@@ -118,8 +136,9 @@ section! {
     recovery_log: bool = true => "recovery-log", YES_NO;
     /// Reject writes while the last snapshot has failed.
     stop_writes_on_bgsave_error: bool = true => "stop-writes-on-bgsave-error", YES_NO, [shared];
-    /// Compress strings in RDB files with LZF.
-    rdbcompression: bool = true => "rdbcompression", YES_NO, [shared];
+    /// Compress strings in RDB files with LZF. Every value but `no` does that: Rubellite reads Valkey's `lz4` and `zstd` files, but
+    /// does not write them.
+    rdbcompression: RdbCompression = RdbCompression::Yes => "rdbcompression", choice(), [shared];
     /// Write and verify the checksum of RDB files.
     rdbchecksum: bool = true => "rdbchecksum", YES_NO, [immutable];
     /// Whether to reject (`strict`) or try to load (`relaxed`) an RDB file of version 100 or later.

@@ -5,9 +5,11 @@
 //! element twice is damage, as with the peers: a listpack that became a table would lose one of them.
 
 pub(crate) mod array;
+mod bitmap;
 mod fields;
 mod skip;
 mod stream;
+pub(crate) mod template;
 
 use structures::intset::Intset;
 use structures::listpack::{self, Listpack};
@@ -24,6 +26,15 @@ use crate::{Content, Damage, Kind};
 use fields::FieldsBuild;
 pub(crate) use skip::module as skip_module;
 use stream::StreamBuild;
+use template::{TemplateBuild, Templates};
+
+/// What a value's file or payload adds to its type.
+#[derive(Clone, Copy)]
+pub(crate) struct Dialect<'a> {
+    /// Its version is one of Redis' own.
+    pub is_redis: bool,
+    pub templates: &'a Templates,
+}
 
 /// A collection that was read.
 #[derive(Debug)]
@@ -88,6 +99,7 @@ pub(crate) enum Build {
         array: Array,
     },
     Stream(Box<StreamBuild>),
+    Template(Box<TemplateBuild>),
     /// The value of a registered module type.
     Fields(FieldsBuild),
     /// A module's value, which is passed over.
@@ -106,7 +118,13 @@ pub(crate) enum FieldExpiry {
 
 impl Build {
     /// Begins a value of this type.
-    pub(crate) fn begin(kind: Kind, reader: &mut Reader<'_>, limits: &Limits, skip: bool) -> Step<Begun> {
+    pub(crate) fn begin(
+        kind: Kind,
+        reader: &mut Reader<'_>,
+        limits: &Limits,
+        skip: bool,
+        dialect: Dialect<'_>,
+    ) -> Step<Begun> {
         let build = match kind {
             Kind::STRING => {
                 return Ok(Begun::Done(match reader.text()? {
@@ -133,6 +151,7 @@ impl Build {
             Kind::HASH | Kind::HASH_2 | Kind::HASH_METADATA => {
                 let expiry = match kind {
                     Kind::HASH => FieldExpiry::None,
+                    Kind::HASH_2 if dialect.is_redis => FieldExpiry::Before(1),
                     Kind::HASH_2 => FieldExpiry::Behind,
                     _ => FieldExpiry::Before(reader.i64_le()?),
                 };
@@ -150,10 +169,13 @@ impl Build {
                 }
                 Self::Hash { left, hash, expiry }
             }
-            Kind::HASH_LISTPACK_EX => {
-                let earliest = reader.i64_le()?;
-                return Ok(Begun::Done(with_expiries(&reader.text()?, earliest, limits)?));
+            Kind::HASH_LISTPACK_EX | Kind::HASH_LISTPACK_EX_EARLY => {
+                // The earliest time is only a hint to the writer's own loader.
+                reader.take(if kind == Kind::HASH_LISTPACK_EX { 8 } else { 0 })?;
+                return Ok(Begun::Done(with_expiries(kind, &reader.text()?, limits)?));
             }
+            Kind::BITMAP => return Ok(Begun::Done(Done::Value(Value::Raw(bitmap::read(reader)?)))),
+            _ if kind.has_template() => return template::begin(kind, reader, limits, dialect.templates),
             Kind::HASH_ZIPMAP
             | Kind::LIST_ZIPLIST
             | Kind::SET_INTSET
@@ -186,7 +208,7 @@ impl Build {
             | Self::Array { left, .. }
             | Self::Nodes { left, .. } => *left == 0,
             // A stream may be empty.
-            Self::Stream(_) | Self::Fields(_) | Self::Module => false,
+            Self::Stream(_) | Self::Template(_) | Self::Fields(_) | Self::Module => false,
         }
     }
 
@@ -195,6 +217,7 @@ impl Build {
     pub(crate) fn advance(&mut self, reader: &mut Reader<'_>, limits: &Limits, most: usize) -> Step<Option<Done>> {
         match self {
             Self::Stream(build) => return build.advance(reader, most),
+            Self::Template(build) => return build.advance(reader, limits, most),
             Self::Fields(build) => return build.advance(reader, most),
             Self::Module => return skip_module(reader, most),
             _ => {}
@@ -229,6 +252,7 @@ impl Build {
             | Self::Array { left: 0, .. }
             | Self::Nodes { left: 0, .. }
             | Self::Stream(_)
+            | Self::Template(_)
             | Self::Fields(_)
             | Self::Module => return Ok(false),
             Self::List { left, list } => {
@@ -279,7 +303,7 @@ impl Build {
             Self::Zset { members, .. } => Value::Zset(Zset::from_loader(members, limits)),
             Self::Hash { hash, .. } => Value::Hash(std::mem::take(hash)),
             Self::Array { array, .. } => Value::extension(std::mem::take(array)),
-            Self::Stream(_) | Self::Fields(_) | Self::Module => return Done::Empty,
+            Self::Stream(_) | Self::Template(_) | Self::Fields(_) | Self::Module => return Done::Empty,
         };
         non_empty(value)
     }
@@ -464,12 +488,9 @@ fn settled_zset(pack: Listpack, limits: &Limits) -> Option<Value> {
 }
 
 /// A listpack of fields, values and times.
-fn with_expiries(text: &Text<'_>, earliest: i64, limits: &Limits) -> Result<Done, Damage> {
-    let kind = Kind::HASH_LISTPACK_EX;
+fn with_expiries(kind: Kind, text: &Text<'_>, limits: &Limits) -> Result<Done, Damage> {
     let mut scratch = Vec::new();
     let pack = listpack_of(kind, text.bytes(&mut scratch)?)?;
-    // The times stand as they are; the earliest is only a hint to the writer's own loader.
-    let _ = earliest;
     let mut hash = Hash::new();
     let mut items = pack.iter();
     while let Some(name) = items.next() {

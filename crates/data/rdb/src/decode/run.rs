@@ -9,7 +9,10 @@
 //! Only lengths are read here, and nothing is judged: a run ends before whatever is unknown, damaged or incomplete. Each slice is
 //! read by an ordinary [`Decoder`] that starts at the slice's offset, so events and errors are those of a single decoder.
 
+use std::sync::Arc;
+
 use super::build::skip_module;
+use super::build::template::Templates;
 use super::short::ShortString;
 use super::step::State;
 use super::{Decoder, Options};
@@ -35,6 +38,7 @@ pub struct Slice<'a> {
     offset: u64,
     header: Option<Header>,
     options: Options,
+    templates: &'a Arc<Templates>,
 }
 
 impl Slice<'_> {
@@ -47,6 +51,7 @@ impl Slice<'_> {
             finished: true,
             header: self.header,
             state: State::Body,
+            templates: self.templates.clone(),
             ..Decoder::new(Options { checksum: false, ..self.options })
         }
     }
@@ -73,6 +78,7 @@ impl Decoder {
             offset: self.base + start as u64,
             header: self.header,
             options: self.options,
+            templates: &self.templates,
         };
         while slices.len() < most {
             let mut selected = db;
@@ -110,13 +116,14 @@ impl Decoder {
                 kind::IDLE => drop(reader.length()?),
                 kind::SELECT_DB => *db = Some(reader.length()?),
                 byte if Kind(byte) == Kind::STRING => return reader.text().and_then(|_| reader.text()).map(|_| true),
+                byte if Kind(byte) == Kind::HASH_2 && self.is_redis() => return Ok(false),
                 byte => return self.check_kind(byte).map_or(Ok(false), |kind| skip_collection(reader, kind)),
             }
         }
     }
 }
 
-/// Skips a key and its value. Returns false for streams, arrays and legacy sorted sets, whose layout only their decoders know.
+/// Skips a key and its value. Returns false for streams, arrays and some rare types, whose layout only their decoders know.
 fn skip_collection(reader: &mut Reader<'_>, kind: Kind) -> Step<bool> {
     reader.text()?;
     // What an element consists of: lengths, strings, and further bytes.
@@ -128,6 +135,7 @@ fn skip_collection(reader: &mut Reader<'_>, kind: Kind) -> Step<bool> {
         | Kind::HASH_ZIPLIST
         | Kind::HASH_LISTPACK
         | Kind::ZSET_LISTPACK
+        | Kind::TEMPLATE_LISTPACK_REF
         | Kind::SET_LISTPACK => return reader.text().map(|_| true),
         Kind::HASH_LISTPACK_EX => return reader.take(8).and_then(|_| reader.text()).map(|_| true),
         Kind::MODULE_2 => return reader.length().and_then(|_| skip_module(reader, usize::MAX)).map(|_| true),

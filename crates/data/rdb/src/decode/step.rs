@@ -1,12 +1,16 @@
 //! One step of the decoder: an opcode with what belongs to it, a key with its string, or elements of a collection.
 
+use std::ops::Range;
+use std::sync::Arc;
+
 use value::extension::{AuxRecord, AuxType, Field};
 use value::{RawString, Value};
 
-use super::build::{Done, module_field, skip_module};
-use super::{Begun, Build, Decoder, Doing};
+use super::build::{Done, module_field, skip_module, template};
+use super::{Begun, Build, Decoder, Dialect, Doing, inline};
+use crate::envelope::{self, Decompressor, Payload};
 use crate::read::{Halt, Length, Reader, Step, Text};
-use crate::{Damage, Header, Kind, Magic, Summed, kind};
+use crate::{Damage, Feature, Header, Kind, Magic, Summed, kind};
 
 /// Elements of a collection that are read before the decoder looks up again.
 const BATCH: usize = 1024;
@@ -95,6 +99,7 @@ pub(super) enum Token {
     Function(Place),
     ModuleAux { module: Box<str>, is_empty: bool },
     AuxRecord(AuxRecord),
+    Command(Vec<Range<usize>>),
     String { key: Place, value: Place },
     Integer { key: Place, value: i64 },
     Collection { kind: Kind, content: Done },
@@ -117,6 +122,10 @@ impl Decoder {
     }
 
     fn start(&mut self) -> Step<Token> {
+        if self.decompressor.is_none() && self.buffer.starts_with(envelope::MAGIC) {
+            let decompressor = self.decompressor.insert(Box::new(Decompressor::new(Payload::Snapshot)));
+            decompressor.feed(&std::mem::take(&mut self.buffer));
+        }
         let mut reader = Reader::new(&self.buffer, self.at);
         let bytes = reader.take(Header::LEN)?.try_into().map_err(|_| Damage::Signature)?;
         let header = Header::parse(bytes).ok_or(Damage::Signature)?;
@@ -134,6 +143,7 @@ impl Decoder {
         // The buffer is taken out so that scratch space can be written while it is read.
         let buffer = std::mem::take(&mut self.buffer);
         let mut reader = Reader::new(&buffer, self.at);
+        reader.bounds = self.options.bounds;
         self.named = false;
         let result = self.opcode_in(&mut reader);
         let (at, mark) = (reader.at(), reader.mark());
@@ -196,6 +206,22 @@ impl Decoder {
                 self.slot_import(reader)?;
                 Next::Nothing
             }
+            kind::INLINE_COMMAND if self.header.is_some_and(|header| header.version.is_future()) => {
+                Next::Token(Token::Command(inline::command(reader)?))
+            }
+            kind::TEMPLATE if self.is_redis() => {
+                let (id, names) = (reader.length()?, template::names(reader)?);
+                if Arc::make_mut(&mut self.templates).insert(id, names).is_some() {
+                    return Err(Damage::Invalid("Hash template that is defined twice").into());
+                }
+                Next::Nothing
+            }
+            kind::BLESSED if self.is_redis() => {
+                let mut ahead = reader.clone();
+                let kind = ahead.byte()?;
+                self.name_unknown(&ahead, kind)?;
+                return Err(Damage::Feature(Feature::BlessedKeys).into());
+            }
             kind::AUX => {
                 self.doing = Doing::ReadAux;
                 let name = Place::of(reader.text()?, reader, &mut self.first)?;
@@ -239,15 +265,21 @@ impl Decoder {
         self.header.is_some_and(|header| header.magic == Magic::Valkey)
     }
 
+    /// Whether the version is one of Redis' own.
+    pub(super) fn is_redis(&self) -> bool {
+        self.header.is_some_and(|header| header.magic == Magic::Redis && header.version.is_foreign())
+    }
+
     /// Whether a byte is a type in a file of this version.
     pub(super) fn check_kind(&self, byte: u8) -> Result<Kind, Damage> {
         let kind = Kind(byte);
         let known = match kind {
             _ if kind.is_common() => true,
-            Kind::HASH_2 => self.is_valkey(),
-            _ if kind.is_of_redis() => {
-                self.header.is_some_and(|header| header.magic == Magic::Redis && header.version.is_foreign())
+            Kind::HASH_2 => self.is_valkey() || self.is_redis(),
+            Kind(kind::PATH_HASH) if self.header.is_some_and(|header| header.version.is_future()) => {
+                return Err(Damage::Feature(Feature::PathHashes));
             }
+            _ if kind.is_of_redis() => self.is_redis(),
             _ => false,
         };
         if known {
@@ -305,7 +337,8 @@ impl Decoder {
         text.append_to(&mut self.first)?;
         self.named = true;
         self.doing = Doing::ReadValue;
-        Ok(match Build::begin(kind, reader, &self.options.limits, self.options.skip) {
+        let dialect = Dialect { is_redis: self.is_redis(), templates: &self.templates };
+        Ok(match Build::begin(kind, reader, &self.options.limits, self.options.skip, dialect) {
             Ok(Begun::Done(content)) => Next::Token(Token::Collection { kind, content }),
             Ok(Begun::Elements(build)) => {
                 self.state = State::Value { build: Box::new(build), kind };

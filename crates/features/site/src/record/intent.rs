@@ -34,6 +34,7 @@ pub(super) fn of(row: &Row) -> Option<Intent> {
         "set" => |it| it.set(2..3),
         "msetex" => |it| it.set(2..it.number(1).map_or(0, |keys| 2 + 2 * keys.clamp(0, it.args.len() as i64) as usize)),
         "setnx" | "setex" | "psetex" | "getset" | "mset" | "msetnx" | "bitop" => |_| Edit::Replace,
+        "bitconvert" | "bitroarop" => |_| Edit::Replace,
         "rename" | "renamenx" | "copy" | "move" | "restore" | "restore-asking" | "sort" | "himport|set" => {
             |_| Edit::Replace
         }

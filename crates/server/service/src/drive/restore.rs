@@ -211,10 +211,16 @@ fn refused(args: Args<'_>, refusal: Refused) -> String {
 }
 
 impl Target for Restore<'_> {
-    fn snapshot(&mut self, bytes: &[u8]) -> Result<(), String> {
-        let (server, Some(loader)) = (self.executor.server, &mut self.loader) else { return Ok(()) };
-        let fed = loader.feed(&Loading(server), &mut self.executor.lease.space(DbIndex(0)), bytes);
-        fed.map_err(|error| error.to_string())
+    fn snapshot(&mut self, mut bytes: &[u8]) -> Result<(), String> {
+        let (server, Some(loader)) = (Loading(self.executor.server), &mut self.loader) else { return Ok(()) };
+        loop {
+            let fed = loader.feed(&server, &mut self.executor.lease.space(DbIndex(0)), std::mem::take(&mut bytes));
+            let ran =
+                fed.and_then(|()| loader.run_inlined(&server, |args| self.replay.execute(&mut self.executor, args)));
+            if !ran.map_err(|error| error.to_string())? {
+                return Ok(());
+            }
+        }
     }
 
     fn begin_stream(&mut self, info: &BaseInfo, offset: u64) -> Result<(), String> {

@@ -132,6 +132,37 @@ fn expired_keys_are_journaled_in_the_order_of_the_file() {
     assert!(journal.pieces.concat().ends_with(&expected));
 }
 
+/// A snapshot of Valkey 9.2 with a key in database 1 that has expired, and these inlined writes.
+fn with_inlined(commands: &[&str]) -> Vec<u8> {
+    let mut file = [&b"VALKEY081\xfe\x01\xfc"[..], &(START_MS - 1).to_le_bytes(), b"\x00\x01k\x01a"].concat();
+    for command in commands {
+        file.push(0xf2);
+        resp::encode::command(&mut file, &Vec::from_iter(command.split(' ')));
+    }
+    [&file[..], b"\x00\x05after\x01b\xff", &[0; 8]].concat()
+}
+
+#[test]
+fn inlined_writes_find_the_keys_that_have_expired_since() {
+    let (mut node, client) = start("", 8);
+    node.disk.put("dump.rdb", &with_inlined(&["MULTI", "APPEND k b", "PERSIST k", "EXEC", "DEL after"]));
+    crate::drive::assemble::recover(node.server, 1).expect("a good file");
+    node.say(client, "SELECT 1");
+    assert_eq!(node.say(client, "MGET k after"), "*2\r\n$2\r\nab\r\n$1\r\nb\r\n");
+}
+
+#[test]
+fn an_inlined_write_is_skipped_only_on_request() {
+    for (config, loads) in [("", false), ("rdb-unsupported-data skip", true)] {
+        for command in ["PHSET p /a FIELDS 1 f v", "LPUSH k x"] {
+            let (node, _) = start(config, 8);
+            node.disk.put("dump.rdb", &with_inlined(&[command]));
+            let error = crate::drive::assemble::recover(node.server, 1).err().map(|error| error.to_string());
+            assert_eq!(error.map(|text| text.contains("inline command")), (!loads).then_some(true), "{command}");
+        }
+    }
+}
+
 /// One of the two nodes of a shard, after loading an expired key. Journaling its expiry would raise the node's offset, so
 /// that it could prevail over the other although that has more writes.
 fn restarted_cluster_node(role: &str, primary_address_and_flags: &str) -> Node<'static> {

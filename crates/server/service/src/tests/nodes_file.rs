@@ -29,6 +29,10 @@ fn a_damaged_file_is_kept_and_never_displaces_the_good_copy() {
         assert_eq!(disk.get("nodes.conf.previous").unwrap(), &good[..]);
         assert!(node.notes.log.lock().pop().unwrap().contains("nodes.conf is damaged"));
     }
+    let newer = format!("{id} :1@2,,colour=red myself,master - 0 0 1 connected\nvars currentEpoch 1 lastVoteEpoch 0\n");
+    disk.put("nodes.conf", newer.as_bytes());
+    assert!(ClusterNode::join(&config, &platform).is_err_and(|why| why.contains("'colour'")));
+    assert_eq!(disk.get("nodes.conf").unwrap(), newer.as_bytes());
     disk.put("nodes.conf", &good[..60]);
     disk.put("nodes.conf.previous", &good[..70]);
     assert!(ClusterNode::join(&config, &platform).is_err_and(|why| why.contains("nodes.conf")));

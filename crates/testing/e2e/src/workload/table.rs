@@ -57,6 +57,8 @@ pub const FORMS: &[(Comparison, &str)] = &[
     (Exact, "BITPOS <string> <bit> [<index> [<index> [BYTE|BIT]]]"),
     (Exact, "BITOP (AND|OR|XOR) <string> {<string>}"),
     (Exact, "BITOP NOT <string> <string>"),
+    (Exact, "BITCONVERT <string>"),
+    (Exact, "BITROAROP (AND|OR|XOR|ONE) <string> {<string>}"),
     (Exact, "BITOP (DIFF|DIFF1|ANDOR|ONE) <string> <string> {<string>}"),
     (Exact, "BITFIELD <string> {(GET <type> <offset>|SET <type> <offset> <int>|INCRBY <type> <offset> <int>)}"),
     (Exact, "BITFIELD <string> OVERFLOW WRAP {(SET <type> <offset> <int>|INCRBY <type> <offset> <int>)}"),
@@ -326,7 +328,9 @@ pub const FORMS: &[(Comparison, &str)] = &[
 /// The others are options that they do not have, and vector sets, of which only Redis knows what DEBUG DIGEST makes.
 pub const PEERS_DIVERGE: &[&str] = &[
     "BITFIELD <string> OVERFLOW FAIL",
+    "BITCONVERT",
     "BITOP (DIFF",
+    "BITROAROP",
     "GEORADIUS <places> <longitude> <latitude> 9000 km [COUNT",
     "GEORADIUS_RO",
     "SET <string> <value> (IF",

@@ -13,7 +13,7 @@ use command::context::Env;
 use command::row::Row;
 use command::traits::Traits;
 use command::unpacked::Unpacked;
-use rdb::{Acceptance, Content, Kind, dump};
+use rdb::{Acceptance, Bounds, Content, Kind, dump};
 use resp::args::Args;
 use session::{Client, Message};
 
@@ -42,9 +42,10 @@ impl Executor<'_> {
         let (payload, limits, check_sum) = (payload.to_vec(), env.limits, !env.skip_checksum);
         // Beyond this the command decides, because it knows how much memory is free.
         let expansion = if env.max_memory == 0 { env.max_string } else { env.max_string.min(payload.len() * 4) };
+        let bounds = Bounds { expansion, max_string: env.max_string };
         let (mailbox, client) = (self.server.clients.mailboxes[self.me].clone(), client.id());
         self.server.host.elsewhere(Box::new(move || {
-            let value = match dump::read_within(&payload, &limits, acceptance, check_sum, expansion) {
+            let value = match dump::read_within(&payload, &limits, acceptance, check_sum, bounds) {
                 Ok(Content::Value(value)) => Some(value),
                 // What is wrong with it, the command finds out itself.
                 _ => None,

@@ -85,7 +85,7 @@ pub(in crate::decode) fn field(reader: &mut Reader<'_>) -> Step<Field> {
             let (text, mut bytes) = (reader.text()?, Vec::new());
             if let Text::Lzf { data, len } = text {
                 let added = len.saturating_sub(data.len());
-                reader.expansion = reader.expansion.checked_sub(added).ok_or(Damage::TooLarge)?;
+                reader.bounds.expansion = reader.bounds.expansion.checked_sub(added).ok_or(Damage::TooLarge)?;
             }
             text.append_to(&mut bytes)?;
             Field::String(bytes)

@@ -53,7 +53,7 @@ fn object(call: &mut Call<'_, '_>) -> Done {
     let now = call.executor.lease.now();
     let clock = call.executor.server.engine.access_clock(now);
     let limits = control.env.limits;
-    let compress = control.config.snapshot.rdbcompression;
+    let compress = control.config.snapshot.rdbcompression.is_on();
     let text = with_key(call, |view| {
         // Where the entry is: it stays there as long as the value is changed in place.
         let mut text = format!("Value at:{:p} refcount:1 encoding:{}", view.key().as_ptr(), view.encoding());
