@@ -57,6 +57,11 @@ pub fn without_type(replica: &str, values: &str) -> String {
     )
 }
 
+/// `codec` is the one that its link is to have.
+pub fn renegotiating(replica: &str, codec: &str) -> String {
+    format!("Disconnecting replica {replica} to renegotiate replication compression (now {codec})")
+}
+
 /// `replica` is its address and port.
 pub fn write_withheld(replica: &str, values: &str) -> String {
     format!(

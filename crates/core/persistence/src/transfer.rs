@@ -142,7 +142,7 @@ impl Transfer {
         self.keys.load(Ordering::Relaxed)
     }
 
-    /// What follows a streamed payload.
+    /// What follows a payload of unknown length.
     pub fn mark(&self) -> &[u8] {
         &self.mark
     }
@@ -158,12 +158,12 @@ impl Transfer {
         progress.outcome.is_some() || self.streamed && progress.len > 0
     }
 
-    /// The line before the payload; `None` if the snapshot has failed.
-    pub fn head(&self) -> Option<Vec<u8>> {
+    /// The line before the payload, which has its length unless it `is_marked`; `None` if the snapshot has failed.
+    pub fn head(&self, is_marked: bool) -> Option<Vec<u8>> {
         let progress = self.progress.lock();
         match progress.outcome {
             Some(false) => None,
-            _ if self.streamed => Some([b"$EOF:", &self.mark[..], b"\r\n"].concat()),
+            _ if is_marked => Some([b"$EOF:", &self.mark[..], b"\r\n"].concat()),
             _ => Some(format!("${}\r\n", progress.len).into_bytes()),
         }
     }

@@ -31,6 +31,10 @@ pub trait Background: Send + Sync {
     fn compute(&self, job: Box<dyn FnOnce() + Send>) {
         job();
     }
+    /// Compresses data that a replica waits for, on a thread that runs no long jobs.
+    fn for_compression(&self, job: Box<dyn FnOnce() + Send>) {
+        job();
+    }
     /// How work is to be divided. A host without threads divides even little work, so that tests and simulations cover that.
     fn parallelism(&self) -> Parallelism {
         Parallelism { threads: 2, grain: 4 }

@@ -5,7 +5,10 @@ use config::Config;
 use discovery::release;
 use journal::{History, Relation, ReplId, ReplOffset};
 use keyspace::RdbFeatures;
+use rdb::envelope::Codec;
 use resp::error::{self, Error};
+
+use crate::compression::Accepted;
 
 /// The `REPLCONF capa` with which a replica tells a restarted primary that it has newer data.
 pub const NEWER_DATA: &[u8] = b"newer-data";
@@ -86,6 +89,10 @@ pub struct Announced {
     pub channel_id: Option<u64>,
     /// The data types of Redis 8 that it supports. Rubellite declares them, and `redis-replica-modules` adds those of Redis.
     pub knows: RdbFeatures,
+    /// The codecs that it accepts.
+    pub accepted: Accepted,
+    /// The codec of its connection, which is chosen at `PSYNC`.
+    pub codec: Option<Codec>,
 }
 
 /// The parts of a snapshot that a replica wants (`REPLCONF rdb-filter-only`).
@@ -122,15 +129,17 @@ impl Announced {
         types_of(family::all()).without(self.knows).when(self.port != 0)
     }
 
-    /// Redis does not declare its modules, so the configuration does. Valkey declares a version, and Rubellite its types.
-    pub fn assume_modules(&mut self, config: &Config) {
+    /// Chooses its codec and its modules, at `PSYNC`.
+    pub fn negotiate(&mut self, config: &Config) {
+        self.codec = self.accepted.best(config);
+        // Redis does not declare its modules, so the configuration does. Valkey declares a version, and Rubellite its types.
         if self.version.is_none() && self.knows == RdbFeatures::NONE {
             let names = config.replication.redis_replica_modules.split(u8::is_ascii_whitespace);
             self.knows = types_of(names.filter_map(Family::named));
         }
     }
 
-    /// Notes a `REPLCONF capa` that may declare data types, `shared-config`, a history or a release.
+    /// Notes a `REPLCONF capa` that may declare data types, codecs, `shared-config`, a history or a release.
     pub fn declare(&mut self, capability: &[u8]) {
         if let Some(text) = capability.strip_prefix(HISTORY.as_bytes()) {
             self.history = History::parse(text).map(Box::new);
@@ -138,6 +147,7 @@ impl Announced {
         if let Some(version) = capability.strip_prefix(RELEASE.as_bytes()) {
             self.has_old_release = str::from_utf8(version).ok().map(release::is_too_old);
         }
+        self.accepted.declare(capability);
         self.shares_config |= capability == SHARED_CONFIG;
         self.reads_splices |= capability == SITE_SPLICES;
         let types = RdbFeatures::EXTENSIONS.types().filter(|known| known.capability.as_bytes() == capability);

@@ -12,6 +12,9 @@
 //! accepted the previous one. So a slow replica needs only a position in the snapshot or the journal, not a growing
 //! output buffer. No step blocks on an fsync, or on reading older parts of the stream from spill files or the AOF.
 //!
+//! With [compression](crate::compression), each chunk is compressed before it is queued, on another thread unless it is small. The
+//! length of a snapshot is then unknown, so a file is also sent as in a diskless sync.
+//!
 //! After a diskless sync, the stream starts only at the first `REPLCONF ACK`, because Redis and Valkey replicas look
 //! for the EOF mark at the end of what they have read.
 //!
@@ -36,9 +39,17 @@ use persistence::aof::Replay;
 use persistence::export::Tail;
 use persistence::transfer::{Part, Transfer};
 use platform::{Host, LogLevel};
+use rdb::envelope::{Codec, Payload};
 use session::{Client, Flag, Mailbox, Message};
 
+use crate::compression::Compressor;
 use crate::{Replica, Replication, Resync, Screen};
+
+/// The event loop compresses this many bytes itself, which takes about as long as a hand-over to another thread and back.
+const COMPRESSED_IN_PLACE: usize = 16 * 1024;
+
+/// The result of a job on another thread; `None` if that has failed.
+type Pending = Arc<OnceLock<Option<Bytes>>>;
 
 /// The parts of the server that the feeds use.
 pub struct Source<'a> {
@@ -90,7 +101,11 @@ struct Feed {
     /// The offset at which the AOF writer will wake the thread.
     awaits_written: ReplOffset,
     /// The result of a pending background read from the snapshot file or the AOF.
-    reading: Option<Arc<OnceLock<Option<Bytes>>>>,
+    reading: Option<Pending>,
+    /// That of the snapshot, and then that of the stream.
+    compressor: Option<Arc<Mutex<Compressor>>>,
+    /// A chunk that is being compressed, with its plain length. Nothing else is queued before it.
+    compressing: Option<(Pending, usize)>,
 }
 
 /// The state of a feed.
@@ -114,7 +129,7 @@ enum At {
 /// Starts a background read of a chunk, or returns the chunk if that read has finished. `wakeup` is called when it
 /// finishes.
 fn read_in_background(
-    reading: &mut Option<Arc<OnceLock<Option<Bytes>>>>,
+    reading: &mut Option<Pending>,
     read: impl FnOnce() -> Option<Bytes> + Send + 'static,
     host: &dyn Host,
     wakeup: &Arc<dyn Reached>,
@@ -136,6 +151,7 @@ impl Feed {
     fn is_due(&self, source: &Source<'_>, end: ReplOffset) -> bool {
         let id = self.replica.id();
         match &self.at {
+            _ if let Some((result, _)) = &self.compressing => result.get().is_some(),
             At::Waits => source.persistence.transfers.of(id).is_some(),
             At::Announced(transfer) => transfer.may_begin(),
             At::Snapshot(transfer, at) => transfer.has_more(*at),
@@ -152,7 +168,17 @@ impl Feed {
     /// Queues the next chunk for the replica, or moves to the next state. Returns false if there is nothing more to do
     /// for now, and `None` if the connection must be closed.
     fn pump(&mut self, source: &Source<'_>, client: &mut Client) -> Option<bool> {
-        let id = client.id();
+        let (id, snapshot_codec) = (client.id(), self.snapshot_codec());
+        if let Some((result, len)) = &self.compressing {
+            let Some(result) = result.get() else { return Some(false) };
+            let chunk = result.clone()?;
+            if !matches!(self.at, At::Snapshot(..)) {
+                source.replication.with(|state| state.stream_compressed(id, *len, chunk.len()));
+            }
+            client.out.bytes.link(chunk);
+            self.compressing = None;
+            return Some(true);
+        }
         let progressed = |is_starved| {
             source.replication.with(|state| state.snapshot_progressed(id, is_starved, source.clock.unix_millis()));
         };
@@ -177,7 +203,7 @@ impl Feed {
                 self.at = At::Announced(transfer);
             }
             At::Announced(transfer) if transfer.may_begin() => {
-                client.out.raw(&transfer.head()?);
+                client.out.raw(&transfer.head(transfer.is_streamed() || snapshot_codec.is_some())?);
                 progressed(false);
                 self.at = At::Snapshot(transfer.clone(), 0);
             }
@@ -192,7 +218,14 @@ impl Feed {
                 match part {
                     Part::Piece(piece) => {
                         *at += piece.len() as u64;
-                        client.out.bytes.link(piece);
+                        match snapshot_codec {
+                            Some(codec) => self.compress(source, codec, Payload::Snapshot, vec![piece]),
+                            None => client.out.bytes.link(piece),
+                        }
+                    }
+                    Part::End if let Some(codec) = snapshot_codec.filter(|_| self.compressor.is_some()) => {
+                        self.compress(source, codec, Payload::Snapshot, Vec::new());
+                        self.compressor = None;
                     }
                     Part::Nothing | Part::OnDisk(_) => return Some(false),
                     Part::Broken => return None,
@@ -207,7 +240,11 @@ impl Feed {
                 client.close_after_reply |= source.replica(id, Replica::is_ending)?;
                 return Some(false);
             }
-            At::Announced(_) | At::Withheld => return Some(false),
+            At::Announced(_) => return Some(false),
+            At::Withheld => {
+                client.close_after_reply = true;
+                return Some(false);
+            }
             At::Replay(replay, unsent) => {
                 let (reader, start) = (replay.clone(), ReplOffset(unsent.start));
                 let part =
@@ -267,20 +304,50 @@ impl Feed {
         mut sent: ReplOffset,
         pieces: impl IntoIterator<Item = Bytes>,
     ) -> ReplOffset {
+        let (codec, mut batch) = (self.replica.announced().codec, Vec::new());
         for mut piece in pieces {
             let lacked = self.screen.as_mut().and_then(|screen| screen.read(&piece));
             piece.truncate(lacked.map_or(usize::MAX, |(len, _)| len));
             sent.0 += piece.len() as u64;
-            client.out.bytes.link(piece);
+            match codec {
+                Some(_) => batch.push(piece),
+                None => client.out.bytes.link(piece),
+            }
             if let Some((_, of)) = lacked {
                 let history = source.journal.history().id;
                 source.replication.with(|state| state.write_withheld(RdbFeatures::of_type(of), history, sent));
                 source.host.log(LogLevel::Warning, &log_text::primary::write_withheld(&self.replica.name(), of.plural));
-                (self.at, self.tail, client.close_after_reply) = (At::Withheld, None, true);
+                (self.at, self.tail, client.close_after_reply) = (At::Withheld, None, codec.is_none());
                 break;
             }
         }
+        if let Some(codec) = codec.filter(|_| !batch.is_empty()) {
+            self.compress(source, codec, Payload::Commands, batch);
+        }
         sent
+    }
+
+    /// Only a replica that reads up to a mark can get a compressed snapshot.
+    fn snapshot_codec(&self) -> Option<Codec> {
+        self.replica.announced().codec.filter(|_| self.replica.announced().eof)
+    }
+
+    /// Starts to compress a chunk, which a later [`Feed::pump`] queues. No pieces end the frame.
+    fn compress(&mut self, source: &Source<'_>, codec: Codec, payload: Payload, pieces: Vec<Bytes>) {
+        let accepted = self.replica.announced().accepted;
+        let compressor =
+            self.compressor.get_or_insert_with(|| Arc::new(Mutex::new(Compressor::new(codec, payload, accepted))));
+        let (compressor, result, len) = (compressor.clone(), Pending::default(), pieces.iter().map(Bytes::len).sum());
+        self.compressing = Some((result.clone(), len));
+        let job = move || _ = result.set(compressor.lock().compress(&pieces).ok().map(Bytes::from));
+        if len <= COMPRESSED_IN_PLACE {
+            return job();
+        }
+        let wakeup = self.wakeup.clone();
+        source.host.for_compression(Box::new(move || {
+            job();
+            wakeup.reached(0);
+        }));
     }
 
     /// The highest offset up to `to` that may be sent now: a replica must not get ahead of the AOF or the recovery log,
@@ -300,15 +367,16 @@ impl Feed {
     }
 
     fn end_snapshot(&mut self, source: &Source<'_>, client: &mut Client, transfer: &Transfer, bytes: u64) -> bool {
-        self.at = if transfer.is_streamed() { At::Acks } else { At::Stream };
+        let is_marked = transfer.is_streamed() || self.snapshot_codec().is_some();
+        self.at = if is_marked { At::Acks } else { At::Stream };
         source.replication.with(|state| state.snapshot_sent(client.id()));
-        if transfer.is_streamed() {
+        if is_marked {
             client.out.raw(transfer.mark());
         }
         source.leave_transfer(client.id(), true);
         if self.replica.announced().rdb_only {
             client.close_after_reply = true;
-            return transfer.is_streamed();
+            return is_marked;
         }
         let (name, ms) = (self.replica.name(), (source.clock.unix_millis() - self.replica.since()).max(0));
         source.host.log_step(LogLevel::Notice, &log_text::primary::succeeded(&name));
@@ -351,6 +419,8 @@ impl Feeds {
             tail,
             wakeup: Arc::new(Wakeup(mailbox)),
             reading: None,
+            compressor: None,
+            compressing: None,
             awaits_written: ReplOffset(0),
         });
     }

@@ -26,6 +26,7 @@ use engine::Clock;
 use journal::{Journal, ReplId, ReplOffset};
 use parking_lot::{Mutex, MutexGuard};
 use platform::{Host, LogLevel};
+use rdb::envelope::{Codec, Decompressor};
 use resp::encode;
 use roster::PROGRESS_BYTES;
 use session::ClientInfo;
@@ -39,6 +40,7 @@ pub use self::ports::{Introduction, Line, LinkError, Load, Local, OldData, Store
 pub use self::receiver::{DRAIN_BYTES, HANDOVER_MS, Next, Receiver};
 pub use self::silence::Inquiry;
 use self::silence::Silence;
+use crate::compression::{self, StreamDecompressor};
 use crate::link::{Action, Link, Settings};
 use crate::{LinkStage, Replication, Target};
 
@@ -83,6 +85,10 @@ struct Session {
     /// The position of the announced snapshot.
     position: Option<(ReplId, ReplOffset)>,
     destination: Destination,
+    /// The best codec that the handshake has offered.
+    codec: Option<Codec>,
+    /// That of the snapshot, if there is such a codec.
+    decompressor: Option<Decompressor>,
     streams_since: Option<u64>,
     silence: Silence,
     acked_ms: u64,
@@ -92,6 +98,14 @@ struct Session {
     held: usize,
     /// How much of the stream had arrived at the last acknowledgement.
     acked_input: u64,
+}
+
+impl Session {
+    /// Whether the stream could have another codec, now that this one is allowed.
+    fn needs_renegotiation(&self, allowed: Option<Codec>) -> bool {
+        let is_plain = || self.inbox.lock().decompressor.as_ref().is_some_and(StreamDecompressor::is_plain);
+        allowed != self.codec && self.streams_since.is_some() && (allowed.is_some() || !is_plain())
+    }
 }
 
 impl<'s, L: Local> Follower<'s, L> {
@@ -160,6 +174,7 @@ impl<'s, L: Local> Follower<'s, L> {
         // Only the main connection shows its roster. A second one could reach a primary that has restarted empty.
         let may_use_channel = line.has_channel() && !take_over && !self.local.is_awaited();
         let (announced_host, announced_port) = config.announced_address();
+        let codec = compression::allowed(&config);
         let settings = Settings {
             logins: config.peer_logins().collect(),
             context: config.login_context(),
@@ -170,6 +185,7 @@ impl<'s, L: Local> Follower<'s, L> {
             node_id,
             take_over,
             dual_channel: options.dual_channel_replication_enabled && may_use_channel,
+            codec,
             skips_ping: self.backoff.is_primary_full,
             resume,
             history: Some(history),
@@ -179,11 +195,13 @@ impl<'s, L: Local> Follower<'s, L> {
         self.session = Some(Session {
             link: Link::connected(settings, &mut actions),
             channel: None,
-            inbox: Arc::default(),
+            inbox: Arc::new(Mutex::new(Inbox::new(codec.is_some()))),
             asked: resume.map(|(id, _)| id),
             is_accepted: false,
             position: None,
             destination: Destination::Parser,
+            codec,
+            decompressor: None,
             streams_since: None,
             silence: Silence::since(self.now_ms()),
             acked_ms: 0,
@@ -244,6 +262,9 @@ impl<'s, L: Local> Follower<'s, L> {
                 return Err(LinkError::Silent);
             }
         }
+        if session.needs_renegotiation(compression::allowed(&config)) {
+            return Err(LinkError::Renegotiation);
+        }
         let is_due = now.saturating_sub(session.acked_ms) >= ACK_MS || session.has_declined != declines;
         if session.link.is_streaming() && session.channel.is_none() && (is_due || is_fetching) {
             self.acknowledge(line)?;
@@ -258,6 +279,11 @@ impl<'s, L: Local> Follower<'s, L> {
         let (now, session) = (self.now_ms(), self.session.take());
         let streamed_ms = session.as_ref().and_then(|session| session.streams_since).map_or(0, |since| now - since);
         let is_refusal = matches!(error, Some(LinkError::Refused(_)));
+        // Damaged commands may have been applied before their checksum arrived.
+        let is_unverified =
+            |it: &Session| it.inbox.lock().decompressor.as_ref().is_some_and(StreamDecompressor::is_unverified);
+        self.needs_full_sync |=
+            matches!(error, Some(LinkError::Protocol(_))) && session.as_ref().is_some_and(is_unverified);
         self.local.rest();
         if let Some(why) = error.map(LinkError::to_string) {
             if self.backoff.failed(&why, session.as_ref().is_none_or(|session| !session.is_accepted), now) {
@@ -274,7 +300,7 @@ impl<'s, L: Local> Follower<'s, L> {
         }
         self.local.detach(!is_refusal);
         self.replication.with(|state| state.stream_buffered(0));
-        if error == Some(&LinkError::LogCut) {
+        if matches!(error, Some(LinkError::LogCut | LinkError::Renegotiation)) {
             self.backoff = Backoff::default();
         }
         if let Some(delay) = self.backoff.end(streamed_ms, is_refusal, now) {
@@ -332,10 +358,7 @@ impl<'s, L: Local> Follower<'s, L> {
                     self.local.end_failover(true);
                 }
                 Action::Head(length) => self.begin_payload(length, line)?,
-                Action::Payload(bytes) => {
-                    self.payload(&bytes, line)?;
-                    self.keep_alive(line);
-                }
+                Action::Payload(bytes) => self.payload(&bytes, line)?,
                 Action::Loaded => {
                     self.end_payload(line)?;
                     self.needs_full_sync = false;
@@ -367,7 +390,10 @@ impl<'s, L: Local> Follower<'s, L> {
     }
 
     fn stream(&mut self, bytes: &[u8], line: &mut dyn Line) -> Result<(), LinkError> {
-        self.session()?.inbox.lock().cutter.feed(bytes);
+        let mut inbox = self.session()?.inbox.lock();
+        inbox.feed(bytes);
+        inbox.decompress()?;
+        drop(inbox);
         self.apply_buffered(line)?;
         while self.session()?.held > MOST_HELD {
             line.pause(PATIENCE_MS);
@@ -399,9 +425,15 @@ impl<'s, L: Local> Follower<'s, L> {
             while self.apply_next_stored() {}
             self.local.rest();
             is_asked |= applied?;
-            if let Some(error) = self.session()?.inbox.lock().error.take() {
+            let mut inbox = self.session()?.inbox.lock();
+            if let Some(error) = inbox.error.take() {
                 return Err(error);
             }
+            // No lock of the keyspace is held here.
+            if (inbox.batches.is_empty() || inbox.size() <= MOST_HELD) && inbox.decompress()? {
+                continue;
+            }
+            drop(inbox);
             let stops_at_record = self.local.awaits_shared_config() && !self.session()?.inbox.lock().batches.is_empty();
             if !stops_at_record || !Self::await_shared_config(&mut self.local, line)? {
                 break;

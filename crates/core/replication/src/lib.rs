@@ -14,6 +14,7 @@
 //! - [`feed`] sends each replica its snapshot and the stream. A [`Screen`] ends the stream before a write that the replica cannot store.
 //! - [`follower`] runs one connection to a primary after another. It uses [`link`] for the protocol and [`stream`] to split the
 //!   command stream into atomic operations.
+//! - [`compression`] negotiates `repl-compression`, and has the codecs of both ends.
 //! - [`SyncGuard`] refuses a full sync that would destroy the only copy of the data.
 //! - [`durability`] shares the machines of the crate `roster` between threads, and keeps their files.
 //!
@@ -21,6 +22,7 @@
 #![forbid(unsafe_code)]
 
 mod announced;
+pub mod compression;
 pub mod durability;
 pub mod feed;
 pub mod follower;

@@ -19,6 +19,7 @@
 
 use challenge::login::{self, Attempt, Step};
 use journal::{History, ReplId, ReplOffset};
+use rdb::envelope::Codec;
 use resp::error::proxy::is_connection_limit;
 use resp::{Value, encode};
 
@@ -48,6 +49,8 @@ pub struct Settings {
     pub take_over: bool,
     /// It offers a dual-channel sync.
     pub dual_channel: bool,
+    /// The best codec that it accepts.
+    pub codec: Option<Codec>,
     /// It has `shared-config yes`.
     pub shares_config: bool,
     /// The handshake omits PING, because a primary at `maxclients` takes that for an application's command.
@@ -338,6 +341,7 @@ impl Link {
         let release = [crate::announced::RELEASE, env!("CARGO_PKG_VERSION")].concat();
         capabilities.extend([crate::announced::SITE_SPLICES, release.as_bytes()]);
         capabilities.extend(self.settings.shares_config.then_some(crate::announced::SHARED_CONFIG));
+        capabilities.extend(crate::compression::capabilities(self.settings.codec).into_iter().map(str::as_bytes));
         let history = self.settings.history.map(|history| format!("{}{history}", crate::announced::HISTORY));
         capabilities.extend(history.as_ref().map(String::as_bytes));
         let dual = (self.settings.dual_channel && !self.is_channel).then_some(&b"dual-channel"[..]);

@@ -116,6 +116,20 @@ impl Decompressor {
         Ok(has_advanced)
     }
 
+    /// The codec, once an envelope has been read.
+    pub fn codec(&self) -> Option<Codec> {
+        match self.format {
+            Format::Undecided | Format::Plain => None,
+            Format::Lz4(_) => Some(Codec::Lz4),
+            Format::Zstd { .. } => Some(Codec::Zstd),
+        }
+    }
+
+    /// Whether the input is known to have no envelope.
+    pub fn is_plain(&self) -> bool {
+        matches!(self.format, Format::Plain)
+    }
+
     /// Whether the current frame has yet to end.
     pub fn is_in_frame(&self) -> bool {
         self.is_in_frame

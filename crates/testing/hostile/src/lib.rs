@@ -45,6 +45,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "cluster_layout", run: manager::layout },
     Target { name: "cluster_nodes", run: manager::cluster_nodes },
     Target { name: "commands", run: data::commands },
+    Target { name: "compressed_stream", run: wire::compressed_stream },
     Target { name: "config_file", run: texts::config_file },
     Target { name: "console", run: console::hostile::read },
     Target { name: "console_value", run: console::hostile::value },

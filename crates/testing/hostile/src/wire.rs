@@ -9,6 +9,7 @@ use cluster::{Cluster, Config, Event, LinkId, Now, Outbox, Saved};
 use discovery::sentinel::{SwitchMaster, hello_sender, instances};
 use discovery::{Fields, Refusal, Role, SlotMap};
 use journal::{ReplId, ReplOffset};
+use replication::compression::StreamDecompressor;
 use replication::link::{Action, Link, Settings};
 use replication::stream::Cutter;
 use resp::{Parsed, Parser, RequestLimits};
@@ -144,6 +145,28 @@ pub fn primary(bytes: &[u8]) {
         ..Settings::default()
     };
     assert_eq!(heard(&settings, stream, 1 + usize::from(choice >> 3)), heard(&settings, stream, stream.len().max(1)));
+}
+
+/// A compressed replication stream gives the same bytes whole or in pieces, up to its damage. The first byte chooses the pieces.
+pub fn compressed_stream(bytes: &[u8]) {
+    const ENOUGH: usize = 8 << 20;
+    let Some((&choice, stream)) = bytes.split_first() else { return };
+    let read = |piece: usize| {
+        let (mut decompressor, mut plain) = (StreamDecompressor::default(), Vec::new());
+        let is_complete = stream.chunks(piece).all(|piece| {
+            decompressor.feed(piece);
+            loop {
+                match decompressor.read() {
+                    Ok(Some(more)) if plain.len() < ENOUGH => plain.extend(more),
+                    other => return other == Ok(None),
+                }
+            }
+        });
+        (plain, is_complete)
+    };
+    let ((one, is_complete), (other, is_also_complete)) = (read(1 + usize::from(choice)), read(stream.len().max(1)));
+    assert!(one.starts_with(&other) || other.starts_with(&one));
+    assert!(!(is_complete && is_also_complete) || one.len() == other.len());
 }
 
 /// The stream to a replica without modules ends at the same byte, whole or in pieces. The first byte chooses them.

@@ -10,8 +10,12 @@
 //! The trial decodes the payload without keeping it, so the old data are flushed only for a snapshot that is known to load.
 //! With an AOF and no save points, the file becomes the base of the AOF instead of `dbfilename`. With neither it is
 //! deleted: nothing would update it, and a restart would bring its old values back.
+//!
+//! A compressed payload is decompressed first, so the file is one that any server reads.
 
 use config::directives::replication::DisklessLoad;
+use rdb::Damage;
+use rdb::envelope::{Decompressor, Payload};
 
 use super::{Follower, Line, LinkError, Load, Local, OldData, PATIENCE_MS};
 
@@ -31,6 +35,8 @@ pub(super) enum Destination {
 impl<L: Local> Follower<'_, L> {
     pub(super) fn begin_payload(&mut self, length: Option<u64>, line: &mut dyn Line) -> Result<(), LinkError> {
         self.replication.with(|state| state.snapshot_announced(length));
+        let session = self.session()?;
+        session.decompressor = session.codec.map(|_| Decompressor::new(Payload::Snapshot));
         let config = self.local.config();
         let diskless = match config.replication.repl_diskless_load {
             DisklessLoad::Disabled => None,
@@ -58,6 +64,22 @@ impl<L: Local> Follower<'_, L> {
     }
 
     pub(super) fn payload(&mut self, bytes: &[u8], line: &mut dyn Line) -> Result<(), LinkError> {
+        let Some(decompressor) = &mut self.session()?.decompressor else { return self.plain_payload(bytes, line) };
+        decompressor.feed(bytes);
+        let mut piece = Vec::new();
+        while let Some(decompressor) = &mut self.session()?.decompressor
+            && decompressor.read(&mut piece).map_err(LinkError::decompression)?
+        {
+            if decompressor.codec().is_some() {
+                self.replication.with(|state| state.forget_snapshot_length());
+            }
+            self.plain_payload(&piece, line)?;
+            piece.clear();
+        }
+        Ok(())
+    }
+
+    fn plain_payload(&mut self, bytes: &[u8], line: &mut dyn Line) -> Result<(), LinkError> {
         self.replication.with(|state| state.snapshot_received(bytes.len()));
         let destination = self.session()?.destination;
         if matches!(destination, Destination::FileAndTrial | Destination::BaseAndTrial) {
@@ -67,10 +89,15 @@ impl<L: Local> Follower<'_, L> {
             Destination::Parser => self.load(bytes, line),
             Destination::File | Destination::FileAndTrial => line.write_file(bytes).map_err(cannot_store),
             Destination::Base | Destination::BaseAndTrial => self.local.write_base(bytes).map_err(cannot_store),
-        }
+        }?;
+        self.keep_alive(line);
+        Ok(())
     }
 
     pub(super) fn end_payload(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
+        if self.session()?.decompressor.take().is_some_and(|it| it.is_in_frame() || !it.rest().is_empty()) {
+            return Err(LinkError::decompression(Damage::Truncated));
+        }
         let refused = |error: LinkError| LinkError::Refused(error.to_string());
         let destination = self.session()?.destination;
         match destination {

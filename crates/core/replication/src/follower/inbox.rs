@@ -6,10 +6,13 @@
 use std::collections::VecDeque;
 
 use super::LinkError;
+use crate::compression::StreamDecompressor;
 use crate::stream::{Batch, Cutter};
 
 #[derive(Default)]
 pub(super) struct Inbox {
+    /// Comes before the cutter, if the handshake has offered compression.
+    pub decompressor: Option<StreamDecompressor>,
     pub cutter: Cutter,
     /// What is cut and waits to be applied, oldest first.
     pub batches: VecDeque<Batch>,
@@ -30,6 +33,26 @@ pub(super) struct Loan {
 }
 
 impl Inbox {
+    /// An empty inbox.
+    pub fn new(may_be_compressed: bool) -> Self {
+        Inbox { decompressor: may_be_compressed.then(StreamDecompressor::default), ..Inbox::default() }
+    }
+
+    /// Takes bytes of the connection.
+    pub fn feed(&mut self, bytes: &[u8]) {
+        match &mut self.decompressor {
+            Some(decompressor) => decompressor.feed(bytes),
+            None => self.cutter.feed(bytes),
+        }
+    }
+
+    /// Decompresses one more piece for the cutter. Returns whether there was one.
+    pub fn decompress(&mut self) -> Result<bool, LinkError> {
+        let Some(decompressor) = &mut self.decompressor else { return Ok(false) };
+        let piece = decompressor.read().map_err(LinkError::decompression)?;
+        Ok(piece.inspect(|piece| self.cutter.feed(piece)).is_some())
+    }
+
     /// Bytes that wait to be applied.
     pub fn size(&self) -> usize {
         self.batches.iter().map(Batch::size).sum::<usize>() + self.cutter.len()

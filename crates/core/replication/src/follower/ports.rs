@@ -23,6 +23,8 @@ pub enum LinkError {
     Silent,
     /// The replica has cut its log, so its handshake is outdated.
     LogCut,
+    /// `repl-compression` has changed since the handshake.
+    Renegotiation,
     /// A socket or file operation failed.
     Io(String),
     /// The primary replied with an error, or sent malformed data.
@@ -38,6 +40,13 @@ pub enum LinkError {
     Refused(String),
 }
 
+impl LinkError {
+    /// A compressed snapshot or stream is damaged.
+    pub(super) fn decompression(damage: rdb::Damage) -> Self {
+        LinkError::Protocol(format!("Disconnecting from primary after a decompression failure: {damage}"))
+    }
+}
+
 impl fmt::Display for LinkError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -47,6 +56,7 @@ impl fmt::Display for LinkError {
             LinkError::Timeout(_) => log_text::replica::SHAKE_TIMEOUT,
             LinkError::Silent => "Durability: the link to the primary is silent. Reconnecting",
             LinkError::LogCut => "Durability: reconnecting to continue from the cut",
+            LinkError::Renegotiation => "Disconnecting from primary to renegotiate replication compression",
             LinkError::Io(why) | LinkError::Protocol(why) | LinkError::Refused(why) => why,
             LinkError::Untrusted { why, .. } => why,
         })

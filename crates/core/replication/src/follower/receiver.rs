@@ -142,9 +142,9 @@ impl<'s, S: Store> Receiver<'s, S> {
                 return Ok(Next::Soon);
             } else if read >= DRAIN_BYTES || self.now_ms() - began >= DRAIN_MS.max(self.store.fsync_ms()) {
                 return Ok(Next::Now);
-            } else if !inbox.cut_ahead(LARGEST_BATCH)? {
+            } else if !inbox.cut_ahead(LARGEST_BATCH)? && !inbox.decompress()? {
                 let Some(bytes) = line.receive_ready(DRAIN_BYTES)? else { return Ok(Next::Input) };
-                inbox.cutter.feed(&bytes);
+                inbox.feed(&bytes);
                 inbox.uncounted += bytes.len();
                 read += bytes.len();
                 self.store.note_input();

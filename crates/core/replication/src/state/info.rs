@@ -50,7 +50,14 @@ impl State {
         for (i, replica) in replicas().enumerate() {
             let (ip, port, state) = (replica.ip(), replica.announced().port, replica.stage_name());
             let (offset, lag) = (replica.acked(), if replica.is_online() { replica.lag(now).max(0) } else { 0 });
-            let text = format!("ip={ip},port={port},state={state},offset={offset},lag={lag},type={}", replica.kind());
+            let mut text =
+                format!("ip={ip},port={port},state={state},offset={offset},lag={lag},type={}", replica.kind());
+            if let Some(codec) = replica.announced().codec.filter(|_| replica.is_online()) {
+                let (codec, (plain, compressed)) = (codec.name(), replica.compressed);
+                text += &format!(
+                    ",repl_compression={codec},repl_compressed_bytes={compressed},repl_uncompressed_bytes={plain}"
+                );
+            }
             put(&format!("slave{i}"), text);
         }
         put("master_failover_state", self.failover_name().to_owned());

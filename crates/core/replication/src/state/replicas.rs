@@ -7,6 +7,7 @@ use config::Config;
 use persistence::backlog::SpillStatus;
 use persistence::export::Tail;
 use platform::LogLevel;
+use rdb::envelope::Codec;
 use session::{ClientInfo, Flag};
 
 use super::State;
@@ -44,6 +45,8 @@ pub struct Replica {
     replayed: Option<u64>,
     /// It is sent nothing after this offset.
     until: u64,
+    /// The bytes of the stream that have been compressed for it, before and after.
+    pub(super) compressed: (u64, u64),
     acked: u64,
     fsynced: u64,
     ack_time: AckTime,
@@ -277,6 +280,7 @@ impl State {
             sent: resumes_at,
             replayed: None,
             until: u64::MAX,
+            compressed: (0, 0),
             acked: 0,
             fsynced: 0,
             ack_time: AckTime::default(),
@@ -373,6 +377,11 @@ impl State {
     /// The same for the part that comes from the AOF; `None` at its end.
     pub(crate) fn replay_sent(&mut self, client: u64, offset: Option<u64>) {
         self.change(client, |replica| replica.replayed = offset);
+    }
+
+    /// Counts bytes of the stream that have been compressed for a replica.
+    pub(crate) fn stream_compressed(&mut self, client: u64, plain: usize, compressed: usize) {
+        self.change(client, |it| it.compressed = (it.compressed.0 + plain as u64, it.compressed.1 + compressed as u64));
     }
 
     /// The current replicas are sent nothing after offset `end`.
@@ -495,7 +504,17 @@ impl State {
                 actions.push(Action::Disconnect(replica.info.clone(), why));
             }
         }
+        actions.extend(self.renegotiation(config));
         actions
+    }
+
+    /// Disconnects one replica whose codec no longer fits `repl-compression`. It continues with a partial resync.
+    fn renegotiation(&self, config: &Config) -> Option<Action> {
+        let mut streaming = self.online().filter(|it| it.has_acked && !it.is_ending() && !it.is_closing());
+        let replica = streaming.find(|it| it.announced.codec != it.announced.accepted.best(config))?;
+        let codec = replica.announced.accepted.best(config).map_or("none", Codec::name);
+        let why = log_text::primary::renegotiating(&replica.name(), codec);
+        (!self.is_failing_over()).then(|| Action::Disconnect(replica.info.clone(), why))
     }
 }
 
@@ -535,6 +554,20 @@ mod tests {
         assert_eq!(disconnected(&mut state, &config, 0, 200..250), None);
         state.keepalive_received(1, 250_000);
         assert_eq!(disconnected(&mut state, &config, 0, 250..400), Some(311));
+    }
+
+    #[test]
+    fn a_change_of_compression_disconnects_only_a_streaming_replica_that_accepts_it() {
+        let mut config = Config::default();
+        config.replication.repl_compression = config::directives::replication::ReplCompression::Lz4;
+        for (capability, expected) in [("eof", None), ("lz4", Some(3))] {
+            let mut state = State::default();
+            state.announce(1).declare(capability.as_bytes());
+            state.add_replica(Arc::new(ClientInfo::new(1, 0, -1, 0)), Some(0), 0);
+            assert_eq!(disconnected(&mut state, &config, 0, 1..3), None);
+            state.acknowledged(1, 0, 0, 3000);
+            assert_eq!(disconnected(&mut state, &config, 0, 3..6), expected);
+        }
     }
 
     #[test]

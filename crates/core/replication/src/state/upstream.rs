@@ -145,6 +145,11 @@ impl State {
         (self.upstream.status.sync_read, self.upstream.status.sync_total) = (0, length.unwrap_or(0));
     }
 
+    /// The announced length is that of compressed bytes, whereas plain ones are counted.
+    pub(crate) fn forget_snapshot_length(&mut self) {
+        self.upstream.status.sync_total = 0;
+    }
+
     pub(crate) fn snapshot_received(&mut self, bytes: usize) {
         self.upstream.status.sync_read += bytes as u64;
     }

@@ -21,6 +21,17 @@ choice! {
 }
 
 choice! {
+    /// The best codec that a replication link may use.
+    ReplCompression {
+        No = "no",
+        /// The same as `lz4`.
+        Yes = "yes",
+        Lz4 = "lz4",
+        Zstd = "zstd",
+    }
+}
+
+choice! {
     /// What to do about a replicated command that fails.
     PropagationErrorBehavior {
         /// The replica stops there, keeps what it has, and asks for a whole copy.
@@ -81,6 +92,9 @@ section! {
     /// Send the snapshot of a diskless full sync over a second connection, so that the replica buffers the stream meanwhile. Both
     /// sides must enable it.
     dual_channel_replication_enabled: bool = false => "dual-channel-replication-enabled", YES_NO, [shared];
+    /// Compress full syncs and the replication stream with `lz4` (also `yes`) or `zstd`. A link uses the weaker setting of its two ends,
+    /// and reconnects when that changes.
+    repl_compression: ReplCompression = ReplCompression::No => "repl-compression", choice(), [shared];
     /// Seconds between pings to replicas.
     repl_ping_replica_period: u32 = 10 => "repl-ping-replica-period" | "repl-ping-slave-period", int(1, INT_MAX),
         [shared];

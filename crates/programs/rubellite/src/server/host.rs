@@ -67,6 +67,7 @@ pub struct ProcessHost {
     facts: ProcessFacts,
     migrator: Migrator,
     compute: Pool,
+    compression: Pool,
     crew: Crew,
     peers: Peers,
     heap: Option<alloc::DefragHeap>,
@@ -103,6 +104,7 @@ impl ProcessHost {
         let compute = Pool::new("compute", 4 + std::thread::available_parallelism().map_or(1, usize::from));
         ProcessHost {
             compute,
+            compression: Pool::new("repl-compress", runtime::cores::available()),
             crew: Crew::new(threads.min(runtime::cores::available()), STACK),
             peers: Peers::new(),
             lazy_free,
@@ -272,6 +274,10 @@ impl Background for ProcessHost {
 
     fn compute(&self, job: Box<dyn FnOnce() + Send>) {
         self.compute.submit(job);
+    }
+
+    fn for_compression(&self, job: Box<dyn FnOnce() + Send>) {
+        self.compression.submit(job);
     }
 
     fn parallelism(&self) -> Parallelism {

@@ -422,7 +422,7 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     }
     let (config, history) = (call.executor.control().config.clone(), server.journal.history().id);
     let wish = server.replication.with(|state| {
-        state.announce(client.id()).assume_modules(&config);
+        state.announce(client.id()).negotiate(&config);
         wish.filter(|(_, from)| !state.would_be_withheld(client.id(), history, *from))
     });
     let wish = wish.filter(|wish| !catch_up::prefers_full_sync(server, client.id(), *wish));

@@ -239,7 +239,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("replicas_waiting_psync", "Dual-channel syncs whose main connection has yet to ask for the stream."),
         ("replicas_repl_buffer_size replicas_repl_buffer_peak", "Bytes of the stream that this replica buffers in a dual-channel sync, and their peak."),
         ("min_slaves_good_slaves", "Replicas within `min-replicas-max-lag`."),
-        ("slave<n>", "Address, state, acknowledged offset and lag of a replica. Sentinels also get the replicas that refuse to sync, with the state `refuses`, or `claims` if the replica holds this primary's writes."),
+        ("slave<n>", "Address, state, acknowledged offset and lag of a replica. A compressed link also has `repl_compression`, and the `repl_compressed_bytes` and `repl_uncompressed_bytes` of its stream. Sentinels also get the replicas that refuse to sync, with the state `refuses`, or `claims` if the replica holds this primary's writes."),
         ("master_failover_state", "State of a `FAILOVER` command."),
         ("repl_output_limit_set", "Whether `client-output-buffer-limit replica` is configured, which turns off throttling."),
         ("serving_state",

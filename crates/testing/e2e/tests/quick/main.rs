@@ -56,6 +56,7 @@ mod proxy;
 mod records;
 mod recovery_log;
 mod redis_8_8;
+mod repl_compression;
 mod replicas;
 mod replicated;
 #[cfg(target_os = "linux")]
