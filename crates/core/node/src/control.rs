@@ -406,7 +406,7 @@ fn env_of(config: &Config) -> Env {
             RdbCompatibleWith::Redis88 | RdbCompatibleWith::Redis812
         ),
         rdb_relaxed: config.snapshot.rdb_version_check == RdbVersionCheck::Relaxed,
-        rdb_compression: config.snapshot.rdbcompression,
+        rdb_compression: config.snapshot.rdbcompression.is_on(),
         ..Env::default()
     }
 }
