@@ -44,8 +44,10 @@ pub struct Config {
     pub replica_validity_factor: u64,
     /// `repl-ping-replica-period`, milliseconds.
     pub repl_ping_period_ms: u64,
-    /// `cluster-replica-no-failover`.
+    /// `cluster-replica-no-failover yes`.
     pub replica_no_failover: bool,
+    /// `cluster-replica-no-failover if-empty`.
+    pub no_failover_if_empty: bool,
     /// `cluster-migration-barrier`.
     pub migration_barrier: u64,
     /// `cluster-allow-replica-migration`.
@@ -101,6 +103,7 @@ impl Default for Config {
             replica_validity_factor: 10,
             repl_ping_period_ms: 10_000,
             replica_no_failover: false,
+            no_failover_if_empty: false,
             migration_barrier: 1,
             allow_replica_migration: true,
             is_named: false,

@@ -164,7 +164,9 @@ impl Cluster {
     pub(crate) fn is_electable(&self, now: i64) -> bool {
         let own = self.durability.own;
         let is_recent = if own.is_active { own.is_member } else { self.is_primary_behind() || !self.is_too_old(now) };
-        !self.replication.hollow && !self.recovery.is_loading() && is_recent
+        let is_empty = self.replication.offset == 0 && self.replication.data_offset == 0;
+        let lacks_data = self.replication.hollow || is_empty && self.config.no_failover_if_empty;
+        !lacks_data && !self.recovery.is_loading() && is_recent
     }
 
     fn delay_unit(&self) -> i64 {

@@ -216,3 +216,18 @@ fn an_election_whose_request_a_voter_has_missed_is_repeated() {
         net.until(2500, "the replica takes over", |net| net.is_primary(3));
     }
 }
+
+#[test]
+fn with_if_empty_only_a_replica_that_has_received_data_takes_over() {
+    for (no_failover_if_empty, has_data, takes_over) in [(true, false, false), (true, true, true), (false, false, true)]
+    {
+        let mut net = Net::form(6, 3, 8);
+        let config = Config { no_failover_if_empty, ..net.config.clone() };
+        net.ask(3, |cluster, now, out| cluster.configure(now, config, out));
+        net.nodes[3].lag = if has_data { 0 } else { net.nodes[0].offset };
+        net.run(1000);
+        net.nodes[0].frozen = true;
+        net.run(20_000);
+        assert_eq!(net.is_primary(3), takes_over, "{}", net.picture());
+    }
+}

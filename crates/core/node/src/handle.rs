@@ -66,8 +66,8 @@ impl<'s> Handle<'s> {
         owed.publish(self.pubsub, channel, message, 0);
     }
 
-    /// The `user` lines of a configuration file.
-    pub fn user_lines(&self, config: &Config) -> Generated {
+    /// The `role` and `user` lines of a configuration file.
+    pub fn user_lines(&self, config: &Config) -> [Generated; 2] {
         crate::users::config_lines(&self.control.load().users, config, self.registry)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use ::acl::{Declared, Misdeclared, RuleError, User, Users, Vocabulary};
+use ::acl::{Declared, Kind, Misdeclared, RuleError, User, Users, Vocabulary};
 use command::registry::Registry;
 use config::directives::security::{MEMBER_USER, PubsubDefault};
 use config::redact::REDACTED;
@@ -32,44 +32,53 @@ pub fn declare(declared: &[Declared], config: &Config, registry: &Registry) -> R
     Ok(users.requiring(password))
 }
 
-/// Reads the `user` lines of a configuration file.
+/// Reads the `user` and `role` lines of a configuration file.
 pub fn declared(lines: &[Line], config: &Config, registry: &Registry) -> Result<Vec<Declared>, LineError> {
     let words = vocabulary(config, registry);
     let mut names = HashSet::new();
     let read = |line: &Line| {
-        let rules = line.words.get(1..).unwrap_or_default();
+        let (kind, rules) = (Kind::of_keyword(&line.words[0]), &line.words[1..]);
+        let duplicate = if kind == Kind::Role { RuleError::DuplicateRole } else { RuleError::DuplicateUser };
         let user = match rules.first() {
-            Some(name) if !names.insert(name.clone()) => Err((name.clone(), RuleError::DuplicateUser)),
-            _ => Declared::parse(rules, words),
+            Some(name) if !names.insert(kind.key(name)) => Err((name.clone(), duplicate)),
+            _ => Declared::parse(kind, rules, words),
         };
         user.map_err(|(word, why)| {
             // Any other word may be a password, or a part of one.
             let is_permission =
                 matches!(word[..], [b'+' | b'-' | b'~' | b'%' | b'&' | b'(', ..]) && !word.contains(&b'>');
-            let word = if is_permission || why == RuleError::DuplicateUser { &word[..] } else { REDACTED };
-            line.refuse(Reason::new(text(&error::acl::in_declaration(word, why.text()))))
+            let word = if is_permission || why == duplicate { &word[..] } else { REDACTED };
+            line.refuse(Reason::new(text(&error::acl::in_declaration(kind.keyword(), word, why.text()))))
         })
     };
     lines.iter().map(read).collect()
 }
 
-/// The `user` lines of the main configuration file. Users that an included file declares as they are stay there; of those
-/// that it declares and that are gone, the main file says that they are off, since nothing can take them back.
+/// The `role` and `user` lines of the main configuration file. What an included file declares as it is stays there. What it
+/// declares and has been deleted gets a line without rights, because no line can remove it.
 ///
 /// The default user has no line while `requirepass` describes it fully. The line would override that directive from then on.
-pub(crate) fn config_lines(users: &Users, config: &Config, registry: &Registry) -> Generated {
-    let included: Vec<Line> = config.sources.included("user").cloned().collect();
+pub(crate) fn config_lines(users: &Users, config: &Config, registry: &Registry) -> [Generated; 2] {
+    let included: Vec<Line> = config.sources.included("role").chain(config.sources.included("user")).cloned().collect();
     let declared = declared(&included, config, registry).unwrap_or_default();
-    let there = declare(&declared, config, registry).unwrap_or_default();
-    let stands_there = |user: &User| there.named(&user.name) == Some(user);
-    let mut lines: Vec<Vec<u8>> = users.iter().filter(|user| !stands_there(user)).map(User::config_line).collect();
-    for gone in declared.iter().filter(|user| !users.knows(&user.name)) {
-        let mut line = b"user ".to_vec();
-        inline::word(&mut line, &gone.name);
-        line.extend_from_slice(b" off");
-        lines.push(line);
-    }
-    Generated { option: b"user".to_vec(), lines }
+    // An included user may hold a role of the main file.
+    let with_roles = Vec::from_iter(users.roles().map(Declared::of).chain(declared.iter().cloned()));
+    let there = declare(&with_roles, config, registry).unwrap_or_default();
+    let stands_there = |it: &User| {
+        (it.kind == Kind::User || declared.iter().any(|role| role.name == it.key()))
+            && there.entry(&it.key()).is_some_and(|included| included.config_line() == it.config_line())
+    };
+    [(Kind::Role, "resetchannels"), (Kind::User, "off")].map(|(kind, no_rights)| {
+        let changed = users.entries().filter(|it| it.kind == kind && !stands_there(it));
+        let mut lines: Vec<Vec<u8>> = changed.map(User::config_line).collect();
+        let gone = declared.iter().filter(|it| users.entry(&it.name).is_none()).map(|it| Kind::split(&it.name));
+        for (_, name) in gone.filter(|(of, _)| *of == kind) {
+            let mut word = Vec::new();
+            inline::word(&mut word, name);
+            lines.push([kind.keyword().as_bytes(), &word, no_rights.as_bytes()].join(&b' '));
+        }
+        Generated { option: kind.keyword().into(), lines }
+    })
 }
 
 /// The users with which a server starts: those of its configuration file, or those of the ACL file. The error is

@@ -19,6 +19,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use authority::{Lease, WitnessLease};
 use config::Config;
 use config::directives::aof::AppendFsync;
+use config::directives::cluster::NoFailover;
 use config::directives::replication::{Durability as Mode, DurabilityRecovery};
 use journal::{Journal, ReplId, ReplOffset};
 use parking_lot::Mutex;
@@ -144,8 +145,11 @@ fn settings_of(config: &Config, may_found: bool) -> Settings {
     let it = &config.replication;
     let (min_copies, timeout_ms) = (it.durability_min_copies as usize, it.durability_timeout);
     let recovers = it.durability_recovery == DurabilityRecovery::Automatic;
-    let is_electable =
-        if config.cluster.enabled { !config.cluster.replica_no_failover } else { it.replica_priority != 0 };
+    let is_electable = if config.cluster.enabled {
+        config.cluster.replica_no_failover != NoFailover::Yes
+    } else {
+        it.replica_priority != 0
+    };
     let listed = config.group.list.as_ref().filter(|_| config.membership.is_some() && !is_weak(Rule::Found));
     Settings {
         founding_witnesses: listed.map_or(1, |list| list.members.len()),

@@ -110,13 +110,19 @@ impl Multi {
 
     /// Queues a command. `slot` is that of its keys in a cluster. An aborted transaction only counts it.
     pub fn push(&mut self, row: RowId, args: Args<'_>, flags: Flags, slot: Option<u16>) {
-        (self.flags, self.common) = (self.flags.union(flags), self.common.intersection(flags));
-        self.slot = self.slot.or(slot);
-        self.is_cross_slot |= slot.is_some() && slot != self.slot;
+        self.include(flags, slot);
         self.count += 1;
         if let Some(queue) = &mut self.queue {
             queue.push(row, args);
         }
+    }
+
+    /// Makes admission and routing treat the transaction as if it had a command with these flags and this slot.
+    #[inline]
+    pub fn include(&mut self, flags: Flags, slot: Option<u16>) {
+        (self.flags, self.common) = (self.flags.union(flags), self.common.intersection(flags));
+        self.slot = self.slot.or(slot);
+        self.is_cross_slot |= slot.is_some() && slot != self.slot;
     }
 
     /// A command was refused, so `EXEC` will answer `EXECABORT`. Frees the queue.

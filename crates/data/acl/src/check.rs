@@ -167,7 +167,7 @@ impl Selector {
                 return Err(Refusal { reason: Reason::Command, at: None });
             }
         }
-        if !self.all_keys && has_keys(row) {
+        if !self.all_keys && has_keys(asked) {
             let keys = keys.get_or_insert_with(|| row.keys_of(&args).unwrap_or_default());
             for key in keys {
                 let at = key.index as usize;
@@ -205,13 +205,13 @@ impl Selector {
                 }
             }
             // MOVE and COPY take keys out of the selected database, too.
-            return if has_keys(row) && !allowed(db) { refuse(0) } else { Ok(()) };
+            return if has_keys(asked) && !allowed(db) { refuse(0) } else { Ok(()) };
         }
         if row.has(Flags::ALL_DBS) {
             return if (0..databases).all(allowed) { Ok(()) } else { refuse(0) };
         }
         let of_data = Categories::of(&[Categories::KEYSPACE, Categories::READ, Categories::WRITE]);
-        if (row.acl().intersects(of_data) || has_keys(row)) && !allowed(db) {
+        if (row.acl().intersects(of_data) || has_keys(asked)) && !allowed(db) {
             return refuse(0);
         }
         Ok(())
@@ -241,8 +241,9 @@ impl Selector {
     }
 }
 
-fn has_keys(row: &Row) -> bool {
-    row.plan != Plan::None
+/// `EXEC` has keys only with conditions.
+fn has_keys(asked: &Asked<'_>) -> bool {
+    asked.row.plan != Plan::None && asked.args.len() > 1
 }
 
 #[cfg(test)]

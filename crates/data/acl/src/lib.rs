@@ -19,6 +19,7 @@
 //! 2. A rejected rule changes nothing, and neither do the other rules of the same call.
 //! 3. The default user cannot be removed, and its ID never changes.
 //! 4. The user of `member-password` is in no list, and no rule changes it.
+//! 5. Every role that a user holds is in the same [`Users`], in the same version.
 #![forbid(unsafe_code)]
 
 mod check;
@@ -26,15 +27,17 @@ mod file;
 mod log;
 mod names;
 mod password;
+mod roles;
 mod rule;
 mod selector;
 mod user;
 mod users;
 
 pub use check::{Asked, Denied, Reason};
-pub use file::{Declared, Misdeclared, acl_lines, lines};
+pub use file::{Declared, Misdeclared, acl_lines, fingerprint, lines};
 pub use log::{AclLog, Entry, Place};
 pub use password::PasswordHash;
+pub use roles::Kind;
 pub use rule::{RuleError, Vocabulary};
 pub use selector::Selector;
 pub use user::{User, allows_channel};

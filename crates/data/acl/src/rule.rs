@@ -43,6 +43,12 @@ pub enum RuleError {
     DatabaseRange,
     /// A user was declared before.
     DuplicateUser,
+    /// A role was declared before.
+    DuplicateRole,
+    /// `role=` names a role that does not exist.
+    UnknownRole,
+    /// No role can have this name, for this reason.
+    RoleName(&'static str),
 }
 
 impl RuleError {
@@ -58,6 +64,9 @@ impl RuleError {
             RuleError::FirstArgOfSubcommand => reason::FIRST_ARG_OF_SUBCOMMAND,
             RuleError::DatabaseRange => reason::DATABASE_RANGE,
             RuleError::DuplicateUser => reason::DUPLICATE_USER,
+            RuleError::DuplicateRole => reason::DUPLICATE_ROLE,
+            RuleError::UnknownRole => reason::UNKNOWN_ROLE,
+            RuleError::RoleName(why) => why,
         }
     }
 }

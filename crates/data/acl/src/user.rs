@@ -1,16 +1,22 @@
-//! A user: whether it may come in, by which passwords, and its selectors.
+//! A user: whether it may log in, with which passwords, its selectors and its roles.
+
+use std::collections::HashSet;
+use std::sync::Arc;
 
 use resp::inline;
 use sha2::{Digest, Sha256};
 use structures::glob;
 
 use crate::password::PasswordHash;
+use crate::roles::Kind;
 use crate::rule::{RuleError, Vocabulary, is};
 use crate::selector::Selector;
 
-/// One user.
+/// One user, or a role, which has only a name and selectors.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct User {
+    /// Which of the two it is.
+    pub kind: Kind,
     /// Its name.
     pub name: Vec<u8>,
     /// Whether it may authenticate. Who is in stays in.
@@ -20,22 +26,26 @@ pub struct User {
     passwords: Vec<PasswordHash>,
     root: Selector,
     selectors: Vec<Selector>,
+    /// In the order in which they were assigned.
+    pub(crate) roles: Vec<Arc<User>>,
 }
 
 impl User {
     /// A user as a name alone makes it: off, and allowed nothing.
-    pub(crate) fn new(name: &[u8], words: Vocabulary<'_>) -> Self {
-        Self::blank(name, words.all_channels)
+    pub(crate) fn new(kind: Kind, name: &[u8], words: Vocabulary<'_>) -> Self {
+        User { kind, ..Self::blank(name, words.all_channels) }
     }
 
     fn blank(name: &[u8], all_channels: bool) -> Self {
         User {
+            kind: Kind::User,
             name: name.to_vec(),
             on: false,
             nopass: false,
             passwords: Vec::new(),
             root: Selector::new(all_channels),
             selectors: Vec::new(),
+            roles: Vec::new(),
         }
     }
 
@@ -70,14 +80,23 @@ impl User {
     /// The rules that make an equal user out of a new one.
     pub(crate) fn rules(&self) -> Vec<Vec<u8>> {
         let selectors = self.selectors.iter().map(|selector| [b"(", &selector.describe_within()[..], b")"].concat());
-        self.root_rules().into_iter().chain(selectors).collect()
+        self.root_rules().into_iter().chain(selectors).chain(self.role_rule()).collect()
     }
 
-    /// Applies one rule. On error the user may be half changed: the caller drops it.
+    /// Its name in a table that has both users and roles.
+    pub fn key(&self) -> Vec<u8> {
+        self.kind.key(&self.name)
+    }
+
+    /// Applies one rule. On error the user may be half changed: the caller drops it. The roles that the rule names are
+    /// empty until [`crate::Users::apply`] looks them up.
     pub(crate) fn apply(&mut self, rule: &[u8], words: Vocabulary<'_>) -> Result<(), RuleError> {
         let hash = |hex| PasswordHash::from_hex(hex).ok_or(RuleError::PasswordHash);
         match rule {
             [] => {}
+            [b'(', rules @ .., b')'] => self.selectors.push(Selector::parse(rules, words)?),
+            _ if is(rule, "clearselectors") => self.selectors.clear(),
+            _ if self.kind == Kind::Role => self.root.apply(rule, words)?,
             _ if is(rule, "on") || is(rule, "off") => self.on = is(rule, "on"),
             // Payloads are always checked. The words stand in old files.
             _ if is(rule, "skip-sanitize-payload") || is(rule, "sanitize-payload") => {}
@@ -89,10 +108,15 @@ impl User {
             [b'#', hex @ ..] => self.add_password(hash(hex)?),
             [b'<', password @ ..] => self.remove_password(PasswordHash::of(password))?,
             [b'!', hex @ ..] => self.remove_password(hash(hex)?)?,
-            [b'(', rules @ .., b')'] => self.selectors.push(Selector::parse(rules, words)?),
-            _ if is(rule, "clearselectors") => self.selectors.clear(),
-            _ if is(rule, "reset") => {
-                *self = User { name: std::mem::take(&mut self.name), ..Self::new(b"", words) };
+            _ if is(rule, "reset") => *self = Self::new(Kind::User, &self.name, words),
+            _ if is(rule, "resetroles") => self.roles.clear(),
+            _ if rule.get(..5).is_some_and(|start| is(start, "role=")) => {
+                let (names, mut seen) = (rule[5..].split(|byte| *byte == b','), HashSet::new());
+                if names.clone().any(<[u8]>::is_empty) {
+                    return Err(RuleError::Syntax);
+                }
+                let roles = names.filter(|name| seen.insert(*name)).map(|name| Self::new(Kind::Role, name, words));
+                self.roles = roles.map(Arc::new).collect();
             }
             _ => self.root.apply(rule, words)?,
         }
@@ -137,9 +161,36 @@ impl User {
         &self.selectors
     }
 
-    /// The first selector is the root.
-    pub(crate) fn all_selectors(&self) -> impl Iterator<Item = &Selector> {
+    /// The roles that it holds.
+    pub fn roles(&self) -> impl Iterator<Item = &User> {
+        self.roles.iter().map(Arc::as_ref)
+    }
+
+    /// A user with the same rights, which has the selectors of the roles that are `inlined` as its own.
+    #[must_use]
+    pub fn inlining(&self, inlined: impl Fn(&User) -> bool) -> User {
+        let mut user = self.clone();
+        for role in user.roles.extract_if(.., |role| inlined(role)) {
+            user.selectors.extend(role.own_selectors().cloned());
+        }
+        user
+    }
+
+    /// The root, then those in parentheses.
+    fn own_selectors(&self) -> impl Iterator<Item = &Selector> {
         std::iter::once(&self.root).chain(&self.selectors)
+    }
+
+    /// Its own selectors, then those of its roles.
+    #[inline]
+    pub(crate) fn all_selectors(&self) -> impl Iterator<Item = &Selector> {
+        self.own_selectors().chain(self.roles().flat_map(User::own_selectors))
+    }
+
+    /// `role=a,b`, if it holds any.
+    fn role_rule(&self) -> Option<Vec<u8>> {
+        let names = Vec::from_iter(self.roles().map(|role| &role.name[..]));
+        (!names.is_empty()).then(|| [b"role=", &names.join(&b',')[..]].concat())
     }
 
     /// The hashes of its passwords.
@@ -154,25 +205,27 @@ impl User {
 
     /// The flags that are shown.
     pub fn flags(&self) -> impl Iterator<Item = &'static str> {
-        [if self.on { "on" } else { "off" }].into_iter().chain(self.nopass.then_some("nopass"))
+        let state = (self.kind == Kind::User).then_some(if self.on { "on" } else { "off" });
+        state.into_iter().chain(self.nopass.then_some("nopass"))
     }
 
     /// Rules that make an equal user, as they are shown.
     pub fn describe(&self) -> Vec<u8> {
         let selectors = self.selectors.iter().map(|selector| [b"(", &selector.describe()[..], b")"].concat());
-        self.root_rules().into_iter().chain(selectors).collect::<Vec<_>>().join(&b' ')
+        self.root_rules().into_iter().chain(selectors).chain(self.role_rule()).collect::<Vec<_>>().join(&b' ')
     }
 
     /// Its share of [`crate::Users::digest`]. Only the order of command rules affects it.
     pub(crate) fn digest(&self) -> u16 {
-        let selectors = self.all_selectors().map(|selector| {
+        let selectors = self.own_selectors().map(|selector| {
             let mut rules = selector.rules();
             rules.sort_by_cached_key(|rule| (!matches!(rule.first(), Some(b'+' | b'-'))).then(|| rule.clone()));
             rules.join(&b' ')
         });
         let mut parts: Vec<_> = self.passwords.iter().map(PasswordHash::hex).chain(selectors).collect();
         parts.sort();
-        parts.extend([self.name.clone(), vec![self.on.into(), self.nopass.into()]]);
+        parts.extend([self.key(), vec![self.on.into(), self.nopass.into()]]);
+        parts.extend(self.role_rule());
         let hash = Sha256::digest(parts.join(&b'\n'));
         u16::from_be_bytes([hash[0], hash[1]])
     }
@@ -186,20 +239,13 @@ impl User {
 
     /// The user's line in an ACL file. It is cut at its spaces; only within parentheses words may be quoted.
     pub fn acl_line(&self) -> Vec<u8> {
-        let mut line = [b"user ", &self.name[..]].concat();
-        for rule in self.root_rules() {
-            line.push(b' ');
-            line.extend_from_slice(&rule);
-        }
-        for selector in &self.selectors {
-            line.extend_from_slice(&[b" (", &selector.describe_within()[..], b")"].concat());
-        }
-        line
+        let head = [self.kind.keyword().into(), self.name.clone()];
+        head.into_iter().chain(self.rules()).collect::<Vec<_>>().join(&b' ')
     }
 
     /// The user's line in a configuration file, whose words are quoted like all others there.
     pub fn config_line(&self) -> Vec<u8> {
-        let mut line = b"user ".to_vec();
+        let mut line = [self.kind.keyword().as_bytes(), b" "].concat();
         inline::word(&mut line, &self.name);
         for rule in self.root_rules() {
             line.push(b' ');
@@ -215,6 +261,10 @@ impl User {
             } else {
                 inline::quote(&mut line, &whole);
             }
+        }
+        if let Some(rule) = self.role_rule() {
+            line.push(b' ');
+            inline::word(&mut line, &rule);
         }
         line
     }
@@ -299,7 +349,7 @@ mod tests {
             ("db=99999999999999999999", RuleError::DatabaseRange),
             ("(+get nonsense)", RuleError::Syntax),
         ] {
-            let mut bob = User::new(b"bob", words());
+            let mut bob = User::new(Kind::User, b"bob", words());
             assert_eq!(bob.apply(rule.as_bytes(), words()), Err(expect), "{rule}");
         }
         let mut bob = user("~* &*");
@@ -336,7 +386,7 @@ mod tests {
             "+config|get", "-config|set", "+config", "-config", "+select|0", "~*", "~a*", "%R~b*", "%W~b*", "resetkeys", "&*", "&c*",
             "resetchannels", "alldbs", "resetdbs", "db=1,2", "(+get ~x)", "(-@all +@hash %R~y &z db=3)", "clearselectors", "reset",
         ]), 0..30)) {
-            let mut bob = User::new(b"bob", words());
+            let mut bob = User::new(Kind::User, b"bob", words());
             for rule in &rules {
                 let mut next = bob.clone();
                 if next.apply(rule.as_bytes(), words()).is_ok() {
@@ -365,7 +415,7 @@ mod tests {
             channels in proptest::collection::vec("[a-c*(\"'#\\\\)]{0,5}", 0..4),
             within in any::<bool>(),
         ) {
-            let mut bob = User::new(name.as_bytes(), words());
+            let mut bob = User::new(Kind::User, name.as_bytes(), words());
             let mut selector = Selector::new(false);
             for (at, pattern) in patterns.iter().enumerate() {
                 let rule = format!("{}{pattern}", ["~", "%R~", "%W~"][at % 3]);
@@ -390,14 +440,14 @@ mod tests {
             // A configuration file's words are split as those of an inline request.
             let line = [bob.config_line(), b" ".to_vec()].concat();
             let split = inline::split_owned(&line).unwrap();
-            let declared = crate::Declared::parse(&split[1..], words()).unwrap();
+            let declared = crate::Declared::parse(Kind::User, &split[1..], words()).unwrap();
             let users = crate::Users::default().declare(&[declared], words()).unwrap();
             prop_assert_eq!(users.named(name.as_bytes()), Some(&bob));
         }
 
         #[test]
         fn no_rule_panics(rule in proptest::collection::vec(any::<u8>(), 0..40)) {
-            let _ = User::new(b"bob", words()).apply(&rule, words());
+            let _ = User::new(Kind::User, b"bob", words()).apply(&rule, words());
         }
     }
 }

@@ -9,7 +9,7 @@
 //! A place is given to another only after its user was removed, and removing a user closes its clients before anything else
 //! runs.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use resp::error::{self, Error};
@@ -18,6 +18,7 @@ use crate::check::{Asked, Denied, Reason};
 use crate::file;
 use crate::names::Names;
 use crate::password::PasswordHash;
+use crate::roles::Kind;
 use crate::rule::{RuleError, Vocabulary, has_space};
 use crate::user::User;
 
@@ -48,7 +49,8 @@ pub struct Users {
     free: u64,
     /// How many users there are to whom something is forbidden.
     restricted: usize,
-    digest: u16,
+    pub(crate) digest: u16,
+    pub(crate) roles: Arc<BTreeMap<Vec<u8>, Arc<User>>>,
     member: Option<Arc<User>>,
     /// The table may be outdated, so only the member is admitted.
     is_gated: bool,
@@ -58,9 +60,19 @@ pub struct Users {
 
 impl Default for Users {
     fn default() -> Self {
-        let (names, slots, vacant, member, is_gated, admits_anonymous) = Default::default();
-        let mut users =
-            Users { names, slots, vacant, free: 0, restricted: 0, digest: 0, member, is_gated, admits_anonymous };
+        let (names, slots, vacant, roles, member, is_gated, admits_anonymous) = Default::default();
+        let mut users = Users {
+            names,
+            slots,
+            vacant,
+            free: 0,
+            restricted: 0,
+            digest: 0,
+            roles,
+            member,
+            is_gated,
+            admits_anonymous,
+        };
         users.put(User::unrestricted());
         users
     }
@@ -78,12 +90,13 @@ pub enum Refused {
 }
 
 impl Refused {
-    /// The error reply of ACL SETUSER.
-    pub fn error(&self) -> Error {
+    /// The error reply of `ACL SETUSER` or `ACL SETROLE`.
+    pub fn error(&self, kind: Kind) -> Error {
         match self {
             Refused::Name => error::acl::USERNAME,
+            Refused::Parenthesis(at) if kind == Kind::Role => error::acl::unmatched_parenthesis_of_role(at),
             Refused::Parenthesis(at) => error::acl::unmatched_parenthesis(at),
-            Refused::Rule(rule, why) => error::acl::setuser_modifier(rule, why.text()),
+            Refused::Rule(rule, why) => error::acl::modifier(kind.keyword(), rule, why.text()),
         }
     }
 }
@@ -238,10 +251,13 @@ impl Users {
         if has_space(name) {
             return Err(Refused::Name);
         }
-        let rules = file::merge(rules).map_err(Refused::Parenthesis)?;
-        let mut user = self.named(name).cloned().unwrap_or_else(|| User::new(name, words));
-        for rule in &rules {
-            user.apply(rule, words).map_err(|why| Refused::Rule(rule.clone(), why))?;
+        self.with_rules(self.named(name).cloned().unwrap_or_else(|| User::new(Kind::User, name, words)), rules, words)
+    }
+
+    /// The same with this user or role, after these rules.
+    pub(crate) fn with_rules(&self, mut user: User, rules: &[&[u8]], words: Vocabulary<'_>) -> Result<Self, Refused> {
+        for rule in &file::merge(rules).map_err(Refused::Parenthesis)? {
+            self.apply(&mut user, rule, words).map_err(|why| Refused::Rule(rule.clone(), why))?;
         }
         let mut users = self.clone();
         users.put(user);
@@ -263,21 +279,26 @@ impl Users {
         true
     }
 
-    /// Exactly these users, those that were here before in their places. Without a default user among them it is a new one.
+    /// Exactly these users and roles. Users that were here before keep their places. Without a default user among them it is
+    /// a new one.
     pub(crate) fn exactly(&self, all: Vec<User>) -> Self {
         let mut users = self.clone();
-        let stay: HashSet<&[u8]> = all.iter().map(|user| &user.name[..]).collect();
-        for name in self.names.iter().map(|(name, _)| name).filter(|name| !stay.contains(name)) {
+        let stay: HashSet<Vec<u8>> = all.iter().map(User::key).collect();
+        users.retain_roles(|role| stay.contains(&role.key()));
+        for name in self.names.iter().map(|(name, _)| name).filter(|name| !stay.contains(*name)) {
             if !users.remove(name) {
                 users.put(User::unrestricted());
             }
         }
-        all.into_iter().filter(|user| self.named(&user.name) != Some(user)).for_each(|user| users.put(user));
+        all.into_iter().filter(|user| self.entry(&user.key()) != Some(user)).for_each(|user| users.put(user));
         users
     }
 
-    /// Puts a user in the place of the one of its name, or in a new one.
+    /// Adds a user or a role, or replaces the one of its name.
     pub(crate) fn put(&mut self, user: User) {
+        if user.kind == Kind::Role {
+            return self.put_role(user);
+        }
         let id = self.id(&user.name).unwrap_or_else(|| {
             // With nobody in a vacant place, the places are as many as the names.
             let id = self.vacant.pop().unwrap_or(UserId(self.names.len() as u32));
@@ -356,7 +377,7 @@ mod tests {
     #[test]
     fn a_refused_rule_changes_nothing() {
         let users = with(&Users::default(), "bob", "on");
-        let refused = |rules: &[&[u8]]| users.with(b"bob", rules, words()).unwrap_err().error();
+        let refused = |rules: &[&[u8]]| users.with(b"bob", rules, words()).unwrap_err().error(Kind::User);
         assert_eq!(
             refused(&[b"off", b"+nope"]).text(),
             b"ERR Error in ACL SETUSER modifier '+nope': Unknown command or category name in ACL"

@@ -14,6 +14,7 @@
 #![forbid(unsafe_code)]
 
 pub mod binding;
+pub mod conditions;
 pub mod context;
 pub mod effects;
 pub mod family;

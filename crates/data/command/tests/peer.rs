@@ -9,7 +9,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Stdio};
 
-use command::row::{Arg, ArgKind, Group};
+use command::row::{Arg, ArgKind, Flags, Group};
 use command::{Lookup, Mode, Registry, Row};
 use e2e::Program;
 use resp::{Decoder, OwnedArgs, Value, encode};
@@ -230,9 +230,23 @@ const OWN: &[&str] = &[
 /// Releases of Redis whose commands and options Valkey does not have. No release of Valkey has one of these numbers.
 const OF_REDIS: [&str; 8] = ["8.2.0", "8.4.0", "8.6.0", "8.6.1", "8.6.2", "8.8.0", "8.10.0", "8.12.0"];
 
-/// Whether a command is one that Valkey does not have.
-fn is_of_redis(row: &Row) -> bool {
-    OF_REDIS.contains(&row.since) || row.group == Group::VectorSet
+/// Whether the Valkey that is compared, which is 9.1, lacks what came with this release.
+fn is_foreign(since: &str) -> bool {
+    OF_REDIS.contains(&since) || since == "9.2.0"
+}
+
+/// A row without the options of Valkey 9.2. `None` if Valkey 9.1 lacks the command.
+fn in_valkey(row: &Row) -> Option<Row> {
+    match row.fullname {
+        name if OWN.contains(&name) || is_foreign(row.since) || row.group == Group::VectorSet => None,
+        "move" | "sismember" => Some(Row { arity: 3, ..*row }),
+        "exec" => {
+            let of_keys = Flags::NO_MANDATORY_KEYS.union(Flags::MOVABLE_KEYS);
+            let flags = Flags::ALL.iter().map(|(flag, _)| *flag).filter(|it| row.has(*it) && !of_keys.contains(*it));
+            Some(Row { arity: 1, flags: flags.fold(Flags::NONE, Flags::union), ..*row }.keys(&[]))
+        }
+        _ => Some(*row),
+    }
 }
 
 /// The lines of a table in the page of differences, each as its cells.
@@ -326,9 +340,9 @@ fn compare_rows(mode: Mode) {
     collect(&peer.ask(&["COMMAND"]), &mut theirs);
     let ours: BTreeSet<String> = Registry::new(mode)
         .iter()
-        .filter(|(_, row)| !OWN.contains(&row.fullname) && !is_of_redis(row))
+        .filter_map(|(_, row)| in_valkey(row))
         // Only here does it take an argument.
-        .map(|(_, row)| info_line(row).replace("acl|load -2 ", "acl|load 2 "))
+        .map(|row| info_line(&row).replace("acl|load -2 ", "acl|load 2 "))
         .collect();
     let differences: Vec<_> = ours.symmetric_difference(&theirs).collect();
     assert!(differences.is_empty(), "{differences:#?}");
@@ -347,7 +361,7 @@ fn rows_of_a_sentinel_say_what_the_peers_sentinel_says() {
 }
 
 fn grammar(args: &[Arg]) -> String {
-    let of_both = args.iter().filter(|arg| arg.since.is_none_or(|since| !OF_REDIS.contains(&since)));
+    let of_both = args.iter().filter(|arg| arg.since.is_none_or(|since| !is_foreign(since)));
     // Only `SHUTDOWN` has this word.
     let shown = of_both.filter(|arg| arg.token != Some("RESTART")).map(|arg| {
         let mut line = format!("{}:{}", arg.name, arg.kind.name());
@@ -387,7 +401,7 @@ fn collect_docs(registry: &Registry, docs: &Value, ours: &mut BTreeSet<String>, 
         let id = registry.by_fullname(name.as_bytes()).unwrap_or_else(|| panic!("no row for {name}"));
         let row = registry.row(id);
         let versions: Vec<_> = row.history.iter().map(|(version, _)| version.to_string()).collect();
-        let versions: Vec<_> = versions.into_iter().filter(|version| !OF_REDIS.contains(&&**version)).collect();
+        let versions: Vec<_> = versions.into_iter().filter(|version| !is_foreign(version)).collect();
         ours.insert(format!(
             "{name} {} {} {:?} {:?} {:?} {:?} ({})",
             row.since,
@@ -485,9 +499,7 @@ fn keys_are_found_where_the_peer_finds_them() {
     let registry = Registry::new(Mode::Server);
     let mut dice = Dice(42);
     let mut requests = Vec::new();
-    for (_, row) in
-        registry.iter().filter(|(_, row)| row.has_keys() && !is_of_redis(row) && !OWN.contains(&row.fullname))
-    {
+    for row in registry.iter().filter_map(|(_, row)| in_valkey(row)).filter(Row::has_keys) {
         for _ in 0..200 {
             let mut request: Vec<&str> = row.fullname.split('|').collect();
             let least = usize::from(row.arity.unsigned_abs());

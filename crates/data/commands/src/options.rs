@@ -23,6 +23,16 @@ pub(crate) fn is(arg: &[u8], word: &str) -> bool {
     arg.eq_ignore_ascii_case(word.as_bytes())
 }
 
+/// Whether a command ends with `word`, which is the only argument that may stand at index `at` or later.
+#[inline]
+pub(crate) fn trailing(args: &Args<'_>, at: usize, word: &str) -> Result<bool, Error> {
+    match args.get(at) {
+        None => Ok(false),
+        Some(last) if is(last, word) && args.len() == at + 1 => Ok(true),
+        Some(_) => Err(error::common::SYNTAX),
+    }
+}
+
 /// The arguments of `LMPOP` and `ZMPOP`, and of their blocking forms, from the number of keys on.
 pub(crate) struct MultiPop<End> {
     pub keys: std::ops::Range<usize>,

@@ -114,7 +114,7 @@ pub fn set(config: &Config, pairs: &[(&[u8], &[u8])], origin: Origin) -> Result<
     }
     let refuse = |(name, reason): (&str, _)| SetError::Refused(Refusal::Argument { name: name.into(), reason });
     update.config.check_site().and_then(|()| config.check_member_change(&update.config)).map_err(refuse)?;
-    update.config.check_named_cluster().map_err(refuse)?;
+    update.config.check_named_cluster().and_then(|()| update.config.check_cluster_bus()).map_err(refuse)?;
     Ok(update)
 }
 

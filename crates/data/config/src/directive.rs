@@ -14,7 +14,7 @@
 
 use crate::directives::Config;
 use crate::effect::Effect;
-use crate::kind::{Given, Kind, RewriteLine};
+use crate::kind::{Domain, Given, Kind, RewriteLine};
 use crate::reason::{self, Reason};
 use std::fmt;
 
@@ -131,6 +131,11 @@ impl Directive {
         self.setting.takes_words()
     }
 
+    /// The values that it takes.
+    pub fn domain(&self) -> Domain {
+        self.setting.domain()
+    }
+
     /// Whether two configurations agree on this directive.
     pub fn same(&self, one: &Config, other: &Config) -> bool {
         self.setting.same(one, other)
@@ -177,6 +182,7 @@ impl PartialEq for Directive {
 /// A slot of any type.
 pub(crate) trait Setting: Sync {
     fn takes_words(&self) -> bool;
+    fn domain(&self) -> Domain;
     /// `again` says that a line of the same load has set this directive already, which `save` adds to.
     fn set(&self, config: &mut Config, words: &[Vec<u8>], again: bool) -> Result<bool, Reason>;
     /// Restores the default.
@@ -199,6 +205,10 @@ pub(crate) struct Slot<K: Kind> {
 impl<K: Kind> Setting for Slot<K> {
     fn takes_words(&self) -> bool {
         K::TAKES_WORDS
+    }
+
+    fn domain(&self) -> Domain {
+        self.kind.domain()
     }
 
     fn set(&self, config: &mut Config, words: &[Vec<u8>], again: bool) -> Result<bool, Reason> {

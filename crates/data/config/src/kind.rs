@@ -23,12 +23,12 @@ mod text;
 pub(crate) use choice::{Choice, choice, shutdown_flags, slot_stats};
 pub(crate) use group::group_list;
 pub(crate) use lists::{
-    addresses, buffer_limits, events, oom_scores, percentiles, primary, save_points, seeds, upstreams,
+    addresses, buffer_limits, events, oom_scores, percentiles, primary, save_points, seeds, upstreams, word_list,
 };
 pub(crate) use number::{hertz, int, memory, octal, optional_int, real, share, signed_memory};
 pub(crate) use peers::{check_site_name, is_name, peers};
 pub(crate) use period::Period;
-pub(crate) use text::{YES_NO, anything, directory, optional_text, passwords, text};
+pub(crate) use text::{YES_NO, anything, directory, only_empty, only_zero, optional_text, passwords, text};
 
 pub use choice::ShutdownFlags;
 pub use group::{GROUP_PORT_OFFSET, GroupList, SENTINEL_PORT_OFFSET};
@@ -40,6 +40,18 @@ use crate::reason::Reason;
 use crate::words;
 use std::fmt::Debug;
 
+/// The values of a directive, as `CONFIG INFO` describes them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Domain {
+    Bool,
+    /// The integers between these two, inclusive.
+    Range(i128, i128),
+    Text,
+    Words(Vec<&'static str>),
+    /// A grammar of its own.
+    Special,
+}
+
 /// How values of one type are spelled.
 pub(crate) trait Kind: Sync + 'static {
     type Value: Clone + PartialEq + Debug + 'static;
@@ -47,6 +59,10 @@ pub(crate) trait Kind: Sync + 'static {
     const TAKES_WORDS: bool = false;
 
     fn parse(&self, words: &[Vec<u8>], given: Given<'_, Self::Value>) -> Result<Self::Value, Reason>;
+
+    fn domain(&self) -> Domain {
+        Domain::Special
+    }
 
     fn show(&self, value: &Self::Value) -> Vec<u8>;
 

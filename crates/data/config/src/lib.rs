@@ -58,7 +58,7 @@ pub use directive::{Directive, Flags};
 pub use directives::{Config, in_vain, pending_restart};
 pub use effect::Effect;
 pub use kind::{
-    Endpoint, GROUP_PORT_OFFSET, GroupList, OutputBufferLimit, OutputBufferLimits, Peer, SENTINEL_PORT_OFFSET,
+    Domain, Endpoint, GROUP_PORT_OFFSET, GroupList, OutputBufferLimit, OutputBufferLimits, Peer, SENTINEL_PORT_OFFSET,
     SavePoint, Seed, Share, ShutdownFlags, parse_bytes,
 };
 pub use line::{Line, LineError, Place};

@@ -7,7 +7,7 @@
 //!   directive of the table ──► set in the Config
 //!   include <path or glob> ──► Surroundings::include, then the same again one level down
 //!   dir <path>             ──► Surroundings::enter: later paths are relative to it
-//!   user, rename-command, sentinel ──► handed to the caller with their line ([`Declared`])
+//!   user, role, rename-command, sentinel ──► handed to the caller with their line ([`Declared`])
 //!   anything else          ──► error with line number, line and reason
 //! ```
 //!
@@ -59,7 +59,7 @@ const MAX_DEPTH: usize = 32;
 #[derive(Debug, Default)]
 pub struct Loaded {
     pub config: Config,
-    /// `user <name> <rule> …`, in order.
+    /// `user <name> <rule> …` and `role <name> <rule> …`, in order.
     pub users: Vec<Line>,
     /// `rename-command <old> <new>`, in order.
     pub renames: Vec<Line>,
@@ -118,7 +118,8 @@ pub fn load_all(
     loaded.config.sources = Sources::new(included, &[&loaded.users, &loaded.sentinel], secrets);
     loaded.config.sources.is_of_sentinel = mode == Mode::Sentinel;
     let unsaved = loaded.users.iter().filter(|line| matches!(line.place, Place::Arguments | Place::Stdin));
-    let user_arguments = Vec::from_iter(unsaved.map(|line| line.words[1].clone())).into();
+    let user_arguments =
+        Vec::from_iter(unsaved.filter(|line| line.is_named("user")).map(|line| line.words[1].clone())).into();
     loaded.config.sources.named =
         Named { directives: loaded.given.clone().into(), stock: stock.into(), has_saved_rotation, user_arguments };
     if loaded.given.contains(&"cluster") {
@@ -127,13 +128,24 @@ pub fn load_all(
     if loaded.config.cluster.enabled && loaded.config.replication.replicaof.is_some() {
         return Err(LineError::whole(reason::REPLICAOF_IN_CLUSTER));
     }
-    loaded.config.check_site().map_err(|(_, reason)| LineError::whole(reason))?;
+    loaded
+        .config
+        .check_site()
+        .and_then(|()| loaded.config.check_cluster_bus())
+        .map_err(|(_, reason)| LineError::whole(reason))?;
     loaded.users = outermost(loaded.users, |line| line.words.iter().take(2).cloned().collect());
     loaded.sentinel = outermost(loaded.sentinel, |line| {
         let declares = line.words.get(1).is_some_and(|what| what.eq_ignore_ascii_case(b"monitor"));
         line.words.iter().take(if declares { 3 } else { usize::MAX }).cloned().collect()
     });
-    Ok(loaded)
+    // A Sentinel checks no name in a certificate. Without TLS there is nothing to ignore.
+    let is_about_names = |line: &&Line| line.words[1].eq_ignore_ascii_case(b"tls-verify-hostnames");
+    match loaded.sentinel.iter().rfind(is_about_names).filter(|_| loaded.config.tls.replication) {
+        Some(line) if line.words.get(2).is_some_and(|value| value.eq_ignore_ascii_case(b"yes")) => {
+            Err(line.refuse(reason::NO_HOSTNAME_CHECK))
+        }
+        _ => Ok(loaded),
+    }
 }
 
 /// Leaves out the lines of included files that a file further out has, too, by what `key` says they are about.
@@ -236,7 +248,7 @@ impl Loader<'_> {
             |name: &[u8]| directives::OBSOLETE.iter().any(|known| known.as_bytes().eq_ignore_ascii_case(name));
         match (name.to_ascii_lowercase().as_slice(), values.len()) {
             (name, 1) if obsolete(name) => {}
-            (b"user", 1..) => self.loaded.users.push(line.clone()),
+            (b"user" | b"role", 1..) => self.loaded.users.push(line.clone()),
             (b"rename-command", 2) => self.loaded.renames.push(line.clone()),
             // Alone it stands for the mode, which the caller has seen already.
             (b"sentinel", 0) => {}

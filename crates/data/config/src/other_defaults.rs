@@ -3,6 +3,7 @@
 use crate::directive::Directive;
 
 const OTHER_DEFAULTS: &[(&str, &str)] = &[
+    ("cluster-bus-port-protected-mode", "yes"),
     ("enable-debug-command", "no"),
     // Rubellite's own, when it is started as `redis-server`.
     ("extended-redis-compatibility", "yes"),

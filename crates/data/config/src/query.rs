@@ -1,15 +1,21 @@
-//! `CONFIG GET`: names and values as text.
+//! `CONFIG GET` and `CONFIG INFO`: the directives that patterns select.
 
+use crate::directive::Directive;
 use crate::directives::{self, Config};
 
-/// The directives that `patterns` name or match, with their values, sorted by name. An alias is shown under the name
-/// that matched; a hidden directive only when named exactly, with the name as given. O(patterns × table).
+/// The [`matching`] directives with their values.
 pub fn get(config: &Config, patterns: &[&[u8]]) -> Vec<(Vec<u8>, Vec<u8>)> {
-    let mut shown: Vec<(Vec<u8>, Vec<u8>)> = Vec::new();
-    let mut add = |name: &[u8], directive: &crate::Directive| {
+    matching(patterns).into_iter().map(|(name, directive)| (name.to_vec(), directive.show(config))).collect()
+}
+
+/// The directives that `patterns` name or match, sorted by name. An alias appears under the name that matched; a hidden
+/// directive only when named exactly, with the name as given. O(patterns × table).
+pub fn matching<'a>(patterns: &[&'a [u8]]) -> Vec<(&'a [u8], &'static Directive)> {
+    let mut found: Vec<(&'a [u8], &'static Directive)> = Vec::new();
+    let mut add = |name: &'a [u8], directive| {
         // One pattern meets no name twice.
-        if patterns.len() == 1 || !shown.iter().any(|(known, _)| known.eq_ignore_ascii_case(name)) {
-            shown.push((name.to_vec(), directive.show(config)));
+        if patterns.len() == 1 || !found.iter().any(|(known, _)| known.eq_ignore_ascii_case(name)) {
+            found.push((name, directive));
         }
     };
     for pattern in patterns {
@@ -25,8 +31,8 @@ pub fn get(config: &Config, patterns: &[&[u8]]) -> Vec<(Vec<u8>, Vec<u8>)> {
             }
         }
     }
-    shown.sort_unstable();
-    shown
+    found.sort_unstable_by_key(|(name, _)| *name);
+    found
 }
 
 /// Whether `pattern` has a character that makes it more than a name.
@@ -48,7 +54,7 @@ mod tests {
         assert_eq!(shown, expect, "{patterns:?}");
     }
 
-    /// What valkey-server 9.1 shows.
+    /// What valkey-server 9.2 shows.
     #[test]
     fn names_and_patterns_show_as_the_peers_do() {
         check(&["MAXMEMORY"], &["MAXMEMORY 0"]);
@@ -61,6 +67,7 @@ mod tests {
                 "maxmemory-eviction-tenacity 10",
                 "maxmemory-policy noeviction",
                 "maxmemory-samples 5",
+                "maxmemory-scripts 0",
             ],
         );
         check(&["*slave-pri*"], &["slave-priority 100"]);

@@ -58,6 +58,9 @@ pub const BAD_DIRECTIVE: Reason = Reason::fixed("Bad directive or wrong number o
 pub const WRONG_NUMBER: Reason = Reason::fixed(wire::ARITY);
 pub const REPLICAOF_IN_CLUSTER: Reason = Reason::fixed("replicaof directive not allowed in cluster mode");
 pub const NOT_SENTINEL: Reason = Reason::fixed("sentinel directive while not in sentinel mode");
+pub const NO_HOSTNAME_CHECK: Reason = Reason::fixed(
+    "tls-verify-hostnames is not supported: a Sentinel checks only the CA of a certificate. Set it to no",
+);
 pub const NO_MODULES: Reason = Reason::fixed("Modules are not supported");
 pub const INCLUDE_TOO_DEEP: Reason = Reason::fixed("include directives are nested too deeply");
 /// For the caller, who knows the commands.
@@ -77,6 +80,8 @@ pub const CANNOT_SET_TLS: Reason = Reason::fixed(wire::TLS_FAILED);
 
 // --- values
 pub const NOT_YES_NO: Reason = Reason::fixed(wire::YES_OR_NO);
+pub const UNSUPPORTED: Reason =
+    Reason::fixed("this directive is not supported, and ignoring it could be unsafe. Only its default is accepted");
 pub const NOT_INTEGER: Reason = Reason::fixed(wire::NOT_INTEGER);
 pub const NOT_IN_RANGE: Reason = Reason::fixed("argument must be a number within the allowed range");
 pub const COMPACTION_POLICY: Reason =

@@ -30,7 +30,7 @@ fn secret_start(text: &[u8]) -> Option<usize> {
     let mut words = parts.filter(|(_, word)| !word.is_empty());
     let (end, name) = words.next()?;
     let is_known = suggest::nearest(&name).is_some() || matches!(&name[..], b"sentinel" | b"loadmodule");
-    if is_sensitive(&name) || suggest::nearest(&name) == Some("user") {
+    if is_sensitive(&name) || matches!(suggest::nearest(&name), Some("user" | "role")) {
         return Some(end);
     }
     if !is_known && !text.get(end).map_or(name.iter().all(u8::is_ascii_alphabetic), |next| b" \t=:".contains(next)) {

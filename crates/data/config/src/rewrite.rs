@@ -42,7 +42,7 @@ pub struct Generated {
 }
 
 /// The new text of the file whose text was `old` (empty when there is none). `generated` are written after the
-/// directives, in their order; `user` lines are left out while `aclfile` is set. `every` writes defaults as well. A text in
+/// directives, in their order; `user` and `role` lines are left out while `aclfile` is set. `every` writes defaults as well. A text in
 /// an encoding that is not read stays as it is.
 pub fn rewrite(old: &[u8], config: &Config, generated: &[Generated], mode: Mode, every: bool) -> Vec<u8> {
     let Ok(text) = plaintext::decode(old) else { return old.to_vec() };
@@ -75,7 +75,7 @@ pub fn rewrite(old: &[u8], config: &Config, generated: &[Generated], mode: Mode,
         }
     }
     for Generated { option, lines } in generated {
-        let in_acl_file = option == b"user" && !config.security.aclfile.is_empty();
+        let in_acl_file = matches!(&option[..], b"user" | b"role") && !config.security.aclfile.is_empty();
         let lines = lines.iter().filter(|line| !in_acl_file && !is_included(line, sources));
         let line = |text: &Vec<u8>| RewriteLine { text: sources.dialect.sentinel_line(text), forced: true };
         let lines = lines.map(line).collect();
@@ -238,7 +238,7 @@ fn option_of(line: &[u8], mode: Mode) -> Option<Vec<u8>> {
         (b"sentinel", Some(what)) if mode == Mode::Sentinel => {
             Some([name.as_slice(), b" ", &what.to_ascii_lowercase()].concat())
         }
-        (b"include" | b"rename-command" | b"user" | b"loadmodule" | b"sentinel", _) => Some(name),
+        (b"include" | b"rename-command" | b"user" | b"role" | b"loadmodule" | b"sentinel", _) => Some(name),
         _ => None,
     }
 }

@@ -13,7 +13,8 @@ pub(crate) fn nearest(written: &[u8]) -> Option<&'static str> {
     if word.is_empty() || word.len() > LONGEST {
         return None;
     }
-    let names = directives::all().flat_map(|directive| directive.names()).chain(["include", "user", "rename-command"]);
+    let names =
+        directives::all().flat_map(|directive| directive.names()).chain(["include", "user", "role", "rename-command"]);
     let (slips, name) = names.map(|name| (distance(&word, name.as_bytes()), name)).min()?;
     (slips <= (name.len() / 4).min(2)).then_some(name)
 }

@@ -158,10 +158,10 @@ fn class(row: &Row) -> Class {
         "role" => Class::Role,
         "info" => Class::Info,
         "config|get" | "module|list" | "acl|list" | "acl|users" | "acl|getuser" | "acl|dryrun" => Class::Forward,
-        "config|unshare" => Class::Forward,
-        "acl|setuser" => Class::Users(Merge::First),
+        "config|info" | "config|unshare" | "acl|roles" | "acl|getrole" | "acl|digest" => Class::Forward,
+        "acl|setuser" | "acl|setrole" => Class::Users(Merge::First),
         // With `shared-config`, only the node that is the first to run it still finds the users.
-        "acl|deluser" => Class::Users(Merge::Max),
+        "acl|deluser" | "acl|delrole" => Class::Users(Merge::Max),
         "acl|log" => Class::PerNode,
         "config|set" => Class::ConfigSet,
         "script|debug" | "config|rewrite" | "config|resetstat" | "config|setlocal" => Class::Refused,

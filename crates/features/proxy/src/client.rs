@@ -44,6 +44,8 @@ pub struct Transaction {
     pub bytes: usize,
     pub is_aborted: bool,
     pub calls_scripts: bool,
+    /// The encoded `EXEC`, if it has conditions.
+    pub conditional_exec: Option<Vec<u8>>,
 }
 
 /// Consecutive commands of a transaction that are in one slot.

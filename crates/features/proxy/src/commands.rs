@@ -142,7 +142,7 @@ fn dispatch_slowly(
         Class::Blocking => blocking::command(router, client, row, args, writes),
         Class::Wait => wait::wait(args),
         Class::Multi => transaction::multi(client),
-        Class::Exec => transaction::exec(router, client),
+        Class::Exec => transaction::exec(router, client, row, args),
         Class::Discard => transaction::discard(router, client),
         Class::Watch => transaction::watch(router, client, args),
         Class::Unwatch => {

@@ -101,7 +101,7 @@ impl Revocations {
         let Some(own) = server.features.get::<Revocations>() else { return Ok(()) };
         let (files, control) = (server.files.stored.lock().users.clone(), Control::clone(&server.control.load()));
         let lines = files.iter().chain(own.fixed.iter().filter(|user| !files.knows(&user.name)));
-        let mut next = Vec::from_iter(lines.filter_map(|line| Record::of(line, &control.users)));
+        let mut next = Vec::from_iter(lines.filter_map(|line| Record::of(line, &files, &control.users)));
         let mut state = own.state.lock();
         if control.config.security.shared_config {
             // The shared configuration keeps the new ones.
@@ -185,11 +185,13 @@ impl Feature for Revocations {
 }
 
 impl Record {
-    fn of(line: &User, running: &Users) -> Option<Record> {
+    fn of(line: &User, files: &Users, running: &Users) -> Option<Record> {
         let now = running.named(&line.name);
         let is_revoked = line.name != DEFAULT_USER && now.is_none_or(|now| !now.admits_all_of(line));
         let deleted = || Declared { name: line.name.clone(), rules: Vec::new() };
-        is_revoked.then(|| Record { line: fingerprint(line), user: now.map_or_else(deleted, Declared::of) })
+        // The next start has the roles of the files, which may be missing or allow more.
+        let present = |now: &User| Declared::of(&now.inlining(|role| files.role(&role.name) != Some(role)));
+        is_revoked.then(|| Record { line: fingerprint(line), user: now.map_or_else(deleted, present) })
     }
 
     fn encode(&self) -> String {
@@ -225,4 +227,24 @@ fn all_paths(config: &Config) -> [PathBuf; 2] {
 fn paths(config: &Config) -> impl Iterator<Item = PathBuf> {
     let are_on = [!config.snapshot.save.is_empty(), config.aof.appendonly];
     all_paths(config).into_iter().zip(are_on).filter_map(|(path, is_on)| is_on.then_some(path))
+}
+
+#[cfg(test)]
+mod tests {
+    use command::registry::Mode;
+
+    use super::*;
+
+    #[test]
+    fn a_record_has_the_present_rights_of_a_role_that_is_not_saved() {
+        let registry = Registry::new(Mode::Server);
+        let words = vocabulary(&Config::default(), &registry);
+        let text = b"role kept +ping\nrole changed +get +set\nuser app on >old role=kept,changed";
+        let files = Users::default().load(text, b"", words).unwrap();
+        let running = files.with_role(b"changed", &[b"-set"], words).unwrap();
+        let running = running.with(b"app", &[b"resetpass"], words).unwrap();
+        let record = Record::of(files.named(b"app").unwrap(), &files, &running).unwrap();
+        let expected = "on resetchannels -@all (resetchannels -@all +get -set) role=kept";
+        assert_eq!(record.user.rules.join(&b' '), expected.as_bytes());
+    }
 }

@@ -58,6 +58,7 @@
 //! | `sentinel` | a Sentinel is asked, started for the block; it watches the empty server, whose port is `${primary}`, as `mymaster` |
 //! | `peer=redis` | a feature of Redis that Valkey lacks: run against Rubellite and Redis |
 //! | `peer=redis-8.4` | as above, from that Redis release on |
+//! | `peer=valkey-9.2` | run against Rubellite, and Valkey from that release on |
 //! | `effects=ours` | `effects:` lines are checked on Rubellite only, which propagates what older servers understand |
 //! | `peer=no` | an intended difference from Redis and Valkey: run against Rubellite only |
 

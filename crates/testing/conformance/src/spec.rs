@@ -33,6 +33,8 @@ pub struct Options {
     pub ours_only: bool,
     /// But of a real Redis from this release on.
     pub of_redis: Option<(u32, u32)>,
+    /// Or of a real Valkey from this release on.
+    pub of_valkey: Option<(u32, u32)>,
     /// A peer puts something else into its stream.
     pub own_effects: bool,
     /// A Sentinel is asked, which watches the server under the name of `mymaster`.
@@ -45,7 +47,8 @@ impl Options {
     pub fn concern(&self, program: &Program) -> bool {
         match program.is_redis() {
             true => self.of_redis.is_some_and(|since| program.release() >= since),
-            false => program.is_rubellite() || !self.ours_only,
+            false if program.is_rubellite() || !self.ours_only => true,
+            false => self.of_valkey.is_some_and(|since| program.release() >= since),
         }
     }
 }
@@ -181,8 +184,12 @@ fn options(info: &str) -> Result<Options, String> {
             ("continued", "") => options.continued = true,
             ("peer", "no") => options.ours_only = true,
             ("peer", peer) => {
-                let since = redis_release(peer).ok_or("peer=no, peer=redis or peer=redis-8.4")?;
-                (options.ours_only, options.of_redis) = (true, Some(since));
+                options.ours_only = true;
+                match peer.split_once('-').unwrap_or((peer, "8.0")) {
+                    ("redis", since) => options.of_redis = Some(release(since)?),
+                    ("valkey", since) => options.of_valkey = Some(release(since)?),
+                    _ => return Err("peer=no, peer=redis, peer=redis-8.4 or peer=valkey-9.2".into()),
+                }
             }
             ("sentinel", "") => options.of_a_sentinel = true,
             ("config", setting) => {
@@ -195,13 +202,10 @@ fn options(info: &str) -> Result<Options, String> {
     Ok(options)
 }
 
-/// The release in `redis-8.4`; `redis` alone is 8.0.
-fn redis_release(peer: &str) -> Option<(u32, u32)> {
-    if peer == "redis" {
-        return Some((8, 0));
-    }
-    let (major, minor) = peer.strip_prefix("redis-")?.split_once('.')?;
-    major.parse().ok().zip(minor.parse().ok())
+/// Reads `8.4`.
+fn release(text: &str) -> Result<(u32, u32), String> {
+    let numbers = text.split_once('.').and_then(|(major, minor)| major.parse().ok().zip(minor.parse().ok()));
+    numbers.ok_or_else(|| format!("`{text}` is no release"))
 }
 
 fn step_line(number: usize, line: &str, steps: &mut Vec<Step>) -> Result<(), String> {

@@ -136,6 +136,13 @@ fn apply(
     value: impl Fn(&mut Link, &Directive) -> Result<Option<Vec<u8>>>,
 ) -> Result<BTreeSet<String>> {
     let (mut link, mut changed) = (work.connect(target)?, BTreeSet::new());
+    for role in outdated_roles(source, &mut link)? {
+        for change in copy_user(source, &mut link, &role, true)? {
+            work.screen.tell(&format!("the {role} on {target}: {change}"));
+        }
+        changed.insert(format!("the {role}"));
+    }
+    let has_users = !changed.is_empty() || found.iter().any(|it| matches!(it, Difference::User { .. }));
     for difference in found {
         match difference {
             Difference::User { name, drift, .. } => {
@@ -172,7 +179,7 @@ fn apply(
             _ => {}
         }
     }
-    if found.iter().any(|it| matches!(it, Difference::User { .. })) && has_acl_file(&mut link)? {
+    if has_users && has_acl_file(&mut link)? {
         link.ask(&["ACL", "SAVE"]).map(drop).unwrap_or_else(|error| {
             work.screen.tell(&format!("{error}. A restart of this server would bring back its former users"));
         });
@@ -188,13 +195,33 @@ fn has_acl_file(link: &mut Link) -> Result<bool> {
     Ok(link.setting("aclfile")?.is_some_and(|file| !file.is_empty()))
 }
 
+/// `role NAME` for each role that the target lacks or has otherwise. None if its release has no roles.
+fn outdated_roles(source: &mut Link, target: &mut Link) -> Result<Vec<String>> {
+    let roles = |link: &mut Link| -> Result<Vec<String>> {
+        let list = link.try_ask(&["ACL", "LIST"])?;
+        let lines = list.as_array().unwrap_or_default().iter().filter_map(Value::as_bytes);
+        Ok(lines.filter(|line| line.starts_with(b"role ")).map(|line| line.escape_ascii().to_string()).collect())
+    };
+    let wanted = roles(source)?;
+    if wanted.is_empty() || target.try_ask(&["ACL", "ROLES"])?.as_error().is_some() {
+        return Ok(Vec::new());
+    }
+    let actual = roles(target)?;
+    let outdated = wanted.iter().filter(|line| !actual.contains(line));
+    Ok(outdated.map(|line| Vec::from_iter(line.split(' ').take(2)).join(" ")).collect())
+}
+
 /// Copies a user's state and passwords, or with `is_whole` also its permissions. One that the source lacks is deleted.
 /// Returns what became of the rules that the target does not know. The user gains no right by that.
+/// `role NAME` copies a role.
 fn copy_user(source: &mut Link, target: &mut Link, name: &str, is_whole: bool) -> Result<Vec<String>> {
-    let list = source.ask(&["ACL", "LIST"])?;
+    let (list, role) = (source.ask(&["ACL", "LIST"])?, name.strip_prefix("role "));
     let lines = list.as_array().unwrap_or_default().iter().filter_map(Value::as_bytes);
+    let lines = lines.filter(|line| line.starts_with(b"role ") == role.is_some());
     let mut lines = lines.map(|line| line.split(|byte| *byte == b' ').skip(1).collect::<Vec<_>>());
-    let Some(words) = lines.find(|words| words.first().is_some_and(|it| String::from_utf8_lossy(it) == name)) else {
+    let Some(words) =
+        lines.find(|words| words.first().is_some_and(|it| String::from_utf8_lossy(it) == role.unwrap_or(name)))
+    else {
         return Ok(target.ask(&["ACL", "DELUSER", name]).map(|_| Vec::new())?);
     };
     if name == "default"
@@ -207,10 +234,13 @@ fn copy_user(source: &mut Link, target: &mut Link, name: &str, is_whole: bool) -
     // `alldbs` is the default, and unknown to most servers.
     let rules = words[1..].iter().copied().filter(|rule| *rule != b"alldbs" && (is_whole || is_login(rule)));
     let mut rules: Vec<Vec<u8>> = rules.map(<[u8]>::to_vec).collect();
-    let head: [&[u8]; 4] = [b"ACL", b"SETUSER", words[0], if is_whole { b"reset" } else { b"resetpass" }];
+    let head: Vec<&[u8]> = match role {
+        Some(_) => reset_role(words[0]),
+        None => vec![b"ACL", b"SETUSER", words[0], if is_whole { b"reset" } else { b"resetpass" }],
+    };
     let mut changes = Vec::new();
     loop {
-        let command: Vec<&[u8]> = head.into_iter().chain(rules.iter().map(Vec::as_slice)).collect();
+        let command: Vec<&[u8]> = head.iter().copied().chain(rules.iter().map(Vec::as_slice)).collect();
         let reply = target.try_ask(&command)?;
         let Some(refusal) = reply.as_error().map(shown_bytes) else { return Ok(changes) };
         let unknown = rules.iter().position(|rule| {
@@ -244,6 +274,11 @@ fn copy_user(source: &mut Link, target: &mut Link, name: &str, is_whole: bool) -
             changes.push(format!("{text} is unknown there, and is left out"));
         }
     }
+}
+
+/// The start of a command that replaces all rules of a role. `reset` is only for users.
+pub fn reset_role(name: &[u8]) -> Vec<&[u8]> {
+    vec![b"ACL", b"SETROLE", name, b"resetkeys", b"resetchannels", b"alldbs", b"-@all", b"clearselectors"]
 }
 
 /// Since Redis 7.0. Such a server refuses the rule only if it lacks the subcommand.

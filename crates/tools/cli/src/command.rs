@@ -278,7 +278,7 @@ impl Session {
             self.in_multi = true;
             self.queued = 0;
             self.db_before_multi = self.db;
-        } else if command.is(&["exec"]) && command.len() == 1 && self.in_multi {
+        } else if command.is(&["exec"]) && self.in_multi {
             self.in_multi = false;
             if failed || reply.is_null() {
                 self.return_to_db_before_multi();

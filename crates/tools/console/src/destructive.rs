@@ -7,16 +7,20 @@ use resp::OwnedArgs;
 
 /// Administrative commands that destroy nothing. Their rows do not differ from those that do.
 const HARMLESS: &[&str] = &[
+    "acl|digest",
     "acl|dryrun",
+    "acl|getrole",
     "acl|getuser",
     "acl|list",
     "acl|log",
     "acl|logins",
+    "acl|roles",
     "acl|users",
     "bgrewriteaof",
     "bgsave",
     "client|unpause",
     "config|get",
+    "config|info",
     "durability|compare",
     "durability|digests",
     "durability|status",

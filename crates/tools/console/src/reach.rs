@@ -52,7 +52,12 @@ pub fn describe(
         format!("{others}This {} has {}.", node.role.name(), count(node.server.info.keys(), database))
     }];
     let is_replica = |other: &Node| matches!(&other.role, Role::Replica(_));
-    if row.is_some_and(|row| matches!(row.fullname, "acl|setuser" | "acl|deluser" | "acl|load" | "config|set")) {
+    if row.is_some_and(|row| {
+        matches!(
+            row.fullname,
+            "acl|setuser" | "acl|deluser" | "acl|setrole" | "acl|delrole" | "acl|load" | "config|set"
+        )
+    }) {
         let is_alone = is_proxy || board.nodes.len() == 1;
         lines.extend((!is_alone).then(|| match node.server.shares_config() {
             true => "Users and shared settings change on every server of the deployment.".to_owned(),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::LazyLock;
 
-use ::acl::{Asked, Declared, PasswordHash, Reason, Users, Vocabulary};
+use ::acl::{Asked, Declared, Kind, PasswordHash, Reason, Users, Vocabulary};
 use command::registry::{Lookup, Mode, Registry};
 use resp::args::OwnedArgs;
 
@@ -43,14 +43,26 @@ pub(crate) struct User<'a> {
     pub passwords: BTreeSet<&'a str>,
     /// The rules for keys, channels and commands, in their order.
     pub permissions: Vec<&'a str>,
+    /// The roles that it holds.
+    roles: Vec<User<'a>>,
 }
 
 impl<'a> User<'a> {
     pub fn parse(line: &'a str) -> Option<User<'a>> {
-        let mut words = line.strip_prefix("user ")?.split(' ');
-        let name = words.next()?;
-        let mut user =
-            User { line, name, is_on: false, is_nopass: false, passwords: BTreeSet::new(), permissions: Vec::new() };
+        User::parse_as("user ", line)
+    }
+
+    /// Looks up its roles among the `lines` of its server, in which they come first.
+    pub fn with_roles(self, lines: &'a [String]) -> User<'a> {
+        let held = self.permissions.iter().find_map(|rule| rule.strip_prefix("role=")).unwrap_or_default();
+        let roles = lines.iter().map_while(|line| User::parse_as("role ", line));
+        User { roles: roles.filter(|role| held.split(',').any(|name| name == role.name)).collect(), ..self }
+    }
+
+    fn parse_as(keyword: &str, line: &'a str) -> Option<User<'a>> {
+        let mut words = line.strip_prefix(keyword)?.split(' ');
+        let (name, (passwords, permissions, roles)) = (words.next()?, Default::default());
+        let mut user = User { line, name, is_on: false, is_nopass: false, passwords, permissions, roles };
         for word in words.filter(|word| !IMPLIED.contains(word)) {
             match word {
                 "on" => user.is_on = true,
@@ -65,6 +77,7 @@ impl<'a> User<'a> {
     /// Whether both have the same rules, apart from an order that does not matter.
     pub fn has_permissions_of(&self, other: &User<'_>) -> bool {
         self.runs().eq(other.runs())
+            && self.roles.iter().zip(&other.roles).all(|(one, other)| one.has_permissions_of(other))
     }
 
     /// The rules that it lacks for these commands, such as `+psync` or `&channel`. `mode` is that of its server.
@@ -74,18 +87,23 @@ impl<'a> User<'a> {
         let registry: &Registry = if mode == Mode::Sentinel { &SENTINEL } else { &SERVER };
         // A server that limits channels lists `resetchannels`.
         let known = Vocabulary { registry, all_channels: true };
-        let rules = self.line.split(' ').skip(2).filter(|rule| !rule.starts_with('#'));
-        let words: Vec<Vec<u8>> = ["trial"].into_iter().chain(rules).map(Vec::from).collect();
-        let Ok(Declared { name, rules }) = Declared::parse(&words, known) else { return Vec::new() };
-        // A rule for a command that Rubellite does not have is skipped.
-        let apply = |users: Users, rule: &Vec<u8>| users.with(&name, &[rule.as_slice()], known).unwrap_or(users);
-        let users = rules.iter().fold(Users::default(), apply);
+        // Each role is tried as another user, because one selector must allow all of a command.
+        let mut trials = Vec::new();
+        for line in [self].into_iter().chain(&self.roles).map(|it| it.line) {
+            let rules = line.split(' ').skip(2).filter(|rule| !rule.starts_with('#'));
+            let words: Vec<Vec<u8>> = ["trial"].into_iter().chain(rules).map(Vec::from).collect();
+            let Ok(Declared { name, rules }) = Declared::parse(Kind::User, &words, known) else { return Vec::new() };
+            // A rule for a command that Rubellite does not have is skipped.
+            let apply = |users: Users, rule: &Vec<u8>| users.with(&name, &[rule.as_slice()], known).unwrap_or(users);
+            trials.extend(rules.iter().fold(Users::default(), apply).named(&name).cloned());
+        }
         let missing = |command: &&[&str]| {
             let owned = OwnedArgs::from_slices(command);
             let args = owned.as_args();
             let Lookup::Found(id) = registry.lookup(&args) else { return None };
             let row = registry.row(id);
-            let denied = users.named(&name)?.check(&Asked { id, row, args, db: 0, databases: 1 }).err()?;
+            let denials = trials.iter().map(|it| it.check(&Asked { id, row, args, db: 0, databases: 1 }).err());
+            let denied = denials.collect::<Option<Vec<_>>>()?.into_iter().max_by_key(|denied| denied.reason)?;
             match denied.reason {
                 Reason::Command => Some(format!("+{}", row.fullname)),
                 Reason::Channel => Some(format!("&{}", command.get(denied.at)?)),
@@ -122,6 +140,15 @@ mod tests {
         let line = mask(&[b"user a on #", &one.hex()[..]].concat());
         let has = |hash: PasswordHash| line.contains(&mask_fingerprint(&hash.fingerprint()));
         assert_eq!([has(one), has(other)], [true, false]);
+    }
+
+    #[test]
+    fn the_roles_of_a_user_count() {
+        let lines = |rules: &str| [format!("role r -@all {rules}"), "user a on #1 -@all role=r".to_owned()];
+        let (wide, narrow) = (lines("+ping +info"), lines("+ping"));
+        let [wide, narrow] = [&wide, &narrow].map(|lines| User::parse(&lines[1]).unwrap().with_roles(lines));
+        assert!(wide.has_permissions_of(&wide) && !wide.has_permissions_of(&narrow));
+        assert_eq!(narrow.missing_rules(Mode::Server, &[&["PING"], &["INFO"]]), ["+info"]);
     }
 
     #[test]

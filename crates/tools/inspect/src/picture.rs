@@ -304,7 +304,7 @@ impl Server {
     }
 
     pub(crate) fn acl_users(&self) -> impl Iterator<Item = User<'_>> {
-        self.users.iter().filter_map(|line| User::parse(line))
+        self.users.iter().filter_map(|line| Some(User::parse(line)?.with_roles(&self.users)))
     }
 
     /// Whether it has a password with which to log in at a primary.

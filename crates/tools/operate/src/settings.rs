@@ -8,7 +8,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use acl::{Declared, Misdeclared, RuleError, Users, Vocabulary};
+use acl::{Declared, Kind, Misdeclared, RuleError, Users, Vocabulary};
 use client::{Address, Value};
 use command::family::Family;
 use command::registry::{Mode as CommandMode, Registry};
@@ -27,7 +27,7 @@ use crate::link::Link;
 use crate::renames;
 
 /// Lines of a file that are no settings.
-const STATEMENTS: &[&str] = &["user", "rename-command", "sentinel"];
+const STATEMENTS: &[&str] = &["user", "role", "rename-command", "sentinel"];
 
 const BUFFER_LIMITS: &str = "client-output-buffer-limit";
 
@@ -179,6 +179,12 @@ pub fn translate(told: &Told) -> Settings {
         };
         if modules::is_of_module(name) {
             findings.push(unsupported(format!("{name} {}", shown_bytes(&value)), reason.as_str()));
+        } else if reason == config::reason::UNSUPPORTED {
+            findings.push(Finding::blocker(
+                format!("the directive {name}"),
+                "Rubellite does not support it, and ignoring it could be unsafe",
+                format!("if you can do without it: CONFIG SET {name} \"{}\"", shown_bytes(&directive.show(&config))),
+            ));
         } else {
             findings.push(Finding::warning(
                 format!("{name} {}", shown_bytes(&value)),
@@ -319,24 +325,26 @@ fn in_vain(name: &str, config: &Config) -> Option<Finding> {
     }
 }
 
-/// The lines of users that are understood here, and what was left out of them. What somebody may do only becomes less.
+/// The lines of `ACL LIST` without the rules that are unknown here, and findings about those. No user gains a right.
 fn users(told: &[Vec<u8>]) -> (Vec<Vec<u8>>, Vec<Finding>) {
     let registry = Registry::new(CommandMode::Server);
     let known = Vocabulary { registry: &registry, all_channels: false };
-    let (mut lines, mut findings) = (Vec::new(), Vec::new());
+    let (mut lines, mut findings, mut so_far) = (Vec::new(), Vec::new(), Users::default());
     for line in told {
+        let kind = if line.starts_with(b"role ") { Kind::Role } else { Kind::User };
         let words: Vec<Vec<u8>> = line.split(|byte| *byte == b' ').skip(1).map(<[u8]>::to_vec).collect();
         let name = shown_bytes(words.first().map_or_default(Vec::as_slice));
-        let Ok(mut user) = Declared::parse(&words, known) else {
+        let (noun, upper) = (kind.keyword(), kind.keyword().to_ascii_uppercase());
+        let Ok(mut user) = Declared::parse(kind, &words, known) else {
             findings.push(Finding::blocker(
-                format!("the user {name}"),
-                "Rubellite cannot parse its rules, so it could no longer log in",
-                format!("ACL SETUSER {} with other rules, or ACL DELUSER", shown(&name)),
+                format!("the {noun} {name}"),
+                "Rubellite cannot parse its rules, so its clients would be refused",
+                format!("ACL SET{upper} {} with other rules, or ACL DEL{upper}", shown(&name)),
             ));
             continue;
         };
         while let Err(Misdeclared::Rule { rule, why, .. }) =
-            Users::default().declare(std::slice::from_ref(&user), known)
+            so_far.declare(std::slice::from_ref(&user), known).map(|with_it| so_far = with_it)
         {
             let before = user.rules.len();
             user.rules.retain(|known| *known != rule);
@@ -345,12 +353,11 @@ fn users(told: &[Vec<u8>]) -> (Vec<Vec<u8>>, Vec<Finding>) {
             }
             // What is not there is denied to everybody.
             if !(rule.starts_with(b"-") && why == RuleError::Unknown) {
-                let what = format!("the rule {} of the user {name}", shown_bytes(&rule));
+                let what = format!("the rule {} of the {noun} {name}", shown_bytes(&rule));
                 findings.push(Finding::warning(what, format!("{}; it is left out", why.text()), ""));
             }
         }
-        let mut line = b"user ".to_vec();
-        line.extend_from_slice(&user.name);
+        let mut line = [noun.as_bytes(), Kind::split(&user.name).1].join(&b' ');
         for rule in &user.rules {
             line.push(b' ');
             line.extend_from_slice(rule);
@@ -474,5 +481,20 @@ mod tests {
         let (lines, findings) = users(&two.map(|line| line.as_bytes().to_vec()));
         assert_eq!(lines.last().unwrap(), b"user app on nopass ~app:* -@all +get");
         assert_eq!(findings.len(), 1, "{findings:?}");
+    }
+
+    #[test]
+    fn roles_are_carried_over() {
+        let lines = ["role app ~app:* -@all +get +phget", "user app on nopass -@all role=app"];
+        let settings = translate(&told(&[], &lines, "role app ~app:* +get +phget"));
+        assert!(settings.text.contains(&format!("role app ~app:* -@all +get\n{}\n", lines[1])), "{}", settings.text);
+        assert_eq!(settings.findings.len(), 1, "{:?}", settings.findings);
+    }
+
+    #[test]
+    fn an_unsupported_protection_blocks() {
+        let findings = |name| translate(&told(&[("tls-expected-peer-name", name)], &[], "")).findings;
+        assert!(findings("").is_empty());
+        assert!(format!("{:?}", findings("db.example.com")).contains("ignoring it could be unsafe"));
     }
 }

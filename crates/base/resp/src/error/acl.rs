@@ -45,13 +45,33 @@ pub fn no_command(name: &[u8]) -> Error {
     naming("ERR Command '", name, "' not found")
 }
 
-/// Why `ACL SETUSER` refused `modifier`; `reason` is one of [`reason`].
-pub fn setuser_modifier(modifier: &[u8], reason: &str) -> Error {
-    Error::composed(&[b"ERR Error in ACL SETUSER modifier '", cut(modifier), b"': ", reason.as_bytes()])
+/// Why `ACL SETUSER` or `ACL SETROLE` refused `modifier`. `kind` is `user` or `role`, and `reason` is one of [`reason`].
+pub fn modifier(kind: &str, modifier: &[u8], reason: &str) -> Error {
+    let kind = kind.to_ascii_uppercase();
+    Error::composed(&[
+        b"ERR Error in ACL SET",
+        kind.as_bytes(),
+        b" modifier '",
+        cut(modifier),
+        b"': ",
+        reason.as_bytes(),
+    ])
+}
+
+pub fn role_name(reason: &str) -> Error {
+    Error::composed(&[b"ERR ", reason.as_bytes()])
+}
+
+pub fn role_in_use(name: &[u8]) -> Error {
+    naming("ERR Role '", name, "' is assigned to one or more users. Remove it from them first.")
 }
 
 pub fn unmatched_parenthesis(at: &[u8]) -> Error {
     naming("ERR Unmatched parenthesis in acl selector starting at '", at, "'.")
+}
+
+pub fn unmatched_parenthesis_of_role(at: &[u8]) -> Error {
+    naming("ERR Unmatched parenthesis in selector definition starting at '", at, "'.")
 }
 
 /// `errors` are all that was found in the file, one sentence each.
@@ -59,9 +79,9 @@ pub fn load_failed(errors: &[u8]) -> Error {
     Error::composed(&[b"ERR ", cut(errors)])
 }
 
-/// Why a `user` line of a configuration file is refused: no reply, but the reason that stands below the line.
-pub fn in_declaration(word: &[u8], reason: &str) -> Vec<u8> {
-    [b"Error in user declaration '", cut(word), b"': ", reason.as_bytes()].concat()
+/// Why a `user` or `role` line of a configuration file is refused. It is no reply: the log shows it below the line.
+pub fn in_declaration(kind: &str, word: &[u8], reason: &str) -> Vec<u8> {
+    [b"Error in ", kind.as_bytes(), b" declaration '", cut(word), b"': ", reason.as_bytes()].concat()
 }
 
 /// Reasons for which a rule is refused.
@@ -77,6 +97,12 @@ pub mod reason {
     pub const PASSWORD_HASH: &str =
         "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
     pub const DUPLICATE_USER: &str = "Duplicate user found. A user can only be defined once in config files";
+    pub const DUPLICATE_ROLE: &str = "Duplicate role found. A role can only be defined once in config files";
+    pub const UNKNOWN_ROLE: &str = "The specified ACL role does not exist";
+    pub const ROLE_EMPTY: &str = "Role names can't be empty";
+    pub const ROLE_UNPRINTABLE: &str = "Role names can only contain printable ASCII characters";
+    pub const ROLE_COMMA: &str = "Role names can't contain commas";
+    pub const ROLE_QUOTE: &str = "Role names can't contain quotes or backslashes";
     pub const FIRST_ARG_OF_SUBCOMMAND: &str = "Allowing first-arg of a subcommand is not supported";
     pub const DATABASE_RANGE: &str = "The provided database ID is out of range";
 }

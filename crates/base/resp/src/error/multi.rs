@@ -5,6 +5,7 @@ use super::{Error, cut, formatted};
 pub const DISCARD_WITHOUT_MULTI: Error = Error::fixed("ERR DISCARD without MULTI");
 pub const EXEC_WITHOUT_MULTI: Error = Error::fixed("ERR EXEC without MULTI");
 pub const EXECABORT: Error = Error::fixed("EXECABORT Transaction discarded because of previous errors.");
+pub const CONDITION_SYNTAX: Error = Error::fixed("ERR invalid check condition syntax");
 
 /// `error` is the text of what made it fail, its code included.
 pub fn execabort_because(error: &[u8]) -> Error {

@@ -11,7 +11,7 @@ pub fn hidden(row: &Row, args: &Args<'_>) -> SmallVec<usize, 4> {
     let is = |at: usize, word: &str| args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()));
     match row.fullname {
         "auth" | "syncconfig" => (1..args.len()).collect(),
-        "acl|setuser" | "acl|deluser" | "acl|getuser" => (2..args.len()).collect(),
+        "acl|setuser" | "acl|setrole" | "acl|deluser" | "acl|getuser" => (2..args.len()).collect(),
         "hello" => match (1..args.len()).find(|at| is(*at, "auth")) {
             Some(at) => (at + 1..args.len().min(at + 3)).collect(),
             None => SmallVec::new(),

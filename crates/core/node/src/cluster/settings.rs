@@ -3,7 +3,7 @@
 use ::cluster::{Announced, Endpoint, Login, MigrationConfig};
 use config::Config;
 use config::Seed;
-use config::directives::cluster::EndpointType;
+use config::directives::cluster::{EndpointType, NoFailover};
 use config::directives::replication::Durability;
 
 /// Where the bus of a seed listens.
@@ -45,7 +45,8 @@ pub fn settings(config: &Config) -> ::cluster::Config {
         },
         replica_validity_factor: u64::from(c.replica_validity_factor),
         repl_ping_period_ms: u64::from(config.replication.repl_ping_replica_period) * 1000,
-        replica_no_failover: c.replica_no_failover,
+        replica_no_failover: c.replica_no_failover == NoFailover::Yes,
+        no_failover_if_empty: c.replica_no_failover == NoFailover::IfEmpty,
         migration_barrier: u64::from(c.migration_barrier),
         allow_replica_migration: c.allow_replica_migration,
         is_named: c.name.is_some(),

@@ -17,7 +17,7 @@ pub fn rewrite(server: &Server, control: &Control, every: bool) -> Result<(), Er
     if default.on && default.nopass && lasting.security.aclfile.is_empty() {
         Arc::make_mut(&mut lasting).security.requirepass = None;
     }
-    let users = [config_lines(&control.users, &lasting, registry)];
+    let users = config_lines(&control.users, &lasting, registry);
     let new = |old: &[u8]| config::rewrite(old, &lasting.for_file(), &users, config::Mode::Server, every);
     let replace = |old: Vec<u8>| {
         plaintext::decode(&old).map_err(|why| why.to_string())?;

@@ -2,23 +2,27 @@
 //! complete in one pipeline may skip the queue (`execution/group.rs`).
 //!
 //! `EXEC` locks the keys of all queued commands *and* all watched keys. Otherwise two transactions that each watch what
-//! the other writes could both commit.
+//! the other writes could both commit. The same holds for the keys of its conditions, as in `EXEC IFEQ key value`.
 
 use std::sync::atomic::Ordering;
 
+use command::conditions::{self, Test};
 use command::keyspec::Databases;
-use command::row::Row;
+use command::row::{Flags, Row};
 use command::traits::Traits;
 use keyspace::DbIndex;
 use resp::args::Args;
-use resp::error;
+use resp::error::{self, Error};
 use session::{Client, Flag, Multi};
 use smallvec::SmallVec;
+use structures::crc16;
+use structures::hint::unlikely;
 
 use crate::cluster::route;
 use crate::control::Control;
 use crate::run::admission::{limits, may_write, reveals_data};
 use crate::run::execution::busy::OtherClients;
+use crate::run::execution::prepare;
 use crate::run::locking::watch::{self, unwatch};
 use crate::run::locking::{ascending, needs_global_lock};
 use crate::run::script::provisional;
@@ -36,6 +40,16 @@ pub(super) fn abort(client: &mut Client) {
     if let Some(multi) = &mut client.multi {
         multi.abort();
         show_queue(client);
+    }
+}
+
+/// Makes admission and routing treat the conditions of `EXEC` like queued reads of their keys.
+#[cold]
+pub(super) fn include_conditions(client: &mut Client, control: &Control, args: &Args<'_>) {
+    let Some(multi) = &mut client.multi else { return };
+    for (key, _) in conditions::parse(args).unwrap_or_default() {
+        multi.include(Flags::READONLY, control.cluster.as_ref().map(|_| crc16::slot(args.at(key))));
+        multi.reveals_data = true;
     }
 }
 
@@ -114,7 +128,7 @@ impl Executor<'_> {
         match client.multi.take() {
             None => client.out.error(&error::multi::EXEC_WITHOUT_MULTI),
             Some(multi) => {
-                if let Err(outcome) = self.run_queue(client, control, &multi, meanwhile) {
+                if let Err(outcome) = self.run_queue(client, control, ready, &multi, meanwhile) {
                     reopen(client, multi);
                     return Err(outcome);
                 }
@@ -132,6 +146,7 @@ impl Executor<'_> {
         &mut self,
         client: &mut Client,
         control: &Control,
+        exec: &Ready<'_>,
         multi: &Multi,
         meanwhile: &mut dyn OtherClients,
     ) -> Result<(), Outcome> {
@@ -141,8 +156,13 @@ impl Executor<'_> {
             return Ok(());
         }
         let (registry, map) = (&self.server.registry, self.server.engine.map);
-        let commands: SmallVec<(&Row, Args<'_>), 8> =
+        let mut commands: SmallVec<(&Row, Args<'_>), 8> =
             multi.commands().map(|(id, args)| (registry.row(id), args)).collect();
+        // Locking and routing find the keys of the conditions as those of a first command.
+        let has_conditions = exec.args.len() > 1;
+        if unlikely(has_conditions) {
+            commands.insert(0, (exec.row, exec.args));
+        }
         let mut shards = watch::shards(map, client);
         for (row, args) in &commands {
             match row.only_key(*args) {
@@ -156,12 +176,17 @@ impl Executor<'_> {
         }
         Outcome::unless_taken(self.take(client, &mut ascending(shards.iter().copied()), &commands), client)?;
         let routed = route::open_slot(&mut self.lease, control, client, &commands, &mut self.pending.rests_on_nodes);
-        if routed.is_err() || watch::has_changed(self, client) {
+        let mut may_run = routed.map(|()| !watch::has_changed(self, client));
+        if unlikely(has_conditions) && matches!(may_run, Ok(true)) {
+            commands.remove(0);
+            may_run = self.check_conditions(client, control, &exec.args);
+        }
+        if !matches!(may_run, Ok(true)) {
             discard(self, client);
             // The reply reveals that a key was migrated or written, so it waits until the journal is durable.
             self.hold(self.server.journal.end().0);
-            match routed {
-                Ok(()) => client.out.null_array(),
+            match may_run {
+                Ok(_) => client.out.null_array(),
                 Err(error) => client.out.error(&error),
             }
             return Ok(());
@@ -191,6 +216,34 @@ impl Executor<'_> {
         let committed = self.commit(client.db);
         self.settle(client, committed);
         Ok(())
+    }
+
+    /// Whether all conditions of `EXEC` hold. Their shards are locked. This is no access to the keys, and deletes none.
+    #[cold]
+    fn check_conditions(&mut self, client: &Client, control: &Control, args: &Args<'_>) -> Result<bool, Error> {
+        let abort = |why: Error| error::multi::execabort_because(why.text().trim_prefix(b"ERR "));
+        let conditions = conditions::parse(args).ok_or_else(|| abort(error::multi::CONDITION_SYNTAX))?;
+        // A transaction that runs reveals these keys too.
+        self.hold(self.server.journal.end().0);
+        let mut space = self.lease.space(client.db);
+        prepare(&mut space, control, &control.env_no_block, client, false);
+        for (at, test) in conditions {
+            let view = space.glance(&space.key(args.at(at)));
+            let equals = |value: &[u8]| -> Result<bool, Error> {
+                let string = view.as_ref().map(|view| view.string()).transpose().map_err(abort)?;
+                Ok(string.is_some_and(|it| it.len() == value.len() && it.with_bytes(|bytes| bytes == value)))
+            };
+            let holds = match test {
+                Test::Equals(value) => equals(value)?,
+                Test::Differs(value) => !equals(value)?,
+                Test::IsMissing => view.is_none(),
+                Test::Exists => view.is_some(),
+            };
+            if !holds {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 }
 

@@ -19,6 +19,7 @@ pub enum KeyRule {
     Set,
     Delex,
     Bitfield,
+    Exec,
 }
 
 #[cold]
@@ -98,6 +99,10 @@ pub(super) fn find(rule: KeyRule, args: &Args<'_>) -> Result<Keys, InvalidKeys> 
             2 => key(1, &[KeyFlags::RM, KeyFlags::DELETE]),
             _ => key(1, &[KeyFlags::RW, KeyFlags::DELETE]),
         }),
+        KeyRule::Exec => {
+            let conditions = crate::conditions::parse(args).ok_or(InvalidKeys)?;
+            found.extend(conditions.into_iter().map(|(index, _)| key(index, &[KeyFlags::RO, KeyFlags::ACCESS])));
+        }
         KeyRule::Bitfield => {
             let mut readonly = true;
             let mut i = 2;

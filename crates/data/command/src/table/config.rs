@@ -24,6 +24,11 @@ pub static ROWS: &[Row] = &[
         .summary("List the subcommands and their syntax")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE]),
+    Row::new("config|info", Group::Server, "9.2.0", -3)
+        .summary("Describe configuration directives: their types, flags and valid values")
+        .complexity("O(N), N = configuration parameters.")
+        .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE])
+        .args(&[string("pattern").multiple()]),
     Row::new("config|resetstat", Group::Server, "2.0.0", 2)
         .summary("Reset the INFO statistics")
         .complexity("O(1)")

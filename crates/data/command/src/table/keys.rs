@@ -86,14 +86,15 @@ pub static ROWS: &[Row] = &[
             ("4.0.7", "New: `AUTH` option."),
             ("6.0.0", "New: `AUTH2` option."),
         ]),
-    Row::new("move", Group::Generic, "1.0.0", 3)
+    Row::new("move", Group::Generic, "1.0.0", -3)
         .summary("Move a key to another database")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::KEYSPACE])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::UPDATE])])
         .databases(Databases::Move)
-        .args(&[key("key", 0), integer("db")]),
+        .args(&[key("key", 0), integer("db"), word("replace", "REPLACE").optional().since("9.2.0")])
+        .history(&[("9.2.0", "New: `REPLACE` option.")]),
     Row::new("object", Group::Generic, "2.2.3", -2)
         .summary("Inspect the internals of a key's value")
         .complexity("Depends on the subcommand."),

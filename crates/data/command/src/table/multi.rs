@@ -1,7 +1,7 @@
 //! Transactions.
 
-use crate::keyspec::{KeyFlags as K, KeySpec};
-use crate::row::arg::key;
+use crate::keyspec::{KeyFlags as K, KeyRule, KeySpec};
+use crate::row::arg::{block, key, oneof, string};
 use crate::row::{Categories as C, Flags as F, Group, Row};
 use crate::traits::Traits;
 
@@ -11,12 +11,27 @@ pub static ROWS: &[Row] = &[
         .complexity("O(N), N = queued commands.")
         .flags(&[F::NOSCRIPT, F::LOADING, F::STALE, F::FAST, F::ALLOW_BUSY])
         .categories(&[C::TRANSACTION]),
-    Row::new("exec", Group::Transactions, "1.2.0", 1)
-        .summary("Run a transaction")
-        .complexity("Depends on the queued commands.")
-        .flags(&[F::NOSCRIPT, F::LOADING, F::STALE, F::SKIP_COMMANDLOG])
+    Row::new("exec", Group::Transactions, "1.2.0", -1)
+        .summary("Run a transaction, if all conditions hold")
+        .complexity("O(N), N = conditions, plus the queued commands.")
+        .flags(&[F::NOSCRIPT, F::LOADING, F::STALE, F::SKIP_COMMANDLOG, F::NO_MANDATORY_KEYS])
         .traits(Traits::RUNS_QUEUE)
-        .categories(&[C::TRANSACTION]),
+        .categories(&[C::TRANSACTION])
+        .keys(&[KeySpec::unknown().flags(&[K::RO, K::ACCESS]).notes("Each condition names one key.")])
+        .key_rule(KeyRule::Exec)
+        .args(&[oneof(
+            "condition",
+            &[
+                block("ifeq", &[key("key", 0), string("value")]).token("IFEQ"),
+                block("ifne", &[key("key", 0), string("value")]).token("IFNE"),
+                key("nonexisting-key", 0).token("NX"),
+                key("existing-key", 0).token("XX"),
+            ],
+        )
+        .optional()
+        .multiple()
+        .since("9.2.0")])
+        .history(&[("9.2.0", "New: `IFEQ`, `IFNE`, `NX` and `XX` conditions.")]),
     Row::new("multi", Group::Transactions, "1.2.0", 1)
         .summary("Begin a transaction")
         .complexity("O(1)")

@@ -64,13 +64,14 @@ pub static ROWS: &[Row] = &[
         .categories(&[C::SET])
         .keys(&[KeySpec::at(1).flags(&[K::OW, K::UPDATE]), KeySpec::at(2).range(-1, 1, 0).flags(&[K::RO, K::ACCESS])])
         .args(&[key("destination", 0), key("key", 1).multiple()]),
-    Row::new("sismember", Group::Set, "1.0.0", 3)
+    Row::new("sismember", Group::Set, "1.0.0", -3)
         .summary("Check whether a member is in a set")
         .complexity("O(1)")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::SET])
         .keys(&[KeySpec::at(1).flags(&[K::RO])])
-        .args(&[key("key", 0), string("member")]),
+        .args(&[key("key", 0), string("member"), word("xx", "XX").optional().since("9.2.0")])
+        .history(&[("9.2.0", "New: `XX` option.")]),
     Row::new("smembers", Group::Set, "1.0.0", 2)
         .summary("List the members of a set")
         .complexity("O(N), N = set cardinality.")

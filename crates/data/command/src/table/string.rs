@@ -144,6 +144,7 @@ pub static ROWS: &[Row] = &[
         .traits(Traits::DISCARDS)
         .args(&[
             key("key", 0),
+            oneof("condition", &[word("nx", "NX"), word("xx", "XX")]).optional().since("9.2.0"),
             oneof("increment", &[double("float").token("BYFLOAT"), integer("integer").token("BYINT")]).optional(),
             word("saturate", "SATURATE").optional().summary("Stop at the bound instead of leaving the value alone."),
             string("lowerbound").token("LBOUND").optional().summary("A number of the increment's kind."),

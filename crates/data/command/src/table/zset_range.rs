@@ -2,7 +2,10 @@
 
 use crate::keyspec::{KeyFlags as K, KeySpec};
 use crate::row::arg::{block, double, integer, key, oneof, string, word};
-use crate::row::{Categories as C, Flags as F, Group, Row};
+use crate::row::{Arg, Categories as C, Flags as F, Group, Row};
+
+const XX: Arg = word("xx", "XX").optional().since("9.2.0");
+const NEW_XX: (&str, &str) = ("9.2.0", "New: `XX` option.");
 
 pub static ROWS: &[Row] = &[
     Row::new("zcount", Group::SortedSet, "2.0.0", 4)
@@ -33,8 +36,9 @@ pub static ROWS: &[Row] = &[
             word("rev", "REV").optional().since("6.2.0"),
             block("limit", &[integer("offset"), integer("count")]).token("LIMIT").optional().since("6.2.0"),
             word("withscores", "WITHSCORES").optional(),
+            XX,
         ])
-        .history(&[("6.2.0", "New: `REV`, `BYSCORE`, `BYLEX` and `LIMIT` options.")]),
+        .history(&[("6.2.0", "New: `REV`, `BYSCORE`, `BYLEX` and `LIMIT` options."), NEW_XX]),
     Row::new("zrangebylex", Group::SortedSet, "2.8.9", -4)
         .summary("List the members in a lexicographical range")
         .complexity("O(log(N)+M), N = members of the sorted set, M = members returned.")
@@ -46,7 +50,9 @@ pub static ROWS: &[Row] = &[
             string("min"),
             string("max"),
             block("limit", &[integer("offset"), integer("count")]).token("LIMIT").optional(),
-        ]),
+            XX,
+        ])
+        .history(&[NEW_XX]),
     Row::new("zrangebyscore", Group::SortedSet, "1.0.5", -4)
         .summary("List the members with scores in a range")
         .complexity("O(log(N)+M), N = members of the sorted set, M = members returned.")
@@ -58,9 +64,10 @@ pub static ROWS: &[Row] = &[
             double("min"),
             double("max"),
             word("withscores", "WITHSCORES").optional().since("2.0.0"),
+            XX,
             block("limit", &[integer("offset"), integer("count")]).token("LIMIT").optional(),
         ])
-        .history(&[("2.0.0", "New: `WITHSCORES` modifier.")]),
+        .history(&[("2.0.0", "New: `WITHSCORES` modifier."), NEW_XX]),
     Row::new("zrangestore", Group::SortedSet, "6.2.0", -5)
         .summary("Store the members in a range of ranks, scores or names")
         .complexity("O(log(N)+M), N = elements in the sorted set, M = elements stored into the destination key.")
@@ -111,7 +118,8 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::READONLY])
         .categories(&[C::SORTEDSET])
         .keys(&[KeySpec::at(1).flags(&[K::RO, K::ACCESS])])
-        .args(&[key("key", 0), integer("start"), integer("stop"), word("withscores", "WITHSCORES").optional()]),
+        .args(&[key("key", 0), integer("start"), integer("stop"), word("withscores", "WITHSCORES").optional(), XX])
+        .history(&[NEW_XX]),
     Row::new("zrevrangebylex", Group::SortedSet, "2.8.9", -4)
         .summary("List the members in a lexicographical range, in reverse order")
         .complexity("O(log(N)+M), N = members of the sorted set, M = members returned.")
@@ -123,7 +131,9 @@ pub static ROWS: &[Row] = &[
             string("max"),
             string("min"),
             block("limit", &[integer("offset"), integer("count")]).token("LIMIT").optional(),
-        ]),
+            XX,
+        ])
+        .history(&[NEW_XX]),
     Row::new("zrevrangebyscore", Group::SortedSet, "2.2.0", -4)
         .summary("List the members with scores in a range, highest first")
         .complexity("O(log(N)+M), N = members of the sorted set, M = members returned.")
@@ -135,9 +145,10 @@ pub static ROWS: &[Row] = &[
             double("max"),
             double("min"),
             word("withscores", "WITHSCORES").optional(),
+            XX,
             block("limit", &[integer("offset"), integer("count")]).token("LIMIT").optional(),
         ])
-        .history(&[("2.1.6", "`min` and `max` may be exclusive.")]),
+        .history(&[("2.1.6", "`min` and `max` may be exclusive."), NEW_XX]),
     Row::new("zrevrank", Group::SortedSet, "2.0.0", -3)
         .summary("Return the rank of a member, counted from the highest score")
         .complexity("O(log(N))")

@@ -1,12 +1,14 @@
-//! SISMEMBER, SMISMEMBER: whether members are in a set.
+//! SISMEMBER, SMISMEMBER: whether members are in a set. With `XX`, `SISMEMBER` answers -1 for a missing key.
 
 use command::context::{Context, Done};
 use value::Set;
 
+use crate::options::trailing;
+
 pub(super) fn sismember(ctx: &mut Context<'_, '_>) -> Done {
-    let key = ctx.key(1);
-    let found = ctx.space.read::<Set>(&key)?.is_some_and(|set| set.contains(ctx.args.at(2)));
-    ctx.reply.integer(i64::from(found));
+    let (key, if_missing) = (ctx.key(1), if trailing(&ctx.args, 3, "XX")? { -1 } else { 0 });
+    let found = ctx.space.read::<Set>(&key)?.map(|set| set.contains(ctx.args.at(2)));
+    ctx.reply.integer(found.map_or(if_missing, i64::from));
     Ok(())
 }
 

@@ -1,9 +1,9 @@
 //! INCREX: a number counted within bounds, and the end of its window, in one step.
 //!
 //! ```text
-//!   INCREX key [BYINT n|BYFLOAT x] [LBOUND n] [UBOUND n] [SATURATE] [EX|PX|EXAT|PXAT time [ENX]|PERSIST]
-//!                                                                            └ only if the key has no expiry
-//!   answers what is there now, and what was added: 0 when the sum is out of bounds, and then nothing changes
+//!   INCREX key [NX|XX] [BYINT n|BYFLOAT x] [LBOUND n] [UBOUND n] [SATURATE] [EX|PX|EXAT|PXAT time [ENX]|PERSIST]
+//!                                                                                    └ only if the key has no expiry
+//!   answers the value and the increment. If NX, XX or a bound is not met, nothing changes and the increment is 0
 //! ```
 //!
 //! The bounds are those of the type where none are given. SATURATE stops at the bound instead. What is journalled is the
@@ -46,6 +46,8 @@ struct Options<'a> {
     persist: bool,
     /// ENX: an expiry that is there stays.
     only_new: bool,
+    /// XX or NX: whether the key must exist, or must be missing.
+    must_exist: Option<bool>,
 }
 
 impl<'a> Options<'a> {
@@ -61,6 +63,8 @@ impl<'a> Options<'a> {
                 options.only_new = true;
             } else if is(word, "PERSIST") && wants_time && !options.only_new {
                 options.persist = true;
+            } else if (is(word, "NX") || is(word, "XX")) && options.must_exist.is_none() {
+                options.must_exist = Some(is(word, "XX"));
             } else {
                 at += 1;
                 let arg = args.get(at).ok_or(error::common::SYNTAX)?;
@@ -76,6 +80,11 @@ impl<'a> Options<'a> {
             at += 1;
         }
         Ok(options)
+    }
+
+    /// Whether NX or XX forbids a change.
+    fn declines(&self, exists: bool) -> bool {
+        self.must_exist == Some(!exists)
     }
 
     /// When the key is to expire, if that was said.
@@ -113,13 +122,11 @@ fn by_integer(ctx: &mut Context<'_, '_>, options: &Options<'_>, by: i64) -> Done
         return Err(error::string::INCREX_BOUNDS.into());
     }
     let (key, expire) = (ctx.key(1), options.expire(ctx)?);
-    let former = match ctx.space.string_to_write(&key)? {
-        Some(value) => value.int().ok_or(error::common::NOT_INTEGER)?,
-        None => 0,
-    };
+    let stored = ctx.space.string_to_write(&key)?.map(|value| value.int().ok_or(error::common::NOT_INTEGER));
+    let (declines, former) = (options.declines(stored.is_some()), stored.transpose()?.unwrap_or(0));
     let wide = i128::from(former) + i128::from(by);
     let new = wide.clamp(lower.into(), upper.into()) as i64;
-    let counts = i128::from(new) == wide || options.saturate;
+    let counts = (i128::from(new) == wide || options.saturate) && !declines;
     let new = if counts { new } else { former };
     let added = new.checked_sub(former).ok_or(error::string::INCREX_OVERFLOW)?;
     if counts {
@@ -138,13 +145,12 @@ fn by_float(ctx: &mut Context<'_, '_>, options: &Options<'_>, by: Extended) -> D
         return Err(error::string::INCREX_BOUNDS.into());
     }
     let (key, expire) = (ctx.key(1), options.expire(ctx)?);
-    let former = match ctx.space.string_to_write(&key)? {
-        Some(value) => value.with_bytes(Extended::parse).ok_or(error::common::NOT_FLOAT)?,
-        None => Extended::from(0.0),
-    };
+    let stored =
+        ctx.space.string_to_write(&key)?.map(|it| it.with_bytes(Extended::parse).ok_or(error::common::NOT_FLOAT));
+    let (declines, former) = (options.declines(stored.is_some()), stored.transpose()?.unwrap_or(Extended::from(0.0)));
     let sum = former.plus(by).filter(|_| former.is_finite()).ok_or(error::string::INCREX_OF_INFINITY)?;
     let bound = if sum.exceeds(upper) { Some(upper) } else { lower.exceeds(sum).then_some(lower) };
-    let counts = bound.is_none() && sum.is_finite() || options.saturate;
+    let counts = (bound.is_none() && sum.is_finite() || options.saturate) && !declines;
     let new = if counts { bound.unwrap_or(sum) } else { former };
     let added = new.plus(former.negated()).filter(Extended::is_finite).ok_or(error::string::INCREX_ADDS_INFINITY)?;
     let text = new.to_text();

@@ -6,9 +6,9 @@
 //! | ZREVRANGE | rank | the highest |
 //! | ZRANGEBYSCORE, ZRANGEBYLEX | score, bytes | the lowest |
 //! | ZREVRANGEBYSCORE, ZREVRANGEBYLEX | score, bytes | the highest: the greater end comes first |
-//! | ZRANGESTORE | as ZRANGE, without WITHSCORES | |
+//! | ZRANGESTORE | as ZRANGE, without WITHSCORES and XX | |
 //!
-//! A negative offset of LIMIT gives nothing, a negative count everything.
+//! A negative offset of LIMIT gives nothing, a negative count everything. With XX, a missing key gives nil instead of an empty array.
 //!
 //! Where we differ from Valkey: there a negative offset counts from the far end of the range in a big set, and gives
 //! nothing in a small one; here it gives nothing in either.
@@ -35,6 +35,7 @@ struct Query<'a> {
     span: Span<'a>,
     reverse: bool,
     with_scores: bool,
+    needs_key: bool,
     window: Window,
 }
 
@@ -42,7 +43,7 @@ impl<'a> Query<'a> {
     /// Reads the arguments behind the key at `at`: two ends and options.
     fn parse(args: &Args<'a>, at: usize, form: Form) -> Result<Query<'a>, Error> {
         let Form { mut by, mut reverse, store } = form;
-        let mut with_scores = false;
+        let (mut with_scores, mut needs_key) = (false, false);
         let mut window = Window::ALL;
         let mut next = at + 3;
         while let Some(word) = args.get(next) {
@@ -57,6 +58,8 @@ impl<'a> Query<'a> {
                 by = Some(By::Lex);
             } else if by.is_none() && is(word, "BYSCORE") {
                 by = Some(By::Score);
+            } else if !store && is(word, "XX") {
+                needs_key = true;
             } else {
                 return Err(error::common::SYNTAX);
             }
@@ -73,7 +76,7 @@ impl<'a> Query<'a> {
         let (from, to) = (args.at(at + 1), args.at(at + 2));
         let span = if reverse && by != By::Rank { Span::parse(by, to, from)? } else { Span::parse(by, from, to)? };
         let window = if by == By::Rank { Window::ALL } else { window };
-        Ok(Query { span, reverse, with_scores, window })
+        Ok(Query { span, reverse, with_scores, needs_key, window })
     }
 
     /// The ranks that are asked for.
@@ -110,7 +113,11 @@ fn answer_range(ctx: &mut Context<'_, '_>, form: Form) -> Done {
     let query = Query::parse(&ctx.args, 1, form)?;
     let key = ctx.key(1);
     let Some(zset) = ctx.space.read::<Zset>(&key)? else {
-        ctx.reply.empty_array();
+        if query.needs_key {
+            ctx.reply.null_array()
+        } else {
+            ctx.reply.empty_array()
+        }
         return Ok(());
     };
     let ranks = query.ranks(zset);

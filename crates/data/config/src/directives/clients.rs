@@ -1,7 +1,9 @@
 //! What clients may use: connections, buffers, tracked keys.
 
-use super::{GB, LONG_MAX, MB, SIZE_MAX, UINT_MAX};
-use crate::kind::{OutputBufferLimits, Share, buffer_limits, int, memory, share};
+use super::{GB, INT_MAX, LONG_MAX, MB, SIZE_MAX, UINT_MAX};
+use crate::kind::{OutputBufferLimits, Share, anything, buffer_limits, int, memory, only_zero, optional_text, share, text};
+
+const NO_PRIORITY: &str = "Connections have no priorities.";
 
 section! {
     /// Clients.
@@ -28,4 +30,12 @@ section! {
     /// Protocol version of new connections.
     client_default_resp: u32 = 2 => "client-default-resp", int(2, 3), [immutable, hidden],
         accepted "Connections start with RESP2; use HELLO to switch.";
+    /// Connections of `maxclients` that are reserved for `priority-subnets`.
+    reserved: Vec<u8> = b"0".to_vec() => "maxclients-reserved", text(only_zero),
+        accepted "Only 0 is accepted. Replicas, Sentinels and local administrators get in beyond `maxclients`.";
+    /// Subnets whose clients have priority.
+    priority_subnets: Option<Vec<u8>> = None => "priority-subnets", optional_text(anything), accepted NO_PRIORITY;
+    /// Microseconds between two polls for events with priority.
+    priority_poll_interval_us: u32 = 2000 => "priority-preemptive-poll-interval-us", int(0, INT_MAX),
+        accepted NO_PRIORITY;
 }

@@ -1,6 +1,6 @@
 //! The gossip cluster.
 
-use super::{INT_MAX, LONG_MAX, OTHER_MIGRATION};
+use super::{Config, INT_MAX, LONG_MAX, OTHER_MIGRATION};
 use crate::kind::{Seed, YES_NO, choice, int, is_name, memory, optional_text, seeds, signed_memory, slot_stats, text};
 use crate::reason::{self, Reason};
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -21,6 +21,16 @@ choice! {
     ConfigSaveBehavior {
         Sync = "sync",
         BestEffort = "best-effort",
+    }
+}
+
+choice! {
+    /// When a replica is not promoted automatically.
+    NoFailover {
+        No = "no",
+        Yes = "yes",
+        /// While it has received nothing from its primary.
+        IfEmpty = "if-empty",
     }
 }
 
@@ -46,9 +56,14 @@ section! {
     ping_interval: u64 = 0 => "cluster-ping-interval", int(0, LONG_MAX), [hidden, shared];
     /// Cluster bus port; 0 means the client port plus 10000.
     port: u16 = 0 => "cluster-port", int(0, 65535), [immutable, per_process];
-    /// Never promote this replica automatically.
-    replica_no_failover: bool = false => "cluster-replica-no-failover" | "cluster-slave-no-failover", YES_NO,
-        [per_host];
+    /// Refuse to run as a cluster node unless the bus is authenticated: by `tls-cluster`, or in a named cluster by `member-password`.
+    bus_port_protected_mode: bool = false => "cluster-bus-port-protected-mode", YES_NO;
+    /// Never promote this replica automatically (`yes`), or not until it has received data from its primary (`if-empty`).
+    replica_no_failover: NoFailover = NoFailover::No => "cluster-replica-no-failover" | "cluster-slave-no-failover",
+        choice(), [per_host];
+    /// Rank among replicas with the same offset in an election; the lowest is first.
+    replica_priority: u32 = 0 => "cluster-replica-priority", int(0, INT_MAX), [per_host],
+        accepted "Replicas with the same offset have no preferred order.";
     /// A replica disconnected from its primary for more than this many node timeouts is not promoted; 0 disables the check.
     replica_validity_factor: u32 = 10 => "cluster-replica-validity-factor" | "cluster-slave-validity-factor",
         int(0, INT_MAX), [shared];
@@ -113,6 +128,12 @@ section! {
     /// Maximum write pause of an atomic slot migration, in milliseconds.
     slot_migration_write_pause_timeout: u64 = 10_000 => "cluster-slot-migration-write-pause-timeout", int(0, LONG_MAX),
         accepted OTHER_MIGRATION;
+    /// Milliseconds for which the target of an atomic slot migration may apply buffered writes.
+    slot_migration_drain_timeout: u64 = 60_000 => "cluster-slot-migration-sync-buffer-drain-timeout", int(0, LONG_MAX),
+        [hidden], accepted OTHER_MIGRATION;
+    /// Number of finished tasks of `CLUSTER MIGRATION` to remember.
+    slot_migration_max_archived_tasks: u32 = 32 => "cluster-slot-migration-max-archived-tasks", int(1, INT_MAX),
+        [hidden], accepted OTHER_MIGRATION;
     /// Number of finished atomic slot migrations to remember.
     slot_migration_log_max_len: u64 = 1000 => "cluster-slot-migration-log-max-len", int(0, LONG_MAX), [shared];
     /// Bytes of changes that may be unsent when an atomic slot migration pauses writes; -1 means no limit.
@@ -121,6 +142,17 @@ section! {
     /// Percentage of commands checked for cluster compatibility.
     compatibility_sample_ratio: u32 = 0 => "cluster-compatibility-sample-ratio", int(0, 100),
         accepted "Commands are not sampled.";
+}
+
+impl Config {
+    /// Enforces `cluster-bus-port-protected-mode`. The error names the directive at fault.
+    pub(crate) fn check_cluster_bus(&self) -> Result<(), (&'static str, Reason)> {
+        const OPEN: &str = "cluster-bus-port-protected-mode is on, but the cluster bus is not authenticated. Set tls-cluster yes, \
+                            or firewall the bus port and set cluster-bus-port-protected-mode no";
+        let is_authenticated = self.tls.cluster || self.cluster.name.is_some() && self.security.member_password.is_some();
+        let is_allowed = is_authenticated || !self.cluster.enabled || !self.cluster.bus_port_protected_mode;
+        is_allowed.ok_or(("cluster-bus-port-protected-mode", Reason::fixed(OPEN)))
+    }
 }
 
 fn cluster_name(name: &[u8]) -> Result<(), Reason> {

@@ -1,7 +1,7 @@
 //! The logs of slow commands, large requests and large replies.
 
 use super::{INT_MAX, LONG_MAX};
-use crate::kind::int;
+use crate::kind::{int, signed_memory};
 
 section! {
     /// Command logs.
@@ -13,11 +13,11 @@ section! {
     /// Maximum entries in the slow log.
     slow_execution_max_len: u64 = 128 => "commandlog-slow-execution-max-len" | "slowlog-max-len", int(0, LONG_MAX);
     /// Size threshold of the large request log, in bytes; -1 disables it.
-    request_larger_than: i64 = 1 << 20 => "commandlog-request-larger-than", int(-1, LONG_MAX);
+    request_larger_than: i64 = 1 << 20 => "commandlog-request-larger-than", signed_memory(-1);
     /// Maximum entries in the large request log.
     large_request_max_len: u64 = 128 => "commandlog-large-request-max-len", int(0, LONG_MAX);
     /// Size threshold of the large reply log, in bytes; -1 disables it.
-    reply_larger_than: i64 = 1 << 20 => "commandlog-reply-larger-than", int(-1, LONG_MAX);
+    reply_larger_than: i64 = 1 << 20 => "commandlog-reply-larger-than", signed_memory(-1);
     /// Maximum entries in the large reply log.
     large_reply_max_len: u64 = 128 => "commandlog-large-reply-max-len", int(0, LONG_MAX);
     /// Maximum arguments stored in a command log entry.

@@ -1,8 +1,9 @@
 //! When compact encodings give way to tables and trees.
 
 use super::{INT_MAX, LONG_MAX, SIZE_MAX};
-use crate::kind::{int, memory};
+use crate::kind::{YES_NO, int, memory};
 
+const NO_TEMPLATES: &str = "Hashes share their field names without any setting.";
 const OWN_SLICES: &str = "Array slices have one encoding, in which empty indexes use no memory.";
 
 section! {
@@ -44,4 +45,20 @@ section! {
     stream_node_max_bytes: u64 = 4096 => "stream-node-max-bytes", memory(0, SIZE_MAX);
     /// Maximum entries in a stream node; 0 means no limit.
     stream_node_max_entries: u64 = 100 => "stream-node-max-entries", int(0, LONG_MAX);
+    /// Fields from which a hash uses a template; 0 disables templates.
+    hash_min_template_entries: u64 = 0 => "hash-min-template-entries", int(0, LONG_MAX), accepted NO_TEMPLATES;
+    /// Maximum fields of a hash that uses a template; 0 means no limit.
+    hash_max_template_entries: u64 = 0 => "hash-max-template-entries", int(0, LONG_MAX), accepted NO_TEMPLATES;
+    /// `hash-min-template-entries` while an RDB file loads.
+    hash_load_min_template_entries: u64 = 0 => "hash-rdb-load-min-template-entries", int(0, LONG_MAX),
+        accepted NO_TEMPLATES;
+    /// `hash-max-template-entries` while an RDB file loads.
+    hash_load_max_template_entries: u64 = 0 => "hash-rdb-load-max-template-entries", int(0, LONG_MAX),
+        accepted NO_TEMPLATES;
+    /// Keys that a template needs to be kept after a load.
+    hash_load_template_threshold: u64 = 0 => "hash-rdb-load-template-disassembly-threshold", int(0, LONG_MAX),
+        accepted NO_TEMPLATES;
+    /// Create bitmaps in the compressed Roaring encoding.
+    bitmap_default_roaring: bool = false => "bitmap-default-roaring", YES_NO,
+        accepted "Sparse bitmaps are compressed without any setting.";
 }

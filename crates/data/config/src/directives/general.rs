@@ -86,6 +86,12 @@ section! {
     /// Report the server name as `redis` in `HELLO` and `LOLWUT`, for clients that check it. The default is `yes` when the
     /// program is started as `redis-server` or `redis-sentinel`.
     extended_redis_compatibility: bool = false => "extended-redis-compatibility", YES_NO, [shared];
+    /// Make `CONFIG REWRITE` consider where a setting came from.
+    config_rewrite_source_aware: bool = false => "config-rewrite-source-aware", YES_NO, [immutable, hidden],
+        accepted "`CONFIG REWRITE` never copies unchanged settings from included files.";
+    /// Let commands that visit arbitrary keys delete expired ones inside a transaction or script.
+    lazyexpire_nested_arbitrary_keys: bool = true => "lazyexpire-nested-arbitrary-keys", YES_NO, [hidden],
+        accepted "Lazy expiration has no settings.";
 }
 
 const NO_SYSLOG: &str = "Syslog is not supported; log to a file or to standard output.";

@@ -25,6 +25,14 @@ choice! {
     }
 }
 
+choice! {
+    /// How Valkey takes a snapshot.
+    ForklessPolicy {
+        RequireFork = "require-fork",
+        PreferForkless = "prefer-forkless",
+    }
+}
+
 section! {
     /// The process.
     Process in process;
@@ -89,6 +97,11 @@ section! {
     /// Fixed seed for key hashing, so that servers share a `SCAN` order. By default it is random at each start, which resists
     /// hash flooding.
     hash_seed: Option<Vec<u8>> = None => "hash-seed", optional_text(seed), [immutable];
+    /// Allow snapshots without a fork.
+    forkless_infrastructure_enabled: bool = false => "forkless-infrastructure-enabled", YES_NO,
+        [immutable, restatable], accepted NO_FORK;
+    /// Whether snapshots fork.
+    forkless_policy: ForklessPolicy = ForklessPolicy::RequireFork => "forkless-policy", choice(), accepted NO_FORK;
 }
 
 const NO_OOM: &str = "Set the OOM score in the service manager instead.";

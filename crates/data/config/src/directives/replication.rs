@@ -153,6 +153,12 @@ section! {
     sentinel_guard_ms: u64 = 0 => "sentinel-guard-ms", int(0, LONG_MAX), takes Guard;
     /// Suspend expiration and eviction while a tool imports data (see `CLIENT IMPORT-SOURCE`).
     import_mode: bool = false => "import-mode", YES_NO;
+    /// Slow writes down while a replica's output buffer grows.
+    repl_throttling_enabled: bool = false => "repl-throttling-enabled", YES_NO,
+        accepted "Use `repl-throttle`, which is on by default.";
+    /// Send the snapshot of a full sync on a second connection, in the protocol of Redis.
+    repl_rdb_channel: bool = true => "repl-rdb-channel", YES_NO, [hidden],
+        accepted "Use `dual-channel-replication-enabled`.";
 }
 
 fn module_names(names: &[u8]) -> Result<(), Reason> {

@@ -1,7 +1,7 @@
 //! EVAL and FUNCTION.
 
 use super::{LONG_MAX, MB};
-use crate::kind::{YES_NO, int, memory};
+use crate::kind::{YES_NO, int, memory, only_zero, text};
 
 section! {
     /// Scripts.
@@ -21,4 +21,7 @@ section! {
     /// Allow `getfenv` and `setfenv` in scripts.
     lua_enable_insecure_api: bool = false => "lua-enable-insecure-api" | "lua-enable-deprecated-api", YES_NO,
         [hidden, protected];
+    /// Memory limit of the scripts that `EVAL` has cached.
+    maxmemory_scripts: Vec<u8> = b"0".to_vec() => "maxmemory-scripts", text(only_zero),
+        accepted "Only 0 is accepted. Cached scripts count towards `maxmemory`.";
 }

@@ -55,7 +55,7 @@ fn a_shared_directive_cannot_fail_to_apply() {
 
 #[test]
 fn every_directive_of_the_peers_is_known() {
-    const FILE_ONLY: [&str; 4] = ["include", "user", "rename-command", "loadmodule"];
+    const FILE_ONLY: [&str; 5] = ["include", "user", "role", "rename-command", "loadmodule"];
     for name in data(include_str!("../../testdata/peer_directives.txt")) {
         let known = find(name.as_bytes()).is_some() || OBSOLETE.contains(&name) || FILE_ONLY.contains(&name);
         assert!(known, "{name}");
@@ -164,6 +164,7 @@ fn other_value(directive: &Directive) -> (Config, Vec<u8>) {
         "0.5",
         "max:1m:1h",
         "uncompressed",
+        "prefer-forkless",
     ];
     for text in words.iter().chain(&names) {
         let mut config = Config::default();
@@ -179,9 +180,71 @@ fn other_value(directive: &Directive) -> (Config, Vec<u8>) {
     panic!("no other value for {}", directive.name);
 }
 
-/// The directives that are valid without another, and set no other.
+/// These accept only their defaults.
+const UNSUPPORTED: [&str; 8] = [
+    "maxclients-reserved",
+    "maxmemory-scripts",
+    "preload-file",
+    "tls-alt-cert-file",
+    "tls-alt-key-file",
+    "tls-alt-key-file-pass",
+    "tls-expected-peer-name",
+    "tls-groups",
+];
+
+/// The directives that have several values, are valid without another, and set no other.
 fn independent() -> impl Iterator<Item = &'static Directive> {
-    all().filter(|directive| !["site-peers", "group", "cluster"].contains(&directive.name))
+    all().filter(|it| !["site-peers", "group", "cluster"].contains(&it.name) && !UNSUPPORTED.contains(&it.name))
+}
+
+#[test]
+fn an_unsupported_protection_is_refused_and_its_default_is_not() {
+    let read = |text: &[u8]| load(text, Mode::Server, &mut Nowhere).map(|loaded| loaded.config);
+    for name in UNSUPPORTED {
+        assert_eq!(read(format!("{name} 5").as_bytes()).unwrap_err().reason, crate::reason::UNSUPPORTED, "{name}");
+        let default = find(name.as_bytes()).unwrap().show(&Config::default());
+        let line = [name.as_bytes(), b" \"", &default, b"\""].concat();
+        let config = read(&line).unwrap();
+        assert_eq!(read(&crate::rewrite(&line, &config, &[], Mode::Server, false)).unwrap(), Config::default());
+    }
+}
+
+#[test]
+fn a_sentinel_does_not_ignore_tls_verify_hostnames() {
+    for (tls, verifies, starts) in [("yes", "yes", false), ("yes", "no", true), ("no", "yes", true)] {
+        let text = format!("SENTINEL tls-verify-hostnames {verifies}\ntls-replication {tls}");
+        assert_eq!(load(text.as_bytes(), Mode::Sentinel, &mut Nowhere).is_ok(), starts, "{text}");
+    }
+}
+
+#[test]
+fn a_protected_cluster_bus_must_be_authenticated() {
+    let read = |more: &str| {
+        let text = format!("cluster-bus-port-protected-mode yes\n{}", more.replace("; ", "\n"));
+        load(text.as_bytes(), Mode::Server, &mut Nowhere).map(|loaded| loaded.config)
+    };
+    for (more, starts) in [
+        ("", true),
+        ("cluster-enabled yes", false),
+        ("cluster-enabled yes; member-password secret", false),
+        ("cluster-enabled yes; cluster-bus-port-protected-mode no", true),
+        ("cluster shop", false),
+        ("cluster shop; member-password secret", true),
+        ("cluster shop; tls-replication yes", true),
+    ] {
+        assert_eq!(read(more).is_ok(), starts, "{more}");
+    }
+    let with_tls = read("cluster-enabled yes; tls-cluster yes").unwrap();
+    assert!(set(&with_tls, &[(b"tls-cluster", b"no")], Origin::default()).is_err());
+}
+
+#[test]
+fn a_size_for_a_command_log_is_read_with_a_unit_and_written_without() {
+    let line = b"commandlog-reply-larger-than 2mb\n";
+    let config = load(line, Mode::Server, &mut Nowhere).unwrap().config;
+    assert!(
+        crate::rewrite(line, &config, &[], Mode::Server, false).starts_with(b"commandlog-reply-larger-than 2097152\n")
+    );
 }
 
 #[test]

@@ -8,7 +8,7 @@
 //! Both can be changed at run time and are then written by `CONFIG REWRITE`; the next start uses them.
 
 use super::INT_MAX;
-use crate::kind::{YES_NO, int, optional_int};
+use crate::kind::{YES_NO, int, optional_int, word_list};
 
 section! {
     /// Threads.
@@ -46,6 +46,9 @@ section! {
     /// Run vector set commands without extra threads.
     vset_force_single_threaded_execution: bool = false => "vset-force-single-threaded-execution", YES_NO,
         accepted "Vector set commands always run on the client's thread.";
+    /// Kinds of clients that may use I/O threads.
+    io_threads_client_types: Vec<Vec<u8>> = vec![b"all".to_vec()] => "io-threads-client-types", word_list(),
+        accepted ALL_THREADS;
 }
 
 /// The default never starts more threads. A container without a CPU limit sees every CPU of its host, and each thread costs

@@ -1,7 +1,9 @@
 //! TLS: certificates, protocols, and which links use it.
 
 use super::INT_MAX;
-use crate::kind::{YES_NO, anything, choice, int, optional_text};
+use crate::kind::{YES_NO, anything, choice, int, only_empty, optional_text};
+
+const ONE_CERTIFICATE: &str = "Any value is refused. A server has one certificate.";
 
 choice! {
     /// Whether clients must show a certificate.
@@ -80,4 +82,19 @@ section! {
     /// TLS connections accepted per event loop iteration.
     max_new_connections_per_cycle: u32 = 1 => "max-new-tls-connections-per-cycle", int(1, 1000),
         accepted "TLS handshakes run on separate threads.";
+    /// Names of which another server's certificate must have one.
+    expected_peer_name: Option<Vec<u8>> = None => "tls-expected-peer-name", optional_text(only_empty),
+        accepted "Any value is refused. Use a CA that signs only this deployment's certificates.";
+    /// Key exchange groups.
+    groups: Option<Vec<u8>> = None => "tls-groups", optional_text(only_empty),
+        accepted "Any value is refused. The groups are X25519, P-256, P-384 and P-521.";
+    /// A second server certificate, of another algorithm.
+    alt_cert_file: Option<Vec<u8>> = None => "tls-alt-cert-file", optional_text(only_empty), [per_host],
+        accepted ONE_CERTIFICATE;
+    /// Private key for `tls-alt-cert-file`.
+    alt_key_file: Option<Vec<u8>> = None => "tls-alt-key-file", optional_text(only_empty), [per_host],
+        accepted ONE_CERTIFICATE;
+    /// Passphrase of `tls-alt-key-file`.
+    alt_key_file_pass: Option<Vec<u8>> = None => "tls-alt-key-file-pass", optional_text(only_empty),
+        [sensitive, per_host], accepted ONE_CERTIFICATE;
 }

@@ -2,7 +2,7 @@
 
 use newtypes::LogLevel;
 
-use super::{Given, Kind, RewriteLine, YES_NO, joined, only};
+use super::{Domain, Given, Kind, RewriteLine, YES_NO, joined, only};
 use crate::reason::{self, Reason};
 use std::marker::PhantomData;
 
@@ -71,6 +71,10 @@ impl<T: Choice> Kind for OneOf<T> {
         named(only(words)).ok_or_else(|| Reason::not_one_of(T::NAMES.iter().map(|(name, _)| *name)))
     }
 
+    fn domain(&self) -> Domain {
+        Domain::Words(T::NAMES.iter().map(|(name, _)| *name).collect())
+    }
+
     fn show(&self, value: &T) -> Vec<u8> {
         name(*value).as_bytes().to_vec()
     }
@@ -129,6 +133,10 @@ impl Kind for ShutdownKind {
         if flags.save && flags.nosave { Err(reason::SAVE_AND_NOSAVE) } else { Ok(flags) }
     }
 
+    fn domain(&self) -> Domain {
+        Domain::Words(ShutdownFlags::NAMES.into())
+    }
+
     fn show(&self, value: &ShutdownFlags) -> Vec<u8> {
         let mut flags = *value;
         let set = ShutdownFlags::NAMES.into_iter().filter(|name| flags.field(name).is_some_and(|field| *field));
@@ -156,6 +164,10 @@ impl Kind for SlotStats {
         let text = words.join(&b' ').to_ascii_lowercase();
         let is_list = text.split(|byte| *byte == b' ').all(|word| matches!(word, b"cpu" | b"net" | b"mem" | b"yes"));
         if is_list { Ok(true) } else { YES_NO.parse(&[text], given) }
+    }
+
+    fn domain(&self) -> Domain {
+        Domain::Bool
     }
 
     fn show(&self, value: &bool) -> Vec<u8> {

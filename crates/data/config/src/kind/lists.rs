@@ -223,6 +223,11 @@ pub(crate) const fn addresses() -> Addresses {
     Addresses
 }
 
+/// Other words that are not checked.
+pub(crate) const fn word_list() -> Addresses {
+    Addresses
+}
+
 impl Kind for Addresses {
     type Value = Vec<Vec<u8>>;
     const TAKES_WORDS: bool = true;

@@ -1,6 +1,6 @@
 //! Numbers: integers in a range, octal permissions, amounts of memory.
 
-use super::{Given, Kind, RewriteLine, only};
+use super::{Domain, Given, Kind, RewriteLine, only};
 use crate::reason::{self, Reason};
 use resp::integer::parse as canonical;
 use std::fmt::Display;
@@ -37,6 +37,10 @@ impl<T: Number> Kind for Int<T> {
     fn parse(&self, words: &[Vec<u8>], _: Given<'_, T>) -> Result<T, Reason> {
         let value = canonical(only(words)).ok_or(reason::NOT_INTEGER)?;
         within(value.into(), self.low, self.high)
+    }
+
+    fn domain(&self) -> Domain {
+        Domain::Range(self.low, self.high)
     }
 
     fn show(&self, value: &T) -> Vec<u8> {
@@ -83,6 +87,10 @@ impl Kind for OptionalInt {
         within(value.into(), self.low.into(), self.high.into()).map(Some)
     }
 
+    fn domain(&self) -> Domain {
+        Domain::Range(self.low.into(), self.high.into())
+    }
+
     fn show(&self, value: &Option<u32>) -> Vec<u8> {
         value.unwrap_or(self.shown_when_absent).to_string().into_bytes()
     }
@@ -100,6 +108,10 @@ impl Kind for Hertz {
 
     fn parse(&self, words: &[Vec<u8>], given: Given<'_, u32>) -> Result<u32, Reason> {
         int::<u32>(0, i128::from(i32::MAX)).parse(words, given).map(|hz| hz.clamp(1, 500))
+    }
+
+    fn domain(&self) -> Domain {
+        Domain::Range(0, i32::MAX.into())
     }
 
     fn show(&self, value: &u32) -> Vec<u8> {
@@ -126,6 +138,10 @@ impl Kind for Octal {
             Ok(bits) if bits <= self.high => Ok(bits),
             _ => Err(Reason::out_of_octal_range(self.high.into())),
         }
+    }
+
+    fn domain(&self) -> Domain {
+        Domain::Range(0, self.high.into())
     }
 
     fn show(&self, value: &u32) -> Vec<u8> {
@@ -183,6 +199,10 @@ impl Kind for Memory {
         within(value.into(), self.low.into(), self.high.into())
     }
 
+    fn domain(&self) -> Domain {
+        Domain::Range(self.low.into(), self.high.into())
+    }
+
     fn show(&self, value: &u64) -> Vec<u8> {
         value.to_string().into_bytes()
     }
@@ -196,7 +216,8 @@ pub(crate) struct SignedMemory {
     low: i64,
 }
 
-/// An amount of memory in bytes, or a negative number of special meaning, not below `low`.
+/// An amount of memory in bytes, or a negative number of special meaning, not below `low`. It is written without a unit, because
+/// releases before Valkey 9.2 read none in `commandlog-*-larger-than`.
 pub(crate) const fn signed_memory(low: i64) -> SignedMemory {
     SignedMemory { low }
 }
@@ -210,13 +231,12 @@ impl Kind for SignedMemory {
         within(value.ok_or(reason::NOT_MEMORY)?, self.low.into(), i64::MAX.into())
     }
 
-    fn show(&self, value: &i64) -> Vec<u8> {
-        value.to_string().into_bytes()
+    fn domain(&self) -> Domain {
+        Domain::Range(self.low.into(), i64::MAX.into())
     }
 
-    fn lines(&self, name: &str, value: &i64, default: &i64) -> Vec<RewriteLine> {
-        let text = u64::try_from(*value).map_or_else(|_| value.to_string(), with_unit);
-        vec![RewriteLine::new(name, text.as_bytes(), value != default)]
+    fn show(&self, value: &i64) -> Vec<u8> {
+        value.to_string().into_bytes()
     }
 }
 
@@ -261,6 +281,11 @@ impl Kind for ShareKind {
             Some(Ok(percent @ 1..=100)) => Ok(Share::Percent(percent)),
             Some(_) => Err(reason::PERCENT_TOO_LARGE),
         }
+    }
+
+    fn domain(&self) -> Domain {
+        // As in Valkey, a negative number stands for a percentage.
+        Domain::Range(-100, i64::MAX.into())
     }
 
     fn show(&self, value: &Share) -> Vec<u8> {

@@ -1,6 +1,6 @@
 //! Texts: a word taken as it is, perhaps checked, and the oldest kind of all, yes or no.
 
-use super::{Given, Kind, RewriteLine, only};
+use super::{Domain, Given, Kind, RewriteLine, only};
 use crate::member_password;
 use crate::reason::{self, Reason};
 use crate::words::quote;
@@ -24,6 +24,10 @@ impl Kind for YesNo {
         }
     }
 
+    fn domain(&self) -> Domain {
+        Domain::Bool
+    }
+
     fn show(&self, value: &bool) -> Vec<u8> {
         if *value { b"yes".to_vec() } else { b"no".to_vec() }
     }
@@ -35,6 +39,16 @@ pub(crate) type Check = fn(&[u8]) -> Result<(), Reason>;
 /// The rule that every text meets.
 pub(crate) fn anything(_: &[u8]) -> Result<(), Reason> {
     Ok(())
+}
+
+/// For a directive that must not be ignored when it is set.
+pub(crate) fn only_empty(text: &[u8]) -> Result<(), Reason> {
+    text.is_empty().ok_or(reason::UNSUPPORTED)
+}
+
+/// The same for a limit, which 0 turns off.
+pub(crate) fn only_zero(text: &[u8]) -> Result<(), Reason> {
+    (text == b"0").ok_or(reason::UNSUPPORTED)
 }
 
 pub(crate) struct Text(Check);
@@ -50,6 +64,10 @@ impl Kind for Text {
     fn parse(&self, words: &[Vec<u8>], _: Given<'_, Vec<u8>>) -> Result<Vec<u8>, Reason> {
         (self.0)(only(words))?;
         Ok(only(words).to_vec())
+    }
+
+    fn domain(&self) -> Domain {
+        Domain::Text
     }
 
     fn show(&self, value: &Vec<u8>) -> Vec<u8> {
@@ -74,6 +92,10 @@ impl Kind for OptionalText {
     fn parse(&self, words: &[Vec<u8>], _: Given<'_, Self::Value>) -> Result<Self::Value, Reason> {
         (self.0)(only(words))?;
         Ok(Some(only(words).to_vec()).filter(|word| !word.is_empty()))
+    }
+
+    fn domain(&self) -> Domain {
+        Domain::Text
     }
 
     fn show(&self, value: &Self::Value) -> Vec<u8> {

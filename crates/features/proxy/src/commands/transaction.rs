@@ -2,7 +2,7 @@
 //!
 //! Commands are queued in the proxy and sent as one part at `EXEC`, so a transaction needs no connection of its own.
 //! `WATCH` does: it uses the client's private link until `EXEC`. With `cross-slot split`, a transaction without `WATCH`
-//! runs as consecutive transactions of one slot each.
+//! or conditions runs as consecutive transactions of one slot each.
 
 use command::Row;
 use resp::error::{multi, proxy as errors};
@@ -86,17 +86,22 @@ pub fn queue_at(client: &mut Client, args: Args<'_>, place: Option<Place<'_>>, w
     answer(client, Reply::queued)
 }
 
-fn append(transaction: &mut Transaction, place: Option<Place<'_>>, writes: bool, encode: impl FnOnce(&mut Vec<u8>)) {
+/// Makes the last run one for these keys.
+fn enter(transaction: &mut Transaction, place: Option<Place<'_>>) {
     let continues = |run: &Run| run.place.as_ref().zip(place).is_none_or(|((slot, _), place)| *slot == place.slot);
     if !transaction.runs.last().is_some_and(continues) {
         transaction.runs.push(Run::default());
         transaction.bytes += size_of::<Run>();
     }
-    let run = transaction.runs.last_mut().expect("just pushed");
-    if let Some(place) = place {
+    if let (Some(run), Some(place)) = (transaction.runs.last_mut(), place) {
         let (_, first) = run.place.get_or_insert_with(|| (place.slot, place.key.to_vec()));
         run.has_several_keys |= place.has_several_keys || first != place.key;
     }
+}
+
+fn append(transaction: &mut Transaction, place: Option<Place<'_>>, writes: bool, encode: impl FnOnce(&mut Vec<u8>)) {
+    enter(transaction, place);
+    let run = transaction.runs.last_mut().expect("just entered");
     let before = run.requests.len();
     encode(&mut run.requests);
     run.writes |= writes;
@@ -110,18 +115,26 @@ fn target_of(run: &Run) -> Target {
 
 fn part_of(transaction: &Transaction, run: &Run, target: Target, via: Via) -> Part {
     let (multi, exec) = EMPTY_TRANSACTION.split_at(b"*1\r\n$5\r\nMULTI\r\n".len());
-    let request = [multi, &run.requests, exec].concat();
+    let request = [multi, &run.requests, transaction.conditional_exec.as_deref().unwrap_or(exec)].concat();
     let mut part = Part::new(request, target, run.writes).via(via).form(Form::Transaction(run.commands));
     part.calls_scripts = transaction.calls_scripts;
     part
 }
 
-pub fn exec(router: &mut Router, client: &mut Client) -> Flow {
+pub fn exec(router: &mut Router, client: &mut Client, row: &Row, args: Args<'_>) -> Flow {
     let Some(mut transaction) = client.transaction.take() else { return reject(client, &multi::EXEC_WITHOUT_MULTI) };
     if transaction.runs.is_empty() {
         transaction.runs.push(Run::default());
     }
-    if let Some(error) = obstacle(router, client, &transaction) {
+    let mut refusal = None;
+    if args.len() > 1 && !transaction.is_aborted {
+        transaction.conditional_exec = Some(encoded(args));
+        match forward::place(router, row, args) {
+            Ok(place) => enter(&mut transaction, place),
+            Err(cross) => refusal = Some(forward::cross_slot(router, cross.0, cross.1, false)),
+        }
+    }
+    if let Some(error) = refusal.or_else(|| obstacle(router, client, &transaction)) {
         unwatch(router, client);
         return reject(client, &error);
     }
@@ -153,13 +166,14 @@ fn obstacle(router: &Router, client: &Client, transaction: &Transaction) -> Opti
         return Some(multi::EXECABORT);
     }
     let mut places = transaction.runs.iter().filter_map(|run| run.place.as_ref());
+    let can_split = transaction.conditional_exec.is_none();
     match &client.watch {
         Some(watch) => {
             let (_, other) = places.find(|(slot, _)| *slot != router.slot(&watch.key))?;
             Some(forward::cross_slot(router, &watch.key, other, false))
         }
-        None if router.shared.settings.splits => None,
-        None => Some(forward::cross_slot(router, &places.next()?.1, &places.next()?.1, true)),
+        None if router.shared.settings.splits && can_split => None,
+        None => Some(forward::cross_slot(router, &places.next()?.1, &places.next()?.1, can_split)),
     }
 }
 

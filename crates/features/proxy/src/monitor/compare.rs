@@ -41,7 +41,10 @@ impl Subject {
     pub fn read(self, reply: &Value) -> Option<Digests> {
         let user = |line: &Value| {
             let mut words = line.as_bytes()?.split(|&byte| byte == b' ');
-            let name = words.nth(1)?.to_vec();
+            let name = match (words.next()?, words.next()?) {
+                (b"role", name) => [b"role ", name].concat(),
+                (_, name) => name.to_vec(),
+            };
             let mut rules: Vec<&[u8]> = words.filter(|rule| !IMPLIED_RULES.contains(rule)).collect();
             rules.sort_unstable();
             Some((name, scripts::sha(&rules.join(&b' '))))

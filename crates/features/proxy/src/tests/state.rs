@@ -36,6 +36,23 @@ fn a_transaction_may_select_only_the_current_database() {
 }
 
 #[test]
+fn the_conditions_of_exec_are_passed_on_and_routed() {
+    let mut rig = Rig::cluster(&[("cross-slot", "split")]);
+    let client = rig.client();
+    let transaction = ["MULTI", "PING", "EXEC IFEQ b 1 NX {b}2"];
+    rig.send(client, &transaction);
+    rig.serve(1, &["MULTI", "EXEC"], "+OK|*0");
+    rig.serve(1, &transaction, "+OK|+QUEUED|*-1");
+    assert_eq!(rig.replies(client), "+OK|+QUEUED|*-1");
+    for [command, exec] in [["INCR b", "EXEC NX a"], ["PING", "EXEC NX a XX b"], ["DEL a b", "EXEC NX b"]] {
+        rig.send(client, &["MULTI", command, exec, "DISCARD"]);
+        (1..=3).for_each(|server| assert!(rig.requests(server).is_empty()));
+        let replies = rig.replies(client);
+        assert!(replies.contains("-CROSSSLOT") && replies.ends_with("DISCARD without MULTI"), "{replies}");
+    }
+}
+
+#[test]
 fn a_transaction_waits_until_its_script_is_loaded() {
     let mut rig = Rig::cluster(&[]);
     let client = rig.client();

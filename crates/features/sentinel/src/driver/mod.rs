@@ -351,7 +351,7 @@ impl SentinelHost {
             return store(server.disk, lines.into_iter().flat_map(|option| option.lines).collect());
         }
         let users = server.user_lines(config);
-        let generated: Vec<Generated> = std::iter::once(users).chain(lines).collect();
+        let generated: Vec<Generated> = users.into_iter().chain(lines).collect();
         let file = server.host.process().config_file.as_deref().ok_or(log_text::start::SENTINEL_WITHOUT_FILE)?;
         let new = |old: &[u8]| config::rewrite(&crate::without_caches(old), config, &generated, Mode::Sentinel, false);
         Ok(state_file::save(server.disk, file, &new)?)

@@ -110,6 +110,8 @@ fn read_own(sentinel: &mut Sentinel, name: &str, value: &[u8]) -> Result<(), Rea
         "deny-scripts-reconfig" => sentinel.deny_scripts_reconfig = yes(value).ok_or(DENY_SCRIPTS)?,
         "resolve-hostnames" => sentinel.names.resolve = yes(value).ok_or(RESOLVE)?,
         "announce-hostnames" => sentinel.names.announce = yes(value).ok_or(ANNOUNCE)?,
+        // The loader has refused `yes` together with TLS.
+        "tls-verify-hostnames" if yes(value).is_some() => {}
         "dead-grace-ms" => sentinel.dead_grace = Some(number(value).filter(|n| *n >= 0).ok_or(NEGATIVE_TIME)?),
         _ => return Err(UNKNOWN),
     }

@@ -170,9 +170,9 @@ fn summarize_line(LineError { place, line, reason }: &LineError) -> String {
     let (name, values) = text.split_once(char::is_whitespace).unwrap_or((&text, ""));
     let name = name.trim_matches(['"', '\'']);
     let directive = directives::find(name.as_bytes());
-    let is_secret = name == "user" || directive.is_some_and(|it| it.flags.sensitive);
+    let is_secret = matches!(name, "user" | "role") || directive.is_some_and(|it| it.flags.sensitive);
     // An unknown word may be a password.
-    let is_known = directive.is_some() || ["user", "include", "rename-command"].contains(&name);
+    let is_known = directive.is_some() || ["user", "role", "include", "rename-command"].contains(&name);
     let place = if is_known { format!("{place} ({name})") } else { place };
     let lower = reason.as_str().to_lowercase();
     let is_quoted = values.split(|c: char| !c.is_alphanumeric()).any(|word| word.len() > 3 && lower.contains(word));

@@ -6,7 +6,7 @@
 
 use config::directives::replication::Durability;
 use config::directives::security::MEMBER_USER;
-use config::{Config, Effect, Origin, Reason, Refusal, SetError, member_password};
+use config::{Config, Domain, Effect, Origin, Reason, Refusal, SetError, member_password};
 use keyspace::UnixMillis;
 use node::control::Control;
 use node::persistence::{config_file, moves};
@@ -23,6 +23,7 @@ use crate::{reconfigure, restart};
 pub(super) const TABLE: &[ControlBinding] = &[
     free("config|check", check),
     free("config|get", get),
+    free("config|info", info),
     global("config|set", set),
     global("config|setlocal", set_local),
     global("config|unshare", unshare),
@@ -69,6 +70,44 @@ fn get(call: &mut Call<'_, '_>) -> Done {
     for (name, value) in shown {
         call.client.out.bulk(&name);
         call.client.out.bulk(&value);
+    }
+    Ok(())
+}
+
+fn info(call: &mut Call<'_, '_>) -> Done {
+    let (found, out) = (config::query::matching(&Vec::from_iter(call.args.from(2).iter())), &mut call.client.out);
+    out.array(found.len());
+    for (name, directive) in found {
+        let name = directive.names().find(|it| it.as_bytes().eq_ignore_ascii_case(name)).unwrap_or(directive.name);
+        let (kind, details) = match directive.domain() {
+            Domain::Bool => ("bool", None),
+            Domain::Range(low, high) => ("numeric", Some(("range", vec![low.to_string(), high.to_string()]))),
+            Domain::Text => ("string", None),
+            Domain::Words(words) => ("enum", Some(("values", words.into_iter().map(str::to_owned).collect()))),
+            Domain::Special => ("special", None),
+        };
+        let (has, alias) = (directive.flags, directive.names().find(|other| *other != name));
+        let flags = [
+            (has.immutable, "immutable"),
+            (has.sensitive, "sensitive"),
+            (directive.takes_words(), "multi-arg"),
+            (has.hidden, "hidden"),
+            (has.protected, "protected"),
+            (has.denied_while_loading, "deny-loading"),
+            (name != directive.name, "alias"),
+            (has.volatile, "volatile"),
+        ];
+        let flags = Vec::from_iter(flags.into_iter().filter(|(is_set, _)| *is_set));
+        out.map(3 + usize::from(alias.is_some()) + usize::from(details.is_some()));
+        ["name", name, "type", kind, "flags"].iter().for_each(|word| out.bulk(word.as_bytes()));
+        out.array(flags.len());
+        flags.iter().for_each(|(_, flag)| out.bulk(flag.as_bytes()));
+        alias.into_iter().flat_map(|alias| ["alias", alias]).for_each(|word| out.bulk(word.as_bytes()));
+        if let Some((field, values)) = details {
+            out.bulk(field.as_bytes());
+            out.array(values.len());
+            values.iter().for_each(|value| out.bulk(value.as_bytes()));
+        }
     }
     Ok(())
 }

@@ -5,6 +5,7 @@
 use ::cluster::{Event, Precedence, View, ViewNode};
 use authority::dataset::{DataState, Dataset, Origin};
 use authority::{Reason, compare};
+use config::directives::cluster::NoFailover;
 use node::cluster_actions::standing;
 use node::control::Control;
 use node::server::Server;
@@ -65,7 +66,8 @@ pub fn verify_primary(server: &Server, replies: &[Option<Vec<u8>>], leads: bool)
         Some(_) if !primary.holds_writes && !has_line(b"serving_reason:cluster-recovering") => Precedence::Claim,
         _ => Precedence::Replica,
     };
-    let claims = yields && primary.state.is_some() && !server.control.load().config.cluster.replica_no_failover;
+    let may_fail_over = server.control.load().config.cluster.replica_no_failover != NoFailover::Yes;
+    let claims = yields && primary.state.is_some() && may_fail_over;
     match check_offset(server, offset, precedence) {
         Err(why) => Err(LinkError::Untrusted { why, notice: claims.then_some(NEWER_DATA) }),
         Ok(true) if primary.overwrites(&own) => Ok(Verified::Overwrites),

@@ -18,7 +18,7 @@ use resp::Error;
 use resp::error::config::shared as error;
 
 use super::group_list;
-use super::guards::check_first_change;
+use super::guards::{check_first_change, check_roles};
 use super::protocol::{self, Purpose};
 use super::state::SharedConfig;
 use super::value::{Value, Version, digest};
@@ -72,6 +72,7 @@ pub(crate) fn serve_question(call: &mut Call<'_, '_>, shared: &SharedConfig) -> 
         Purpose::Change => {
             check_role(&control).and(check_first_change(server, &shared.value())).and_then(|()| saved_value(shared))?
         }
+        Purpose::Roles => check_roles(server).and_then(|()| saved_value(shared))?,
         Purpose::Start if control.lacks_users => return Err(error::not_now("its shared.state is damaged")),
         Purpose::Start => saved_value(shared)?,
     };
@@ -159,6 +160,9 @@ pub(super) fn take(executor: &mut Executor<'_>, value: Arc<Value>, base: Option<
         }
         if base.is_some_and(|base| base != protocol::RESTORE) {
             group_list::check_offer(server, &control, &own, &value)?;
+            if value.introduces_roles(&own) {
+                check_roles(server)?;
+            }
         }
         shared.install(executor, value)?;
         // A shared directive may have changed the role.

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use acl::DEFAULT_USER;
+use acl::{DEFAULT_USER, Kind};
 use config::{Config, Directive, STOCK_LINES, directives};
 use node::server::files::Stored;
 use resp::inline;
@@ -31,6 +31,7 @@ const PROVISIONAL: &[u8] = b"provisional";
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Item {
     Setting(&'static str),
+    /// A user or a role, by its key.
     User(Vec<u8>),
 }
 
@@ -59,7 +60,10 @@ impl fmt::Display for Item {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Item::Setting(name) => f.write_str(name),
-            Item::User(name) => write!(f, "user {}", name.escape_ascii().to_string().replace(',', "\\x2c")),
+            Item::User(key) => {
+                let (kind, name) = Kind::split(key);
+                write!(f, "{} {}", kind.keyword(), name.escape_ascii().to_string().replace(',', "\\x2c"))
+            }
         }
     }
 }

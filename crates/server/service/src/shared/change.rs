@@ -208,6 +208,9 @@ impl Change {
             Ok::<_, Error>((Arc::new(value), count, is_first_table.then(|| digest(&executor.control().users))))
         });
         let (value, count, own_users) = edited.await?;
+        if value.introduces_roles(&base) {
+            self.check_roles(&nodes.owners, base.version).await?;
+        }
         let now = made.unwrap_or((value.version, count));
         *self.progress.lock() =
             Progress { made: Some(now), may_have_applied: true, has_applied: made.is_some(), ..before.clone() };
@@ -230,6 +233,23 @@ impl Change {
             has_taken?.then_some(()).ok_or(error::CONTENDED)?;
         }
         Ok(now)
+    }
+
+    /// Fails unless every owner and its replicas know roles. One that does not would refuse all later changes too.
+    async fn check_roles(&self, owners: &[Owner], known: Version) -> Result<(), Error> {
+        let question = protocol::question(Some(known), Purpose::Roles);
+        for Owner { peer, is_me } in owners {
+            if *is_me {
+                self.task.step(|executor, _| guards::check_roles(executor.server)).await?;
+                continue;
+            }
+            let answer = peers::ask(self.task(), peers::request_to(peer.clone(), &question, protocol::TIMEOUT)).await;
+            answer.map_err(|why| match why.text() == resp::error::common::SYNTAX.text() {
+                true => error::lacks_roles(&format!("{}:{}", peer.host, peer.port)),
+                false => Self::explain(peer, why),
+            })?;
+        }
+        Ok(())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use acl::{PasswordHash, Refused, RuleError, UserId, Users, Vocabulary};
+use acl::{Kind, PasswordHash, Refused, RuleError, UserId, Users, Vocabulary};
 use command::row::Row;
 use config::directives::security::MEMBER_USER;
 use config::{Config, Directive, Effect, directives};
@@ -23,6 +23,10 @@ pub(crate) enum Edit {
     SetUser,
     /// `ACL DELUSER`.
     DeleteUsers,
+    /// `ACL SETROLE`.
+    SetRole,
+    /// `ACL DELROLE`.
+    DeleteRoles,
     /// `ACL LOAD`, with the text of the file and its users.
     LoadUsers(Vec<u8>, Arc<Users>),
     /// `CONFIG SET`.
@@ -82,6 +86,12 @@ impl Edit {
             Edit::DeleteUsers => {
                 let new = args.from(2).iter().fold(old.clone(), |users, name| users.without(name).unwrap_or(users));
                 count = Some((old.len() - new.len()) as i64);
+                Some(new)
+            }
+            Edit::SetRole => Some(old.with_role(args.at(2), &Vec::from_iter(args.from(3).iter()), words)?),
+            Edit::DeleteRoles => {
+                let new = old.without_roles(args.from(2).iter())?;
+                count = Some((old.roles().count() - new.roles().count()) as i64);
                 Some(new)
             }
             Edit::LoadUsers(text, _) => {
@@ -149,7 +159,7 @@ fn set_user(users: &Users, args: Args<'_>, retired: &[u64], words: Vocabulary<'_
             }
             _ => None,
         };
-        rules.remove(repeated.ok_or_else(|| refused.error())?);
+        rules.remove(repeated.ok_or_else(|| refused.error(Kind::User))?);
     }
 }
 

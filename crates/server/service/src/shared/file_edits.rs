@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use acl::DEFAULT_USER;
+use acl::{DEFAULT_USER, Kind};
 use config::Config;
 use node::server::files::Stored;
 
@@ -254,9 +254,10 @@ impl FileEdits {
     /// Whether the files look as if an include were empty: only the default user is left, and several users are gone or
     /// none can log in.
     fn has_lost_users(&self) -> bool {
-        let users = Vec::from_iter(self.loaded.0.iter().filter(|(item, _)| matches!(item, Item::User(_))));
+        let is_user = |item: &Item| matches!(item, Item::User(key) if Kind::split(key).0 == Kind::User);
+        let users = Vec::from_iter(self.loaded.0.iter().filter(|(item, _)| is_user(item)));
         let [(_, default)] = users[..] else { return false };
-        let gone = self.edits.values().filter(|edit| edit.new.is_empty()).count();
+        let gone = self.edits.iter().filter(|(item, edit)| is_user(item) && edit.new.is_empty()).count();
         gone > 1 || gone == 1 && has(default, b"off")
     }
 

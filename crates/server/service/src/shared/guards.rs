@@ -1,6 +1,6 @@
 //! Refusals that keep an operator's mistake from stopping writes or from reviving users.
 
-use acl::{Declared, Users};
+use acl::{Declared, User, Users};
 use cluster_driver::fanout::peers;
 use command::registry::Registry;
 use config::Config;
@@ -22,6 +22,13 @@ pub(super) fn check_first_change(server: &Server, own: &Value) -> Result<(), Err
     let mut replicas = server.replication.replicas().into_iter();
     let other = replicas.find(|it| !it.announced().shares_config && is_member(it.id()));
     other.map_or(Ok(()), |replica| Err(error::copy_not_sharing(&replica.name())))
+}
+
+/// Fails if a replica that shares could not follow a value with roles. 0.9.0 names no release.
+pub(super) fn check_roles(server: &Server) -> Result<(), Error> {
+    let mut replicas = server.replication.replicas().into_iter();
+    let old = replicas.find(|it| it.announced().shares_config && it.announced().has_old_release.is_none());
+    old.map_or(Ok(()), |replica| Err(error::lacks_roles(&replica.name())))
 }
 
 /// Why the deployment could not commit if this directive were shared with the value that it has in `next`.
@@ -55,18 +62,18 @@ pub(super) fn stops_commits(server: &Server, next: &Config, directive: &str) -> 
 /// `loaded` file says the same of the user as when the node last read or wrote it (`stored`), and `shared` does not.
 pub(super) fn check_load(stored: &Users, loaded: &Users, shared: &Users) -> Result<(), Error> {
     let is_stale = |name: &[u8]| {
-        let [stored, loaded, shared] = [stored, loaded, shared].map(|users| users.named(name).map(Declared::of));
+        let [stored, loaded, shared] = [stored, loaded, shared].map(|users| users.entry(name).map(Declared::of));
         loaded == stored && loaded != shared
     };
-    let stale = loaded.iter().chain(shared.iter()).find(|user| is_stale(&user.name));
-    stale.map_or(Ok(()), |user| Err(error::stale_acl_file(&user.name)))
+    let stale = loaded.entries().chain(shared.entries()).map(User::key).find(|key| is_stale(key));
+    stale.map_or(Ok(()), |key| Err(error::stale_acl_file(&key)))
 }
 
 /// Fails if the `loaded` users of an `ACL LOAD` have a retired password that the `current` ones lack, or a deleted user
 /// without a new password.
 pub(super) fn check_revival(retired: &Retired, loaded: &Users, current: &Users) -> Result<(), Error> {
     for Declared { name, rules } in table(loaded) {
-        let before = current.named(&name).map(Declared::of);
+        let before = current.entry(&name).map(Declared::of);
         let added = retired::extra_passwords(&name, &rules, before.as_ref().map_or(&[], |it| &it.rules));
         if added.iter().any(|tag| retired.has(*tag)) {
             return Err(error::retired_password(&name));

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use acl::{DEFAULT_USER, Users};
+use acl::Users;
 use cluster_driver::agreement::{Owner, Stamp};
 use config::directives::group::GROUP_DEFAULTS;
 use config::directives::security::MEMBER_USER;
@@ -152,7 +152,8 @@ fn merge(server: &Server, control: &Control, shared: &SharedConfig, from: &Value
                 }
             }
             if check_lock_out(&config, &control.users, &users).is_err() {
-                edits.refuse(&Item::User(DEFAULT_USER.to_vec()), Conflict::LockOut);
+                let default = control.users.default_user();
+                default.roles().chain([default]).for_each(|it| edits.refuse(&Item::User(it.key()), Conflict::LockOut));
             }
             if check_reserved(&config, &control.users, &users).is_err() {
                 edits.refuse(&Item::User(MEMBER_USER.to_vec()), Conflict::Invalid);

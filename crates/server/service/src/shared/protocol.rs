@@ -37,6 +37,8 @@ pub(crate) enum Purpose {
     Follow(ReplId),
     /// It is about to offer a change, and wants an error now if that would be refused.
     Change,
+    /// It is about to offer the first role. 0.9.0 answers with a syntax error.
+    Roles,
     /// It is a cluster primary that has just started.
     Start,
 }
@@ -45,6 +47,7 @@ impl Purpose {
     pub(super) fn parse(word: &[u8]) -> Option<Purpose> {
         match word {
             b"change" => Some(Purpose::Change),
+            b"roles" => Some(Purpose::Roles),
             b"start" => Some(Purpose::Start),
             id => ReplId::parse(id).map(Purpose::Follow),
         }
@@ -55,6 +58,7 @@ pub(crate) fn question(known: Option<Version>, purpose: Purpose) -> Words {
     let purpose = match purpose {
         Purpose::Follow(id) => id.as_bytes().to_vec(),
         Purpose::Change => b"change".to_vec(),
+        Purpose::Roles => b"roles".to_vec(),
         Purpose::Start => b"start".to_vec(),
     };
     vec![b"REPLCONF".to_vec(), OPTION.to_vec(), known.map_or_default(Version::stamp), b"for".to_vec(), purpose]

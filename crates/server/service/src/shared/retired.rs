@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use acl::Declared;
+use acl::{Declared, Kind};
 use structures::crc64::crc64;
 
 use super::value::{REMEMBERED, Value};
@@ -30,9 +30,10 @@ pub(super) fn extra_passwords(name: &[u8], rules: &[Vec<u8>], other: &[Vec<u8>])
     hashes.map(|hash| password_tag(name, hash)).collect()
 }
 
-/// What a change of one user's rules retires. A user without rules does not exist.
+/// What a change of one user's rules retires. A user without rules does not exist. A deleted role may return, because it
+/// admits no client.
 pub(super) fn by_change(name: &[u8], old: &[Vec<u8>], new: &[Vec<u8>]) -> Vec<u64> {
-    let deleted = (new.is_empty() && !old.is_empty()).then(|| user_tag(name));
+    let deleted = (new.is_empty() && !old.is_empty() && Kind::split(name).0 == Kind::User).then(|| user_tag(name));
     deleted.into_iter().chain(extra_passwords(name, old, new)).collect()
 }
 

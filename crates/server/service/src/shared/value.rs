@@ -6,11 +6,12 @@
 //!   retired 1c9e44b0                    tags of the passwords and users that were removed last
 //!   set "maxmemory" "1073741824"
 //!   user "default" "on" "#9f86…" "~*" "&*" "+@all"
+//!   user "role reader" "~*" "resetchannels" "-@all" "+@read"
 //! ```
 
 use std::collections::BTreeMap;
 
-use acl::{DEFAULT_USER, Declared, Misdeclared, PasswordHash, Users};
+use acl::{DEFAULT_USER, Declared, Kind, Misdeclared, PasswordHash, Users};
 use cluster_driver::agreement::Stamp;
 use command::registry::Registry;
 use config::directives::group::GROUP_DEFAULTS;
@@ -63,7 +64,7 @@ pub struct Value {
     pub(super) settings: BTreeMap<&'static str, Vec<u8>>,
     /// The same for directives of later releases, which this node only stores and passes on.
     pub(super) unknown: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// All users, or none if they are not shared.
+    /// All users and roles by their keys, or none if they are not shared.
     pub(super) users: Vec<Declared>,
 }
 
@@ -87,6 +88,12 @@ impl Value {
     /// Whether it has no users, and is unrelated to `other`, which has some.
     pub(crate) fn would_drop_users_of(&self, other: &Value) -> bool {
         self.origin != other.origin && self.users.is_empty() && !other.users.is_empty()
+    }
+
+    /// Whether it has roles, which 0.9.0 refuses, and `other` has none.
+    pub(super) fn introduces_roles(&self, other: &Value) -> bool {
+        let has_roles = |value: &Value| value.users.iter().any(|it| Kind::split(&it.name).0 == Kind::Role);
+        has_roles(self) && !has_roles(other)
     }
 
     /// `users`, and the names of its directives.
@@ -271,9 +278,11 @@ pub(crate) fn has_revoked_password(config: &Config, users: &Users) -> bool {
     password.is_some_and(|password| !users.default_user().passwords().contains(&PasswordHash::of(password)))
 }
 
-/// The users as a value holds them.
+/// The users and roles as a value holds them.
 pub(super) fn table(users: &Users) -> Vec<Declared> {
-    users.iter().map(Declared::of).collect()
+    let mut table = Vec::from_iter(users.entries().map(Declared::of));
+    table.sort_by(|a, b| a.name.cmp(&b.name));
+    table
 }
 
 /// The SHA-256 of that table, in hexadecimal.

@@ -46,6 +46,16 @@ fn others_run_beside_a_long_script_and_behind_it_if_they_need_its_keys() {
 }
 
 #[test]
+fn a_condition_of_exec_waits_for_the_script_that_has_its_key() {
+    both("", |mut node, a, b| {
+        node.arrives(b, b"MULTI\r\nSET other 1\r\nEXEC IFEQ k new\r\n");
+        assert_eq!(node.say(a, &long("k")), "$3\r\nnew\r\n");
+        assert_eq!(node.heard(b), "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
+        assert!(is_logged(&node, &["new", "other"]));
+    });
+}
+
+#[test]
 fn only_who_needs_it_is_told_that_it_is_busy() {
     both("busy-reply-threshold 30", |mut node, a, b| {
         let c = node.connect_to(b.thread, "127.0.0.1:7100");

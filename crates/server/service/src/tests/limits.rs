@@ -110,7 +110,8 @@ fn info_reports_the_error_that_a_write_gets() {
 fn a_refused_exec_is_counted_under_the_code_of_its_reply() {
     let mut node = Node::start("");
     let client = node.connect();
-    assert!(node.say(client, "EXEC now").starts_with("-EXECABORT"));
+    assert_eq!(node.say(client, "ACL SETUSER default -exec"), "+OK\r\n");
+    assert!(node.say(client, "EXEC").starts_with("-EXECABORT"));
     let errors = node.say(client, "INFO errorstats");
-    assert!(errors.contains("errorstat_EXECABORT:count=1") && !errors.contains("errorstat_ERR"), "{errors}");
+    assert!(errors.contains("errorstat_EXECABORT:count=1") && !errors.contains("errorstat_NOPERM"), "{errors}");
 }

@@ -107,3 +107,21 @@ fn a_cluster_that_is_down_takes_no_writes_in_a_transaction() {
         assert_eq!(node.say(other, "CLUSTER ADDSLOTS 0"), "+OK\r\n");
     }
 }
+
+#[test]
+fn the_conditions_of_exec_are_routed() {
+    let mut node = restarted("");
+    let client = node.connect();
+    assert_eq!(node.say(client, &format!("SET k 1\r\nCLUSTER SETSLOT 7629 MIGRATING {OTHER}")), "+OK\r\n+OK\r\n");
+    for (command, conditions, reply) in [
+        ("GET k", "IFEQ k 1", "*1"),
+        ("GET k", "NX other", "-CROSSSLOT"),
+        ("PING", "XX k NX other", "-CROSSSLOT"),
+        ("PING", "NX \"\"", "-MOVED 0"),
+        ("PING", "NX {k}gone", "-ASK 7629"),
+        ("GET k", "NX {k}gone", "-TRYAGAIN"),
+    ] {
+        let heard = node.say(client, &format!("MULTI\r\n{command}\r\nEXEC {conditions}"));
+        assert!(heard.starts_with(&format!("+OK\r\n+QUEUED\r\n{reply}")), "{conditions}: {heard}");
+    }
+}

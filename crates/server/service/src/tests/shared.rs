@@ -462,3 +462,42 @@ fn the_question_about_files_needs_the_right_to_run_syncconfig() {
     assert_eq!(node.say(member, "AUTH ops x"), OK);
     assert!(run(&mut node, member, question).starts_with("-NOPERM"));
 }
+
+#[test]
+fn roles_are_shared() {
+    let (mut node, member) = sharing("");
+    for line in ["ACL SETROLE reader ~* +get", "ACL SETROLE unused", "ACL SETUSER app on nopass role=reader"] {
+        assert_eq!(run(&mut node, member, line), OK, "{line}");
+    }
+    assert!(run(&mut node, member, "ACL DELROLE reader").starts_with("-ERR Role 'reader' is assigned"));
+    assert_eq!(run(&mut node, member, "ACL DELROLE unused none"), ":1\r\n");
+    let state = node.disk.get("shared.state").unwrap();
+    let mut other = Node::with_files("shared-config yes", &[("shared.state", &state)]);
+    other.pass(100);
+    let client = other.connect();
+    assert_eq!(other.say(client, "ACL LIST"), node.say(member, "ACL LIST"));
+}
+
+#[test]
+fn a_role_of_the_default_user_cannot_lock_the_nodes_out() {
+    let mut node = Node::start("shared-config yes");
+    node.pass(100);
+    let client = node.connect();
+    for line in ["ACL SETROLE all ~* &* +@all", "ACL SETUSER default -@all role=all"] {
+        assert_eq!(run(&mut node, client, line), OK, "{line}");
+    }
+    assert!(run(&mut node, client, "ACL SETROLE all -psync").starts_with("-ERR Restricting the default user"));
+}
+
+#[test]
+fn the_first_role_is_refused_while_a_replica_runs_an_older_release() {
+    let (mut node, member) = sharing("");
+    let (id, replica) = ("a".repeat(40), node.connect());
+    node.server.journal.wake(journal::ReplId::parse(id.as_bytes()).unwrap());
+    assert_eq!(node.say(replica, "REPLCONF capa shared-config"), OK);
+    assert!(node.say(replica, &format!("PSYNC {id} 1")).starts_with("+CONTINUE"));
+    assert!(run(&mut node, member, "ACL SETROLE reader +get").contains("runs a release without ACL roles"));
+    assert_eq!((node.say(member, "ACL ROLES"), info(&mut node, member, "version")), ("*0\r\n".into(), "0".into()));
+    node.close(replica);
+    assert_eq!(run(&mut node, member, "ACL SETROLE reader +get"), OK);
+}

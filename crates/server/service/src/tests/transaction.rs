@@ -126,3 +126,15 @@ fn a_transaction_in_one_piece_runs_at_the_present_time_on_an_idle_server_with_on
     assert_eq!(node.heard(a), "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
     assert_eq!(node.say(a, "PTTL k"), ":5000\r\n");
 }
+
+#[test]
+fn conditions_are_checked_in_a_pipeline_and_see_no_expired_key() {
+    let mut node = Node::with_threads("", 1, 8);
+    let a = node.connect();
+    node.say(a, "SET a 1\r\nSET b 2\r\nSET old 3 PX 5");
+    node.pass_idle(10);
+    for (conditions, reply) in [("IFEQ a 2", "*-1"), ("XX old", "*-1"), ("IFEQ a 1 IFEQ b 2 NX old", "*1\r\n:1")] {
+        let heard = node.say(a, &format!("MULTI\r\nINCR runs\r\nEXEC {conditions}\r\nPING"));
+        assert_eq!(heard, format!("+OK\r\n+QUEUED\r\n{reply}\r\n+PONG\r\n"), "{conditions}");
+    }
+}

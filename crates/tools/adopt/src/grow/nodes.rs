@@ -186,7 +186,9 @@ fn configure(work: &mut Work, link: &mut Link, settings: &Settings) -> Result<()
     let text = carried.map(|line| format!("{line}\n")).collect::<String>() + &required(work);
     for words in config_file::split(&[text.as_bytes(), settings.acl_file.as_deref().unwrap_or_default()].concat()) {
         let [name, first, rest @ ..] = &words[..] else { continue };
-        if name == b"user" {
+        if name == b"role" {
+            link.ask(&Vec::from_iter(mirror::reset_role(first).into_iter().chain(rest.iter().map(Vec::as_slice))))?;
+        } else if name == b"user" {
             let rules = rest.iter().map(Vec::as_slice);
             link.ask(&[&b"ACL"[..], b"SETUSER", first, b"reset"].into_iter().chain(rules).collect::<Vec<_>>())?;
         } else if let Err(error) = link.ask(&[&b"CONFIG"[..], b"SET", name, &words[1..].join(&b' ')]) {

@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use acl::{Declared, Users, Vocabulary};
+use acl::{Declared, Kind, Users, Vocabulary};
 use cluster_admin::capacity::Memory;
 use cluster_admin::order::{Members, Part, Step, Way};
 use command::registry::{Mode as CommandMode, Registry};
@@ -248,7 +248,8 @@ fn unsaved_users(told: &Told, stored: &Config) -> Option<BTreeSet<String>> {
     let registry = Registry::new(CommandMode::Server);
     let all_channels = told.setting("acl-pubsub-default") == Some(b"allchannels");
     let known = Vocabulary { registry: &registry, all_channels };
-    let declared: Result<Vec<_>, _> = told.file.arguments("user").map(|words| Declared::parse(words, known)).collect();
+    let parse = |kind: Kind| told.file.arguments(kind.keyword()).map(move |words| Declared::parse(kind, words, known));
+    let declared: Result<Vec<_>, _> = parse(Kind::Role).chain(parse(Kind::User)).collect();
     let users = Users::with_password(stored.security.requirepass.as_deref().unwrap_or_default());
     let mut users = users.declare(&declared.ok()?, known).ok()?;
     if !stored.security.aclfile.is_empty() {
@@ -256,7 +257,7 @@ fn unsaved_users(told: &Told, stored: &Config) -> Option<BTreeSet<String>> {
         users = users.load(&std::fs::read(path).ok()?, b"", known).ok()?;
     }
     let users = users.requiring(stored.security.requirepass.as_deref());
-    let stored: BTreeSet<Vec<u8>> = users.iter().map(|user| user.acl_line()).collect();
+    let stored: BTreeSet<Vec<u8>> = users.entries().map(|user| user.acl_line()).collect();
     let running: BTreeSet<Vec<u8>> = told.users.iter().cloned().collect();
     let name = |line: &Vec<u8>| Some(shown_bytes(line.split(|byte| *byte == b' ').nth(1)?));
     (!running.is_empty()).then(|| stored.symmetric_difference(&running).filter_map(name).collect())

@@ -77,7 +77,8 @@ pub fn may_enter(control: &Control, client: &Client) -> bool {
 
 /// Builds the input of an ACL check for a command.
 pub fn asked<'a>(control: &Control, client: &Client, id: RowId, row: &'static Row, args: Args<'a>) -> Asked<'a> {
-    let db = client.multi.as_ref().map_or(client.db, |multi| multi.db);
+    // The conditions of EXEC are checked before any queued SELECT runs.
+    let db = client.multi.as_ref().filter(|_| !is_exec(row)).map_or(client.db, |multi| multi.db);
     Asked { id, row, args, db: u32::from(db.0), databases: u32::from(control.env.databases) }
 }
 

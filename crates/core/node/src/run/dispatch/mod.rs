@@ -174,6 +174,9 @@ impl Executor<'_> {
         };
         Outcome::unless_taken(taken, client)?;
         let control = self.control();
+        if unlikely(runs_queue && args.len() > 1) {
+            transaction::include_conditions(client, &control, &args);
+        }
         self.admit(client, &control, ready)?;
         // With synchronous replication, the reply to a request that accesses no data does not wait for the replicas.
         self.op.skips_commit = self.server.durability.is_on() && !self.await_fresh_data(client, row)?;

@@ -54,6 +54,8 @@ impl<'i> Plan<'i> {
             match row.only_key(args) {
                 _ if !row.accepts(args.len()) => role = Role::Alone,
                 Some(key) => self.keys.push(server.engine.map.key(key)),
+                // Only `transaction.rs` checks conditions.
+                None if matches!(role, Role::Exec(_)) => role = if args.len() > 1 { Role::Alone } else { role },
                 None if row.has_keys() && add_keys(&mut self.keys, server.engine.map, row, &args) => {}
                 None if matches!(role, Role::Data(..)) => role = Role::Alone,
                 None => {}

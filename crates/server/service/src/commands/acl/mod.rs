@@ -1,14 +1,15 @@
 //! ACL: users, what they may do, and what they were denied.
 //!
-//! Users are part of the control value, so SETUSER, DELUSER and LOAD run alone: when their reply leaves, no command that the
+//! Users are part of the control value, so commands that change them run alone: when their reply leaves, no command that the
 //! former users were allowed can still run. Clients whose user is gone are closed, and so are subscribers whose user has lost
 //! one of their channels.
 
 mod file;
 mod log;
 mod logins;
+mod roles;
 
-use ::acl::{Asked, Selector, User, Users, Vocabulary};
+use ::acl::{Asked, Kind, Selector, User, Users, Vocabulary};
 use command::registry::Lookup;
 use command::row::Categories;
 use node::run::Executor;
@@ -25,16 +26,21 @@ use crate::shared::{self, Edit};
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("acl|cat", cat),
+    global("acl|delrole", roles::delrole),
     global("acl|deluser", deluser),
+    free("acl|digest", digest),
     free("acl|dryrun", dryrun),
     free("acl|genpass", genpass),
+    free("acl|getrole", roles::getrole),
     free("acl|getuser", getuser),
     free("acl|help", super::help::help),
     free("acl|list", list),
     global("acl|load", file::load),
     free("acl|log", log::log),
     free("acl|logins", logins::logins),
+    free("acl|roles", roles::roles),
     free("acl|save", file::save),
+    global("acl|setrole", roles::setrole),
     global("acl|setuser", setuser),
     free("acl|users", users),
     free("acl|whoami", whoami),
@@ -65,6 +71,11 @@ fn list(call: &mut Call<'_, '_>) -> Done {
     Ok(())
 }
 
+fn digest(call: &mut Call<'_, '_>) -> Done {
+    call.client.out.bulk(&::acl::fingerprint(&call.executor.control().users));
+    Ok(())
+}
+
 fn setuser(call: &mut Call<'_, '_>) -> Done {
     if shared::applies(call) {
         return shared::change(call, Edit::SetUser);
@@ -72,7 +83,7 @@ fn setuser(call: &mut Call<'_, '_>) -> Done {
     let control = call.executor.control();
     let rules: Vec<&[u8]> = call.args.from(3).iter().collect();
     let words = words(call.executor);
-    let users = control.users.with(call.args.at(2), &rules, words).map_err(|refused| refused.error())?;
+    let users = control.users.with(call.args.at(2), &rules, words).map_err(|refused| refused.error(Kind::User))?;
     replace(call, users)?;
     let (start, name) = (call.client.out.len(), call.args.at(2).to_vec());
     call.client.out.ok();
@@ -121,19 +132,23 @@ fn getuser(call: &mut Call<'_, '_>) -> Done {
         out.null();
         return Ok(());
     };
-    out.map(7);
+    out.map(8);
     out.bulk(b"flags");
     out.set(user.flags().count());
     user.flags().for_each(|flag| out.bulk(flag.as_bytes()));
     out.bulk(b"passwords");
     out.array(user.passwords().len());
     user.passwords().iter().for_each(|hash| out.bulk(&hash.hex()));
-    describe(out, user.root());
-    selectors(out, user);
+    permissions(out, user);
+    out.bulk(b"roles");
+    out.array(user.roles().count());
+    user.roles().for_each(|role| out.bulk(&role.name));
     Ok(())
 }
 
-fn selectors(out: &mut Reply, user: &User) {
+/// The five fields that users and roles have in common.
+fn permissions(out: &mut Reply, user: &User) {
+    describe(out, user.root());
     out.bulk(b"selectors");
     out.array(user.selectors().len());
     for selector in user.selectors() {

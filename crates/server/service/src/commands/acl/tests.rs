@@ -148,3 +148,27 @@ fn the_password_of_the_configuration_is_the_default_users() {
     node.say(a, "ACL SETUSER default nopass");
     assert_eq!(node.say(c, "PING"), "+PONG\r\n", "who waits at an open door is in");
 }
+
+#[test]
+fn a_change_of_a_role_applies_to_connected_clients() {
+    let mut node = Node::start("");
+    let [admin, reader, subscriber] = [(); 3].map(|()| node.connect());
+    node.say(admin, "ACL SETROLE app +@all ~* &news\r\nACL SETUSER bob on nopass role=app");
+    assert_eq!(node.say(reader, "AUTH bob x\r\nGET k"), "+OK\r\n$-1\r\n");
+    assert!(node.say(subscriber, "AUTH bob x\r\nSUBSCRIBE news").ends_with(":1\r\n"));
+    assert_eq!(node.say(admin, "ACL SETROLE app -get resetchannels"), "+OK\r\n");
+    assert!(node.say(reader, "GET k").starts_with("-NOPERM"));
+    assert!(node.is_closing(subscriber));
+}
+
+#[test]
+fn conditions_need_the_right_to_read_their_keys_in_the_selected_database() {
+    let mut node = Node::start("");
+    let a = node.connect();
+    node.say(a, "ACL SETUSER bob on nopass +@all %R~own %W~other db=1\r\nAUTH bob x");
+    // The queued SELECT does not apply to the conditions. EXEC alone needs no database.
+    assert!(node.say(a, "MULTI\r\nSELECT 1\r\nEXEC NX own").ends_with("NOPERM No permissions to access database\r\n"));
+    assert!(node.say(a, "MULTI\r\nEXEC").ends_with("*0\r\n"));
+    assert!(node.say(a, "SELECT 1\r\nMULTI\r\nEXEC NX own").ends_with("*0\r\n"));
+    assert!(node.say(a, "MULTI\r\nEXEC NX other").ends_with("NOPERM No permissions to access a key\r\n"));
+}

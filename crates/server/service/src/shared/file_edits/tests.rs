@@ -10,7 +10,8 @@ use crate::shared::votes::{Report, Vote};
 
 /// A node's files. The lines are separated by `; `.
 fn files(lines: &str) -> Stored {
-    let (users, settings): (Vec<_>, Vec<_>) = lines.split("; ").partition(|line| line.starts_with("user "));
+    let (users, settings): (Vec<_>, Vec<_>) =
+        lines.split("; ").partition(|line| line.starts_with("user ") || line.starts_with("role "));
     let (config, registry) = (crate::testing::config(&settings.join("\n")), Registry::new(Mode::Server));
     let users = Users::default().load(users.join("\n").as_bytes(), b"", node::users::vocabulary(&config, &registry));
     Stored { config: Arc::new(config), users: Arc::new(users.unwrap()) }
@@ -141,4 +142,13 @@ fn a_wiped_node_learns_which_passwords_are_retired() {
         report(edits.baseline, old)
     };
     assert_eq!(wiped(old, new, vec![rotated(), rotated()]), "user app=retired-password");
+}
+
+#[test]
+fn a_role_is_edited_like_a_user_and_may_return_after_its_deletion() {
+    let (before, now) = ("role a +get; role b; user u on role=a", "role a +set; user u on role=a");
+    let mut edits = restarted(before, now);
+    edits.count(&votes(Vec::new()));
+    assert_eq!(outcome(&mut edits, &value(before)), "role a,role b");
+    assert_eq!(edits.merge(&value(before)).0, value(now));
 }
