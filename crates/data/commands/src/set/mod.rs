@@ -165,11 +165,15 @@ struct Outcome {
 
 impl Outcome {
     /// Gives each member the expiry time that `merge` makes of those that it has in the inputs, if it has any.
+    /// For each input it walks the smaller of that and the result.
     fn new(mut set: Set, inputs: &Sets<'_>, merge: fn(i64, i64) -> i64) -> Self {
-        if inputs.iter().flatten().any(|input| input.stored.expiring() > 0) {
-            for member in Vec::from_iter(set.iter().map(|member| member.to_vec())) {
-                let times = inputs.iter().flatten().filter_map(|input| input.expire(&member).flatten());
-                set.set_expire(&member, times.reduce(merge));
+        for input in inputs.iter().flatten().filter(|input| input.stored.expiring() > 0) {
+            let shorter = if set.len() < input.stored.len() { set.iter() } else { input.iter() };
+            let expiry = |member: Item<'_>| Some((member.with_bytes(|it| input.expire(it))??, member.to_vec()));
+            for (at, member) in Vec::from_iter(shorter.filter_map(expiry)) {
+                if let Some(present) = set.expire_at(i64::MIN, &member) {
+                    set.set_expire(&member, Some(present.map_or(at, |present| merge(present, at))));
+                }
             }
         }
         Outcome { set, hides_members: inputs.iter().flatten().any(|input| input.may_hide()) }
