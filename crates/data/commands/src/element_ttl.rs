@@ -86,7 +86,7 @@ pub(crate) fn report<T: Expiring>(
 ) {
     match ttl {
         FieldTtl::At(at) => {
-            ctx.space.timed(key, at);
+            ctx.space.timed(key, T::KIND, at);
             ctx.space.note_features(key, T::KIND.choose(RdbFeatures::NONE, RdbFeatures::MEMBER_TIMES));
             changed::<T>(ctx, key, names, T::KIND.choose("hexpire", "sexpire"), left);
         }

@@ -77,7 +77,7 @@ impl RdbFeatures {
         for shard in shards {
             all |= Self::FIELD_TIMES.when(shard.has_times());
             for (_, db) in shard.dbs.iter().filter(|(_, db)| !db.is_empty()) {
-                all |= db.features.without(Self::MEMBER_TIMES.when(db.timed() == 0));
+                all |= db.features.without(Self::MEMBER_TIMES.when(!db.timed.has_sets()));
             }
         }
         all

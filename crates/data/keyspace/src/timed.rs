@@ -28,7 +28,9 @@ use crate::{DbIndex, Deletion, Key, OnExpired, Shard, ShardMap, Space, UnixMilli
 /// See the head of this file.
 #[derive(Default)]
 pub(crate) struct TimedHashes {
+    /// An entry's expiry is the bound, and its mark is 1 for a set.
     due: Option<Box<Table<Entry<()>>>>,
+    sets: usize,
 }
 
 /// What [`Space::expire_fields`] has removed.
@@ -42,10 +44,11 @@ pub struct ExpiredFields {
     pub key_gone: bool,
 }
 
-/// When the first field is due, or a time before that, if the value has fields with a time.
+/// A lower bound of the first expiry among a value's elements, and their kind, if any has a TTL.
 #[inline]
-pub(crate) fn first_due(payload: Payload<'_, Value>) -> Option<i64> {
-    if let Payload::Value(value) = payload { value.earliest_expire() } else { None }
+pub(crate) fn first_due(payload: Payload<'_, Value>) -> Option<(i64, ElementKind)> {
+    let Payload::Value(value) = payload else { return None };
+    Some((value.earliest_expire()?, value.element_kind()?))
 }
 
 impl TimedHashes {
@@ -55,6 +58,11 @@ impl TimedHashes {
         self.due.as_ref().map_or(0, |due| due.len())
     }
 
+    /// Whether any of them is a set.
+    pub fn has_sets(&self) -> bool {
+        self.sets > 0
+    }
+
     /// The bytes allocated.
     #[inline]
     pub fn memory(&self) -> usize {
@@ -62,19 +70,19 @@ impl TimedHashes {
     }
 
     /// Notes when the first field under a key is due; `None` when no field has a time.
-    pub fn note(&mut self, key: &Key<'_>, at: Option<i64>) {
-        match at {
-            Some(at) => self.put(key, at, |_| at),
+    pub fn note(&mut self, key: &Key<'_>, due: Option<(i64, ElementKind)>) {
+        match due {
+            Some((at, kind)) => self.put(key, kind, at, |_| at),
             None => self.forget(key),
         }
     }
 
     /// Notes that a field under a key is due at `at`; others may be due before.
-    pub fn lower(&mut self, key: &Key<'_>, at: i64) {
-        self.put(key, at, |present| present.min(at));
+    pub fn lower(&mut self, key: &Key<'_>, kind: ElementKind, at: i64) {
+        self.put(key, kind, at, |present| present.min(at));
     }
 
-    fn put(&mut self, key: &Key<'_>, new: i64, changed: impl FnOnce(i64) -> i64) {
+    fn put(&mut self, key: &Key<'_>, kind: ElementKind, new: i64, changed: impl FnOnce(i64) -> i64) {
         let table = self.due.get_or_insert_default();
         let (mut found, at) = match table.probe(key.hash, key.bytes, &mut ()) {
             Probe::Found(mut found) => {
@@ -87,6 +95,11 @@ impl TimedHashes {
             }
             Probe::Vacant(vacant) => (vacant.insert(Entry::new_value(key.bytes, (), Some(new)), &mut ()), new),
         };
+        let (old, mark) = (found.get().mark(), u8::from(kind == ElementKind::Member));
+        if old != mark {
+            found.get_mut().set_mark(mark);
+            self.sets = self.sets + usize::from(mark) - usize::from(old);
+        }
         found.set_flag(true);
         found.due(at.max(0) as u64);
     }
@@ -94,7 +107,7 @@ impl TimedHashes {
     #[inline]
     pub fn forget(&mut self, key: &Key<'_>) {
         if let Some(due) = &mut self.due {
-            due.remove(key.hash, key.bytes, &mut ());
+            self.sets -= due.remove(key.hash, key.bytes, &mut ()).map_or(0, |entry| entry.mark().into());
             if due.is_empty() {
                 self.due = None;
             }
@@ -140,7 +153,8 @@ impl TimedHashes {
     /// Takes others in.
     pub fn join(&mut self, others: TimedHashes, map: ShardMap) {
         for found in others.due.iter().flat_map(|due| due.iter()) {
-            self.note(&map.key(&found.key()), found.expire());
+            let kind = if found.mark() == 0 { ElementKind::Field } else { ElementKind::Member };
+            self.note(&map.key(&found.key()), found.expire().map(|at| (at, kind)));
         }
     }
 }
@@ -181,12 +195,12 @@ impl Space<'_> {
         if self.on_expired == OnExpired::Obey { i64::MIN } else { self.now.0 }
     }
 
-    /// Says that a field under a key has been given a time.
-    pub fn timed(&mut self, key: &Key<'_>, at: UnixMillis) {
+    /// Records that a field or member under a key has been given a TTL.
+    pub fn timed(&mut self, key: &Key<'_>, kind: ElementKind, at: UnixMillis) {
         let db = self.db;
         let shard = self.shard(key);
         shard.counts.note(db);
-        shard.dbs[db.index()].timed.lower(key, at.0);
+        shard.dbs[db.index()].timed.lower(key, kind, at.0);
     }
 
     /// Says that under a key no field has a time any more.
@@ -220,7 +234,7 @@ impl Space<'_> {
     /// Keeps the expiry cycle from a hash that has due fields until this time.
     pub fn postpone_fields(&mut self, key: &Key<'_>, until: UnixMillis) {
         let db = self.db;
-        self.shard(key).dbs[db.index()].timed.note(key, Some(until.0));
+        self.shard(key).dbs[db.index()].timed.note(key, Some((until.0, ElementKind::Field)));
     }
 
     /// Removes fields of a hash whose time has come, up to about `most`, and the key with the last field.
@@ -296,7 +310,7 @@ mod tests {
                             hash.set(&name, b"v", &limits);
                             hash.set_expire(&name, at);
                             let has = hash.expiring() > 0;
-                            at.iter().for_each(|at| space.timed(&key, UnixMillis(*at)));
+                            at.iter().for_each(|at| space.timed(&key, ElementKind::Field, UnixMillis(*at)));
                             if had && !has {
                                 space.untimed(&key);
                             }

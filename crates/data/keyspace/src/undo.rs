@@ -462,7 +462,7 @@ mod tests {
                     hash.set_expire(&name, (what == 6).then_some(i64::from(n)));
                     let has = hash.expiring() > 0;
                     if what == 6 {
-                        space.timed(&key, UnixMillis(i64::from(n)));
+                        space.timed(&key, value::ElementKind::Field, UnixMillis(i64::from(n)));
                     } else if had && !has {
                         space.untimed(&key);
                     }

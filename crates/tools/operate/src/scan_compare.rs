@@ -248,7 +248,7 @@ fn alike(old: &mut Link, ours: &mut Link, keys: &[Vec<u8>]) -> Result<Vec<bool>>
             (Value::Null, _) | (_, Value::Null) => false,
             _ if is_large[at] => same_value(old, ours, key, true)?,
             (one, other) if [one, other].into_iter().map(payload).any(rdb::dump::has_member_ttls) => {
-                decoded(one).as_ref().map(Fingerprint::of) == decoded(other).as_ref().map(Fingerprint::of)
+                decoded(one).zip(decoded(other)).is_some_and(|(a, b)| Fingerprint::of(&a) == Fingerprint::of(&b))
             }
             (one, other) => payload(one) == payload(other) || same_value(old, ours, key, false)?,
         };

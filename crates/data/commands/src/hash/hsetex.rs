@@ -107,7 +107,7 @@ fn write(
     ctx.changed(key, class::HASH, "hset", pairs.len() as u64 / 2);
     ctx.name_fields(pairs.iter().step_by(2));
     if let Some(at) = until {
-        ctx.space.timed(key, at);
+        ctx.space.timed(key, value::ElementKind::Field, at);
         ctx.notify(key, class::HASH, "hexpire");
         ctx.name_fields(pairs.iter().step_by(2));
     }

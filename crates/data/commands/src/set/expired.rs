@@ -1,6 +1,6 @@
 //! Writes that meet expired members. A replica applies a command as if no member had expired, so:
 //!
-//! - a command that names such a member removes it first, as the expiry cycle would;
+//! - `SADD`, `SADDEX`, `SREM` and `SMOVE` first remove such a member that they name, as the expiry cycle would;
 //! - a command that stores what it has computed from such a set is propagated as its result.
 
 use command::context::{Context, Done, Handler};

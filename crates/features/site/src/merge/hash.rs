@@ -17,7 +17,7 @@ pub(crate) fn set_deadlines(ctx: &mut Context<'_, '_>, key: &Key<'_>, deadlines:
         hash.apply(field);
         let db = ctx.space.db;
         if let Some(at) = deadline {
-            ctx.space.timed(key, UnixMillis(at));
+            ctx.space.timed(key, value::ElementKind::Field, UnixMillis(at));
             ctx.effects.rewrite(db, &[b"HPEXPIREAT", key.bytes, &number::int(at), b"FIELDS", b"1", field]);
         } else {
             ctx.effects.rewrite(db, &[b"HPERSIST", key.bytes, b"FIELDS", b"1", field]);

@@ -62,6 +62,17 @@ fn a_file_has_their_version_only_while_there_are_any() {
 }
 
 #[test]
+fn field_ttls_beside_them_do_not_keep_their_version() {
+    e2e::rubellite_only!("member TTLs");
+    let server = Server::start(&[]);
+    let in_each_shard = "for i = 1, 5000 do redis.call('HSETEX', i, 'EX', 1000, 'FIELDS', 1, 'f', 'v') end";
+    assert!(!server.connect().call(&["EVAL", in_each_shard, "0"]).unwrap().is_error());
+    run_all(&server, &["SADDEX k EX 1000 MEMBERS 1 a", "DEL k", "BGSAVE"]);
+    server.wait_for_log("Background saving terminated with success");
+    assert!(std::fs::read(server.file("dump.rdb")).unwrap().starts_with(b"VALKEY080"));
+}
+
+#[test]
 fn a_replica_that_lacks_them_is_cut_off_and_gets_no_full_sync() {
     e2e::rubellite_only!("member TTLs");
     let (primary, donor) = (Server::start(&["--repl-diskless-sync-delay", "0"]), Server::start(&[]));
