@@ -37,7 +37,7 @@ use smallvec::SmallVec;
 pub use self::id::Id;
 pub(crate) use self::words::are_same;
 use crate::hash::hash;
-use crate::item::{Item, are_equal};
+use crate::item::Item;
 use crate::{number, varint};
 
 /// The longest text that is packed.
@@ -356,32 +356,4 @@ pub(crate) fn split_template(bytes: &[u8]) -> (&[u8], &[u8]) {
 #[inline]
 pub(crate) fn split_id(bytes: &[u8]) -> (&[u8], &[u8]) {
     bytes.split_at(id::size(bytes[0]))
-}
-
-/// A text that is prepared for comparisons with many items.
-pub struct Needle<'a> {
-    text: &'a [u8],
-    integer: Option<i64>,
-    parts: Option<Parts<'a>>,
-}
-
-impl<'a> Needle<'a> {
-    /// Prepares `text`.
-    #[inline]
-    pub fn new(text: &'a [u8]) -> Self {
-        let integer = number::parse_i64(text);
-        Self { text, integer, parts: if integer.is_none() { Parts::of(Item::Bytes(text)) } else { None } }
-    }
-
-    /// Whether `item` is the text.
-    #[inline]
-    pub fn matches(&self, item: Item<'_>) -> bool {
-        match item {
-            Item::Int(value) => self.integer == Some(value),
-            Item::Bytes(text) => are_equal(text, self.text),
-            Item::Packed(Packed { template, id }) => {
-                self.parts.as_ref().is_some_and(|parts| are_same(parts.id(), id) && parts.has_template(template))
-            }
-        }
-    }
 }

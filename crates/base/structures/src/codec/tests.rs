@@ -51,7 +51,6 @@ fn check(text: &[u8], other: &[u8]) {
     for probe in [text, other, &text[..text.len().saturating_sub(1)], &[text, b"0"].concat()] {
         assert_eq!(item == *probe, text == probe);
         assert_eq!(item == split(&encoded(probe.into())).0, text == probe);
-        assert_eq!(Needle::new(probe).matches(item), text == probe);
         assert_eq!(item.cmp(&probe.into()), text.cmp(probe));
     }
 }
