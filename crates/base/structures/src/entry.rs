@@ -37,7 +37,7 @@ use crate::item::ItemText;
 use crate::packed::{read_length, size_class, slice, write_bytes};
 use crate::record::Arrival;
 use crate::table::{Found, FoundMut, Thin};
-use crate::templates::Packer;
+use crate::templates::{Packer, Template, Templates};
 use key::StoredKey;
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 use std::marker::PhantomData;
@@ -415,11 +415,21 @@ impl<V> Entry<V> {
 
     /// Packs a plain key, if that makes the entry smaller.
     pub fn pack_key(&mut self, packer: &mut Packer, arrival: Arrival) {
+        self.pack_key_by(|key, room| {
+            packer.pack(key, arrival, room, |packed| packed.map(|(template, id)| (template, Id::copy_of(id))))
+        });
+    }
+
+    /// The same for a key that was stored before. It finds every admitted template, and admits none.
+    pub fn pack_key_again(&mut self, templates: &Templates) {
+        self.pack_key_by(|key, room| templates.find(key, room));
+    }
+
+    fn pack_key_by(&mut self, pack: impl FnOnce(&[u8], usize) -> Option<(Template, Id)>) {
         let plain @ StoredKey::Plain(key) = self.stored_key() else { return };
         let payload = if self.kind() == KIND_VALUE { size_of::<V>() } else { self.end() - self.start() };
         let room = plain.room_for_id(width_of(self.flags()) + payload);
-        let packed = packer.pack(key, arrival, room, |packed| packed.map(|(template, id)| (template, Id::copy_of(id))));
-        if let Some((template, id)) = packed {
+        if let Some((template, id)) = pack(key, room) {
             self.rebuild(Some(StoredKey::Packed(template, &id)), self.expire());
         }
     }

@@ -15,8 +15,8 @@
 //!    The exception is a full store, which one server cannot cause.
 //! 3. The more templates are admitted, the more keys a new one must have. So rare templates stop being admitted before the table
 //!    is full, and a template that is more common than they were still finds room.
-//! 4. Writes and loads are admitted separately, and a load admits many times more. It sees the keys in another order, and cannot know
-//!    which templates came first; but those of the writes are few, so they are among its own unless they have very few keys.
+//! 4. Writes and loads have separate allowances. A load sees the keys in another order, so it cannot know which templates clients
+//!    wrote first. Its allowance is many times larger, and each snapshot renews it, so it admits their templates among others.
 //!
 //! Costs: a key with a recent template is checked against that alone. Any other is split and looked up, but only one in 16
 //! while that keeps failing. The store takes 64 bytes for each template, outside the allocator.
@@ -47,6 +47,9 @@ struct Policy {
 const WRITES: Policy = Policy { at_once: 256, cheap: 0, step: 256, candidates: 4096 };
 const LOADS: Policy = Policy { at_once: 4096, cheap: 12_288, step: 1024, candidates: 16_384 };
 
+/// So many templates of earlier loads do not count against a new one. The rest of the store is for both allowances.
+const MOST_FORGIVEN: usize = 28_672;
+
 /// The bits of a candidate's count. The others are from its hash.
 const COUNT_BITS: u32 = 16;
 
@@ -67,6 +70,8 @@ struct Admitted {
     /// A bit for each number of the store.
     bits: Box<[AtomicU64]>,
     len: AtomicUsize,
+    /// The part of `len` that does not count against the allowance.
+    forgiven: AtomicUsize,
     candidates: OnceLock<Box<[AtomicU32]>>,
 }
 
@@ -75,33 +80,59 @@ fn zeroed<T: Default>(len: usize) -> Box<[T]> {
 }
 
 impl Templates {
-    /// The template of a key, if it is admitted or this key earns it that.
+    /// Renews the allowance of loads, when a snapshot is about to replace the data. Admitted templates stay admitted.
+    pub fn begin_load(&self) {
+        let Some(admitted) = self.0[Arrival::Loaded as usize].get() else { return };
+        admitted.forgiven.store(admitted.len.load(Relaxed).min(MOST_FORGIVEN), Relaxed);
+        admitted.candidates.get().into_iter().flatten().for_each(|counter| counter.store(0, Relaxed));
+    }
+
+    /// The template and the ID of a key, if the ID has at most `room` bytes and writes or loads have admitted the template.
+    pub(crate) fn find(&self, key: &[u8], room: usize) -> Option<(Template, Id)> {
+        let parts = Parts::of_text(key).filter(|parts| parts.id.len() <= room)?;
+        let template = store::find(parts.template_hash(), &parts).ok()?;
+        self.0.iter().filter_map(OnceLock::get).any(|admitted| admitted.has(template)).then_some((template, parts.id))
+    }
+
+    /// The template of a key, if it is admitted, or this key brings it to the threshold.
     fn admit(&self, parts: &Parts<'_>, arrival: Arrival) -> Option<Template> {
         if parts.prefix.len() + parts.suffix.len() > store::MAX_LEN {
             return None;
         }
-        let new = || Admitted { bits: zeroed(store::CAPACITY / 64), len: 0.into(), candidates: OnceLock::new() };
+        let new = || Admitted {
+            bits: zeroed(store::CAPACITY / 64),
+            len: 0.into(),
+            forgiven: 0.into(),
+            candidates: OnceLock::new(),
+        };
         let (admitted, hash) = (self.0[arrival as usize].get_or_init(new), parts.template_hash());
-        let bit = |template: Template| (&admitted.bits[template.number() / 64], 1 << (template.number() % 64));
         if let Ok(template) = store::find(hash, parts)
-            && let (word, mask) = bit(template)
-            && word.load(Relaxed) & mask != 0
+            && admitted.has(template)
         {
             return Some(template);
         }
         let policy = if arrival == Arrival::Written { &WRITES } else { &LOADS };
-        let needed = policy.keys_needed(admitted.len.load(Relaxed))?;
+        let needed = policy.keys_needed(admitted.len.load(Relaxed).saturating_sub(admitted.forgiven.load(Relaxed)))?;
         if needed > 1 && !admitted.counts_to(needed, hash, policy) {
             return None;
         }
         let template = store::intern(hash, parts)?;
-        let (word, mask) = bit(template);
+        let (word, mask) = admitted.bit(template);
         admitted.len.fetch_add(usize::from(word.fetch_or(mask, Relaxed) & mask == 0), Relaxed);
         Some(template)
     }
 }
 
 impl Admitted {
+    fn bit(&self, template: Template) -> (&AtomicU64, u64) {
+        (&self.bits[template.number() / 64], 1 << (template.number() % 64))
+    }
+
+    fn has(&self, template: Template) -> bool {
+        let (word, mask) = self.bit(template);
+        word.load(Relaxed) & mask != 0
+    }
+
     /// Counts a key, and returns whether its template now has enough. Templates that share a counter hold a majority vote.
     fn counts_to(&self, needed: u32, hash: u64, policy: &Policy) -> bool {
         let counter =
@@ -132,7 +163,7 @@ pub struct Packer {
 }
 
 impl Packer {
-    /// One that shares a server's templates. The default has its own.
+    /// A packer that shares a server's templates. The default has its own.
     pub fn new(templates: &Templates) -> Self {
         Packer { recent: Default::default(), failures: 0, templates: templates.clone() }
     }

@@ -155,10 +155,9 @@ impl Space<'_> {
             self.note_features(&key, RdbFeatures::of(value));
             is_timed = first_due(entry.payload()).is_some();
         }
-        let (has_undo, shard) = (self.undo.is_some(), self.shard(&key));
-        let (table, mut observers) = match has_undo || shard.feed.is_some() || shard.in_snapshot() {
+        let (table, mut observers) = match self.must_prepare(&key) {
             true => self.change(&Key::hashed(&entry.key(), hash)),
-            false => shard.parts(db, hash),
+            false => self.shard(&key).parts(db, hash),
         };
         let unusual = match table.probe_by(hash, |other| other.has_key(&entry.key()), &mut observers) {
             Probe::Vacant(vacant) if !is_timed => {

@@ -149,9 +149,8 @@ impl Space<'_> {
         let new = match number::parse_i64(bytes) {
             Some(n) => Content::Int(n),
             None if bytes.len() > EMBED_MAX => return self.set_long(key, bytes, expiry),
-            // The bytes of a shadow are borrowed.
             None if let Some(id) = &id
-                && self.db.index() < self.databases() =>
+                && !self.keeps_strings_plain() =>
             {
                 Content::Id(id.into())
             }
@@ -178,7 +177,7 @@ impl Space<'_> {
     /// as it came, and so do shadows, whose bytes are borrowed.
     fn replicated_sparse(&self, bytes: &[u8]) -> Option<RawString> {
         let is_replicated = self.on_expired == OnExpired::Obey;
-        let applies = is_replicated && shadow::Layer::of(self.db, self.databases()) == shadow::Layer::Keys;
+        let applies = is_replicated && !self.keeps_strings_plain();
         applies.then(|| RawString::sparse_from(bytes))?
     }
 
@@ -610,6 +609,13 @@ impl Space<'_> {
     fn change_as(&mut self, key: &Key<'_>, kind: ChangeKind, extent: Extent) -> (&mut KeyTable, Observers<'_>) {
         let db = self.db;
         self.prepare(key, kind, extent).parts(db, key.hash)
+    }
+
+    /// Whether [`Space::prepare`] has anything to do, and so needs more of a key than its hash.
+    #[inline(always)]
+    pub(crate) fn must_prepare(&mut self, key: &Key<'_>) -> bool {
+        let (has_undo, shard) = (self.undo.is_some(), self.shard(key));
+        has_undo || shard.feed.is_some() || shard.in_snapshot()
     }
 
     #[inline(always)]

@@ -5,6 +5,7 @@ use structures::entry::Entry;
 use structures::record::Arrival;
 use value::Value;
 
+use crate::shadow::Layer;
 use crate::{Key, OnExpired, Space, Templates};
 
 /// The binary form of a string that is a UUID or a digest. A shorter ID would save too little for the time that it takes.
@@ -19,10 +20,24 @@ impl Space<'_> {
         self.shards.first().map(|(_, shard)| shard.packer.templates().clone()).unwrap_or_default()
     }
 
+    /// Runs `f`, which stores keys from another server or a file. They get the allowance of templates that loads have.
+    pub fn restoring<R>(&mut self, f: impl FnOnce(&mut Self) -> R) -> R {
+        let former = std::mem::replace(&mut self.is_restoring, true);
+        let result = f(self);
+        self.is_restoring = former;
+        result
+    }
+
+    /// Whether a string must be stored as its bytes. Readers borrow those of a shadow.
+    #[inline]
+    pub(crate) fn keeps_strings_plain(&self) -> bool {
+        Layer::of(self.db, self.databases()) != Layer::Keys
+    }
+
     /// Commands that are obeyed come from an AOF, a primary or a slot migration.
     #[inline]
     pub(crate) fn arrival(&self) -> Arrival {
-        if self.on_expired == OnExpired::Obey { Arrival::Loaded } else { Arrival::Written }
+        if self.is_restoring || self.on_expired == OnExpired::Obey { Arrival::Loaded } else { Arrival::Written }
     }
 
     /// Packs the key of an entry that is about to be stored.

@@ -348,6 +348,8 @@ pub struct Space<'a> {
     /// The memory, in bytes, of the strings that this operation has decompressed to edit them, and left uncompressed.
     /// It counts towards the limit above which further edited strings are compressed again at once.
     pub(crate) expanded: u64,
+    /// Whether new keys come from a payload or a file, although the operation is not obeyed.
+    pub(crate) is_restoring: bool,
 }
 
 impl Drop for Space<'_> {
@@ -387,6 +389,7 @@ impl<'a> Space<'a> {
             now,
             on_expired: OnExpired::Delete,
             ends_keys: true,
+            is_restoring: false,
             overwriting: Deletion::Lazy,
             lookup: Lookup::Touch,
             clock: AccessClock::at(now, false, 10, 1),

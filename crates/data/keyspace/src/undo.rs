@@ -362,7 +362,7 @@ impl Space<'_> {
 
     /// Puts an entry under its key, which is absent.
     fn insert(&mut self, key: &Key<'_>, mut entry: Entry<Value>, access: u32) {
-        self.pack_key(key, &mut entry);
+        entry.pack_key_again(self.shard(key).packer.templates());
         let (expire, is_timed) = (entry.expire(), first_due(entry.payload()).is_some());
         let (table, mut observers) = self.change(key);
         drop(table.insert(key.hash, entry, &mut observers));

@@ -15,9 +15,9 @@ pub enum StringRef<'a> {
     Int(i64),
     /// These bytes.
     Bytes(&'a [u8]),
-    /// Never an integer or a HyperLogLog.
+    /// A UUID or a digest in its binary form. Never an integer or a HyperLogLog.
     Id(IdRef<'a>),
-    /// Likewise.
+    /// Never an integer or a HyperLogLog.
     Compressed(&'a Arc<Compressed>),
     /// Likewise.
     Sparse(&'a Arc<Sparse>),

@@ -48,10 +48,10 @@ fn common_keys_have_these_sizes() {
 }
 
 #[test]
-fn a_server_is_bounded_by_far_less_than_the_store() {
+fn one_server_cannot_fill_the_store() {
     let most = |policy: &Policy| (0..).find(|admitted| policy.keys_needed(*admitted).is_none()).unwrap();
     assert_eq!((most(&WRITES), most(&LOADS)), (3840, 27_648));
-    assert!(most(&WRITES) + most(&LOADS) < store::CAPACITY / 2);
+    assert!(most(&WRITES) + most(&LOADS) + MOST_FORGIVEN < store::CAPACITY);
 }
 
 #[test]
@@ -87,6 +87,19 @@ fn a_load_in_another_order_packs_as_much_as_the_writes() {
         }
         let loaded = memory(&keys, &mut Packer::default(), Arrival::Loaded);
         assert!(loaded <= written + written / 20, "{written} bytes were loaded as {loaded}");
+    }
+}
+
+#[test]
+#[cfg_attr(miri, ignore = "slow")]
+fn a_key_is_packed_again_with_a_template_that_only_a_load_has_admitted() {
+    let (mut packer, loaded) = (Packer::default(), keys("loaded", 1, 1));
+    memory(&loaded, &mut packer, Arrival::Loaded);
+    memory(&keys("unique", 500, 1), &mut packer, Arrival::Written);
+    for (key, size) in [(&loaded[0], 32), (&keys("unknown", 1, 1)[0], 80)] {
+        let mut entry = Entry::<()>::new_int(key.as_bytes(), 1, EXPIRY);
+        entry.pack_key_again(packer.templates());
+        assert_eq!((&*entry.key(), entry.allocation_size()), (key.as_bytes(), size));
     }
 }
 
@@ -126,6 +139,8 @@ struct World {
     table: Table<Entry<()>>,
     model: Model,
     packer: Packer,
+    /// What packing has saved in new entries.
+    saved: usize,
     snapshot: Snapshot,
     /// The snapshot's cursor, and the data at its start.
     cut: (u64, Model),
@@ -151,7 +166,8 @@ impl World {
             Probe::Vacant(vacant) => {
                 assert!(!was_there);
                 let entry = Entry::packed(key, content(), expire, &mut self.packer, arrival);
-                assert!(entry.allocation_size() <= Entry::new(key, content(), expire).allocation_size());
+                let plain = Entry::new(key, content(), expire).allocation_size();
+                self.saved += plain.checked_sub(entry.allocation_size()).expect("packing does not grow an entry");
                 vacant.insert(entry, &mut self.snapshot);
             }
         }
@@ -218,10 +234,11 @@ proptest! {
 fn packed_keys_and_values_are_read_changed_and_moved() {
     let texts =
         ["user:123456:last_seen", "job:0f8fad5b-d9cb-469f-a165-70867728950e", "0f8fad5bd9cb469fa16570867728950e", "7"];
-    run(texts.map(Vec::from).into(), 1, 200);
+    assert!(run(texts.map(Vec::from).into(), 1, 200) > 0);
 }
 
-fn run(texts: Vec<Vec<u8>>, seed: u64, steps: usize) {
+/// Returns the bytes that packing has saved.
+fn run(texts: Vec<Vec<u8>>, seed: u64, steps: usize) -> usize {
     let (mut world, mut random) = (World::default(), Random::new(seed));
     // Texts that differ in one byte mostly have the same template.
     let mut names = BTreeSet::from_iter(texts.clone());
@@ -250,4 +267,5 @@ fn run(texts: Vec<Vec<u8>>, seed: u64, steps: usize) {
         }
     }
     world.check();
+    world.saved
 }

@@ -296,7 +296,7 @@ impl Aside {
                     let mut space = staging.space(db, now);
                     let key = space.key(record.key);
                     let expiry = record.expire.map_or(Expiry::None, |at| Expiry::At(UnixMillis(at)));
-                    match record.content {
+                    space.restoring(|space| match record.content {
                         Content::Int(n) => space.set_int(&key, n, expiry),
                         // These keys are not served, so none needs to be plain.
                         Content::Bytes(bytes) if engine.compression.is_on() => {
@@ -314,7 +314,7 @@ impl Aside {
                         Content::Bytes(bytes) => space.load_string(&key, bytes, expiry),
                         Content::Value(value) => space.insert_value(&key, value, expiry),
                         Content::Empty | Content::Skipped(_) => {}
-                    }
+                    });
                 }
                 Some(_) => {}
             }

@@ -241,6 +241,9 @@ impl Loader {
             };
             if let Event::Header(header) = &event {
                 self.summary.writer.note_format(header.version);
+                if !self.options.is_trial {
+                    rules.templates.begin_load();
+                }
             }
             match event {
                 Event::Command(_) if self.options.from_primary || !self.options.keep_expired => {

@@ -155,13 +155,13 @@ fn read<'a>(ctx: &mut Context<'a, '_>, payload: &'a [u8]) -> Result<Content<'a>,
 
 fn store(ctx: &mut Context<'_, '_>, key: &Key<'_>, content: Content<'_>, expire: Option<UnixMillis>) {
     let expiry = expire.map_or(Expiry::None, Expiry::At);
-    match content {
-        Content::Int(value) => ctx.space.set_int(key, value, expiry),
-        Content::Bytes(bytes) => ctx.space.load_string(key, bytes, expiry),
-        Content::Value(Value::Raw(raw)) if raw.sparse().is_none() => ctx.space.set_string(key, &raw.bytes(), expiry),
-        Content::Value(value) => ctx.space.insert_value(key, value, expiry),
+    ctx.space.restoring(|space| match content {
+        Content::Int(value) => space.set_int(key, value, expiry),
+        Content::Bytes(bytes) => space.load_string(key, bytes, expiry),
+        Content::Value(Value::Raw(raw)) if raw.sparse().is_none() => space.set_string(key, &raw.bytes(), expiry),
+        Content::Value(value) => space.insert_value(key, value, expiry),
         Content::Empty | Content::Skipped(_) => {}
-    }
+    });
 }
 
 fn note(ctx: &mut Context<'_, '_>, key: &Key<'_>, accesses: Accesses) {

@@ -107,37 +107,42 @@ impl<'s> Instance<'s> {
     pub fn memory_of_copy(&mut self, route: Route, shards: usize) -> u64 {
         let mut memory = 0;
         Instance::lend(shards, |copy| {
-            match route {
-                Route::Restart => {
-                    copy.node.disk.put("dump.rdb", &self.save());
-                    assert_eq!(copy.node.say(copy.client, "DEBUG RELOAD NOSAVE"), "+OK\r\n");
-                }
-                Route::FullSync => {
-                    let (server, mut executor) = (copy.node.server, copy.lock());
-                    let mut snapshot = Snapshot::new(&mut executor, false);
-                    assert!(snapshot.feed(server, &self.save()).is_ok());
-                    let Ok(staged) = snapshot.finish(server) else { panic!("the snapshot is incomplete") };
-                    staged.install(&mut executor);
-                }
-                Route::Migration => {
-                    let mut bytes = Vec::new();
-                    self.each_key(|view| {
-                        let meta = Accesses::default().meta(view.expire().map(|at| at.0), 0);
-                        assert!(Records::Commands.record(&mut bytes, &view.key(), &meta, view.payload()).is_ok());
-                    });
-                    copy.import(Source::Migration, &parse(&bytes));
-                }
-                Route::Replay => {
-                    let journal = self.node.server.journal.read(self.journal_start, usize::MAX).expect("it is kept");
-                    let mut commands = parse(&journal.pieces.concat());
-                    commands.retain(|command| !matches!(command.as_args().at(0), b"MULTI" | b"EXEC"));
-                    copy.import(Source::File, &commands);
-                }
-            }
-            assert_eq!(copy.integer("DBSIZE"), self.integer("DBSIZE"), "{route:?}");
+            self.copy_into(copy, route);
             memory = copy.memory();
         });
         memory
+    }
+
+    /// Loads its data into a server that has no keys.
+    pub fn copy_into(&mut self, copy: &mut Instance<'_>, route: Route) {
+        match route {
+            Route::Restart => {
+                copy.node.disk.put("dump.rdb", &self.save());
+                assert_eq!(copy.node.say(copy.client, "DEBUG RELOAD NOSAVE"), "+OK\r\n");
+            }
+            Route::FullSync => {
+                let (server, mut executor) = (copy.node.server, copy.lock());
+                let mut snapshot = Snapshot::new(&mut executor, false);
+                assert!(snapshot.feed(server, &self.save()).is_ok());
+                let Ok(staged) = snapshot.finish(server) else { panic!("the snapshot is incomplete") };
+                staged.install(&mut executor);
+            }
+            Route::Migration => {
+                let mut bytes = Vec::new();
+                self.each_key(|view| {
+                    let meta = Accesses::default().meta(view.expire().map(|at| at.0), 0);
+                    assert!(Records::Commands.record(&mut bytes, &view.key(), &meta, view.payload()).is_ok());
+                });
+                copy.import(Source::Migration, &parse(&bytes));
+            }
+            Route::Replay => {
+                let journal = self.node.server.journal.read(self.journal_start, usize::MAX).expect("it is kept");
+                let mut commands = parse(&journal.pieces.concat());
+                commands.retain(|command| !matches!(command.as_args().at(0), b"MULTI" | b"EXEC"));
+                copy.import(Source::File, &commands);
+            }
+        }
+        assert_eq!(copy.integer("DBSIZE"), self.integer("DBSIZE"), "{route:?}");
     }
 
     fn save(&self) -> Vec<u8> {

@@ -100,3 +100,35 @@ fn a_list_of_field_names_counts_once_however_it_arrives() {
         });
     }
 }
+
+/// A key with a template of its own.
+fn token(n: usize) -> String {
+    format!("app:{n}:refresh_token:abcdef{n:026x}")
+}
+
+#[test]
+fn a_replica_that_has_used_up_its_templates_packs_a_full_sync_like_a_new_one() {
+    Instance::lend(8, |primary| {
+        Instance::lend(8, |replica| {
+            for keys in [0..4200, 4200..5000] {
+                primary.run(&["FLUSHALL SYNC".to_owned()]);
+                replica.run(&["FLUSHALL SYNC".to_owned()]);
+                primary.run(&Vec::from_iter(keys.map(|n| format!("SET {} 1", token(n)))));
+                primary.copy_into(replica, Route::FullSync);
+            }
+            assert_eq!(replica.integer(&format!("MEMORY USAGE {}", token(4999))), 32);
+            assert!(replica.memory() <= primary.memory_of_copy(Route::FullSync, 8) + 8 * BYTES_PER_SHARD);
+        });
+    });
+}
+
+#[test]
+fn restored_keys_have_the_templates_of_a_load() {
+    Instance::lend(8, |server| {
+        server.run(&Vec::from_fn(257, |n| format!("SET {} 1", token(n))));
+        let script = "redis.call('RESTORE',KEYS[2],0,redis.call('DUMP',KEYS[1]))";
+        server.run(&[format!("EVAL {script} 2 {} {}", token(0), token(257))]);
+        let sizes = [255, 256, 257].map(|n| server.integer(&format!("MEMORY USAGE {}", token(n))));
+        assert_eq!(sizes, [32, 64, 32]);
+    });
+}
