@@ -365,7 +365,8 @@ fn a_replica_with_other_encodings_has_the_same_data(values: Values) {
         replica.follow(court.server.port());
         replica.wait_for_sync();
         let mut reader = replica.connect();
-        for round in 0..values.rounds(12) {
+        // Fewer rounds compress too few values for the check at the end.
+        for round in 0..values.rounds(12).max(6) {
             for form in 0..workload.forms().len() {
                 // Ranges by member also meet sets with different scores, where few bounds show a difference.
                 let is_lexical = workload.forms()[form].text.contains("<lexbound>");
