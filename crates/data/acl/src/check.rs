@@ -288,6 +288,7 @@ mod tests {
             ("set read:1 v", "User bob has no permissions to access the 'read:1' key"),
             ("copy read:1 write:1", ""),
             ("copy write:1 read:1", "User bob has no permissions to access the 'write:1' key"),
+            ("pfmerge other", "User bob has no permissions to access the 'other' key"),
             ("strlen other", "User bob has no permissions to access the 'other' key"),
             ("mset own:1 v other v", "User bob has no permissions to access the 'other' key"),
             ("ping", ""),

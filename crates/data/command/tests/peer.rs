@@ -502,7 +502,8 @@ fn keys_are_found_where_the_peer_finds_them() {
     for row in registry.iter().filter_map(|(_, row)| in_valkey(row)).filter(Row::has_keys) {
         for _ in 0..200 {
             let mut request: Vec<&str> = row.fullname.split('|').collect();
-            let least = usize::from(row.arity.unsigned_abs());
+            // Valkey 9.1 misses the key of a PFMERGE without sources.
+            let least = usize::from(row.arity.unsigned_abs()) + usize::from(row.fullname == "pfmerge");
             let len = if row.arity > 0 { least } else { least + dice.below(9) };
             while request.len() < len {
                 request.push(WORDS[dice.below(WORDS.len())]);

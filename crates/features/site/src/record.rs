@@ -157,10 +157,7 @@ fn plan<'a>(
     (expired, notes): (&mut usize, &mut Notes),
 ) -> SmallVec<Target<'a>, 1> {
     let (row, args, selected) = (ctx.row, ctx.args, ctx.space.db);
-    let written = keys.iter().filter(|at| !at.flags.contains(KeyFlags::RO));
-    // The key specs of PFMERGE demand a source, but the command does not.
-    let lone_destination = (row.fullname == "pfmerge" && args.len() == 2).then_some(1);
-    let written = written.map(|at| at.index as usize).chain(lone_destination);
+    let written = keys.iter().filter(|at| !at.flags.contains(KeyFlags::RO)).map(|at| at.index as usize);
     let other_db = row.databases.among(&args, ctx.env.databases.into()).last().map(|db| DbIndex(*db as u16));
     // MOVE writes its key in two databases, COPY only in the one that it names.
     let first_db = other_db.filter(|_| row.fullname == "copy").unwrap_or(selected);

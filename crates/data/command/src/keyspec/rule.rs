@@ -20,6 +20,7 @@ pub enum KeyRule {
     Delex,
     Bitfield,
     Exec,
+    Pfmerge,
 }
 
 #[cold]
@@ -99,6 +100,11 @@ pub(super) fn find(rule: KeyRule, args: &Args<'_>) -> Result<Keys, InvalidKeys> 
             2 => key(1, &[KeyFlags::RM, KeyFlags::DELETE]),
             _ => key(1, &[KeyFlags::RW, KeyFlags::DELETE]),
         }),
+        // Its specs find nothing without a source, which the command does not need.
+        KeyRule::Pfmerge => {
+            found.push(key(1, &[KeyFlags::RW, KeyFlags::ACCESS, KeyFlags::INSERT]));
+            found.extend((2..args.len()).map(|index| key(index, &[KeyFlags::RO, KeyFlags::ACCESS])));
+        }
         KeyRule::Exec => {
             let conditions = crate::conditions::parse(args).ok_or(InvalidKeys)?;
             found.extend(conditions.into_iter().map(|(index, _)| key(index, &[KeyFlags::RO, KeyFlags::ACCESS])));

@@ -1,6 +1,6 @@
 //! HyperLogLogs.
 
-use crate::keyspec::{KeyFlags as K, KeySpec};
+use crate::keyspec::{KeyFlags as K, KeyRule, KeySpec};
 use crate::row::arg::{key, string};
 use crate::row::{Categories as C, Flags as F, Group, Row};
 
@@ -39,6 +39,7 @@ pub static ROWS: &[Row] = &[
             KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::INSERT]),
             KeySpec::at(2).range(-1, 1, 0).flags(&[K::RO, K::ACCESS]),
         ])
+        .key_rule(KeyRule::Pfmerge)
         .args(&[key("destkey", 0), key("sourcekey", 1).optional().multiple()]),
     Row::new("pfselftest", Group::Hyperloglog, "2.8.9", 1)
         .summary("Test the HyperLogLog code of this server")
