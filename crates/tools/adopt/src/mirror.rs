@@ -16,7 +16,7 @@ use cluster_admin::NodeId;
 use cluster_admin::capacity::{BRIM, Memory};
 use config::Directive;
 use discovery::Fields;
-use inspect::compare::{Difference, Drift, differences};
+use inspect::compare::{Difference, Drift, differences, user_or_role};
 use inspect::text::shown_bytes;
 use operate::link::Link;
 use operate::renames::renamed_differently;
@@ -136,21 +136,19 @@ fn apply(
     value: impl Fn(&mut Link, &Directive) -> Result<Option<Vec<u8>>>,
 ) -> Result<BTreeSet<String>> {
     let (mut link, mut changed) = (work.connect(target)?, BTreeSet::new());
-    for role in outdated_roles(source, &mut link)? {
-        for change in copy_user(source, &mut link, &role, true)? {
-            work.screen.tell(&format!("the {role} on {target}: {change}"));
-        }
-        changed.insert(format!("the {role}"));
-    }
-    let has_users = !changed.is_empty() || found.iter().any(|it| matches!(it, Difference::User { .. }));
     for difference in found {
         match difference {
-            Difference::User { name, drift, .. } => {
-                for change in copy_user(source, &mut link, name, matches!(drift, Drift::Missing | Drift::Permissions))?
-                {
-                    work.screen.tell(&format!("the user {name} on {target}: {change}"));
+            Difference::User { name: key, drift, .. } => {
+                let (noun, name) = user_or_role(key);
+                // A user that holds the role is still refused there.
+                if noun == "role" && link.try_ask(&["ACL", "ROLES"])?.as_error().is_some() {
+                    work.screen.tell(&format!("the role {name} is not carried over: {target} has no roles"));
+                    continue;
                 }
-                changed.insert(format!("the user {name}"));
+                for change in copy_user(source, &mut link, key, matches!(drift, Drift::Missing | Drift::Permissions))? {
+                    work.screen.tell(&format!("the {noun} {name} on {target}: {change}"));
+                }
+                changed.insert(format!("the {noun} {name}"));
             }
             Difference::Setting { directive, wanted, actual } if !directive.flags.immutable => {
                 // The limit may have been raised there to make room.
@@ -179,7 +177,7 @@ fn apply(
             _ => {}
         }
     }
-    if has_users && has_acl_file(&mut link)? {
+    if found.iter().any(|it| matches!(it, Difference::User { .. })) && has_acl_file(&mut link)? {
         link.ask(&["ACL", "SAVE"]).map(drop).unwrap_or_else(|error| {
             work.screen.tell(&format!("{error}. A restart of this server would bring back its former users"));
         });
@@ -193,22 +191,6 @@ fn apply(
 
 fn has_acl_file(link: &mut Link) -> Result<bool> {
     Ok(link.setting("aclfile")?.is_some_and(|file| !file.is_empty()))
-}
-
-/// `role NAME` for each role that the target lacks or has otherwise. None if its release has no roles.
-fn outdated_roles(source: &mut Link, target: &mut Link) -> Result<Vec<String>> {
-    let roles = |link: &mut Link| -> Result<Vec<String>> {
-        let list = link.try_ask(&["ACL", "LIST"])?;
-        let lines = list.as_array().unwrap_or_default().iter().filter_map(Value::as_bytes);
-        Ok(lines.filter(|line| line.starts_with(b"role ")).map(|line| line.escape_ascii().to_string()).collect())
-    };
-    let wanted = roles(source)?;
-    if wanted.is_empty() || target.try_ask(&["ACL", "ROLES"])?.as_error().is_some() {
-        return Ok(Vec::new());
-    }
-    let actual = roles(target)?;
-    let outdated = wanted.iter().filter(|line| !actual.contains(line));
-    Ok(outdated.map(|line| Vec::from_iter(line.split(' ').take(2)).join(" ")).collect())
 }
 
 /// Copies a user's state and passwords, or with `is_whole` also its permissions. One that the source lacks is deleted.

@@ -52,11 +52,18 @@ impl<'a> User<'a> {
         User::parse_as("user ", line)
     }
 
-    /// Looks up its roles among the `lines` of its server, in which they come first.
+    /// Looks up its roles among the `lines` of its server.
     pub fn with_roles(self, lines: &'a [String]) -> User<'a> {
         let held = self.permissions.iter().find_map(|rule| rule.strip_prefix("role=")).unwrap_or_default();
-        let roles = lines.iter().map_while(|line| User::parse_as("role ", line));
-        User { roles: roles.filter(|role| held.split(',').any(|name| name == role.name)).collect(), ..self }
+        User {
+            roles: User::roles(lines).filter(|role| held.split(',').any(|name| name == role.name)).collect(),
+            ..self
+        }
+    }
+
+    /// The roles among the lines of `ACL LIST`, in which they come first.
+    pub fn roles(lines: &'a [String]) -> impl Iterator<Item = User<'a>> {
+        lines.iter().map_while(|line| User::parse_as("role ", line))
     }
 
     fn parse_as(keyword: &str, line: &'a str) -> Option<User<'a>> {
@@ -77,7 +84,6 @@ impl<'a> User<'a> {
     /// Whether both have the same rules, apart from an order that does not matter.
     pub fn has_permissions_of(&self, other: &User<'_>) -> bool {
         self.runs().eq(other.runs())
-            && self.roles.iter().zip(&other.roles).all(|(one, other)| one.has_permissions_of(other))
     }
 
     /// The rules that it lacks for these commands, such as `+psync` or `&channel`. `mode` is that of its server.
@@ -144,11 +150,9 @@ mod tests {
 
     #[test]
     fn the_roles_of_a_user_count() {
-        let lines = |rules: &str| [format!("role r -@all {rules}"), "user a on #1 -@all role=r".to_owned()];
-        let (wide, narrow) = (lines("+ping +info"), lines("+ping"));
-        let [wide, narrow] = [&wide, &narrow].map(|lines| User::parse(&lines[1]).unwrap().with_roles(lines));
-        assert!(wide.has_permissions_of(&wide) && !wide.has_permissions_of(&narrow));
-        assert_eq!(narrow.missing_rules(Mode::Server, &[&["PING"], &["INFO"]]), ["+info"]);
+        let lines = ["role r -@all +ping", "role s -@all +info", "user a on #1 -@all role=r"].map(str::to_owned);
+        let user = User::parse(&lines[2]).unwrap().with_roles(&lines);
+        assert_eq!(user.missing_rules(Mode::Server, &[&["PING"], &["INFO"]]), ["+info"]);
     }
 
     #[test]

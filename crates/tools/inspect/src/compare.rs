@@ -14,7 +14,8 @@ use crate::text::shell_word;
 /// How a node differs from the one that it should equal.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Difference {
-    /// `rules` are the arguments of `ACL SETUSER` that repair it, for a shell.
+    /// `rules` are the arguments of `ACL SETUSER` that repair it, for a shell. The name `role NAME` stands for a role and
+    /// `ACL SETROLE`. Roles come before the users that may hold them.
     User { name: String, drift: Drift, rules: String },
     /// The values of a sensitive directive are digests, and must not be shown.
     Setting { directive: &'static Directive, wanted: String, actual: String },
@@ -64,6 +65,7 @@ impl Difference {
 pub fn differences(reference: &Server, other: &Server) -> Vec<Difference> {
     let mut all = Vec::new();
     if !reference.users.is_empty() && !other.users.is_empty() {
+        all.extend(User::roles(&reference.users).filter_map(|it| role(it.name, reference, other)));
         let (wanted, actual) = (users_by_name(reference), users_by_name(other));
         let names: BTreeSet<&str> = wanted.keys().chain(actual.keys()).copied().collect();
         all.extend(names.into_iter().flat_map(|name| user(wanted.get(name), actual.get(name))));
@@ -77,10 +79,13 @@ pub fn differences(reference: &Server, other: &Server) -> Vec<Difference> {
 /// How each of several nodes differs from the rest. The most common variant of an item counts as right, and a user or
 /// library that any node has is wanted on all.
 pub fn outliers<'s>(servers: &[&'s Server]) -> Vec<(&'s Server, Difference)> {
-    let mut all = user_outliers(servers);
+    let mut all: Vec<(&'s Server, Difference)> = Vec::new();
     let mut add = |reference: Option<&Server>, compare: &dyn Fn(&Server, &Server) -> Option<Difference>| {
         all.extend(servers.iter().filter_map(|server| Some((*server, compare(reference?, server)?))));
     };
+    for name in BTreeSet::from_iter(servers.iter().flat_map(|it| User::roles(&it.users)).map(|it| it.name)) {
+        add(most_common(servers, |it| Some(role_of(it, name)?.permissions)), &|a, b| role(name, a, b));
+    }
     for directive in directives::all() {
         add(most_common(servers, |it| value(directive, it)), &|a, b| setting(directive, a, b));
     }
@@ -90,6 +95,8 @@ pub fn outliers<'s>(servers: &[&'s Server]) -> Vec<(&'s Server, Difference)> {
     for name in library_names(servers) {
         add(most_common(servers, |it| it.libraries.as_ref()?.get(name)), &|a, b| library(name, a, b));
     }
+    let after_roles = all.partition_point(|(_, it)| matches!(it, Difference::User { .. }));
+    all.splice(after_roles..after_roles, user_outliers(servers));
     all
 }
 
@@ -164,6 +171,27 @@ fn library(name: &str, reference: &Server, other: &Server) -> Option<Difference>
     (wanted != actual).then(|| Difference::Library { name: name.to_owned(), is_wanted, is_there })
 }
 
+fn role_of<'s>(server: &'s Server, name: &str) -> Option<User<'s>> {
+    User::roles(&server.users).find(|role| role.name == name)
+}
+
+/// A role that only `other` has is no difference, because its users are compared.
+fn role(name: &str, reference: &Server, other: &Server) -> Option<Difference> {
+    let wanted = role_of(reference, name).filter(|_| !other.users.is_empty())?;
+    let (drift, reset) = match role_of(other, name) {
+        None => (Drift::Missing, ""),
+        Some(actual) if wanted.has_permissions_of(&actual) => return None,
+        Some(_) => (Drift::Permissions, "resetkeys resetchannels alldbs clearselectors "),
+    };
+    let rules = wanted.permissions.iter().map(|rule| shell_word(rule)).collect::<Vec<_>>().join(" ");
+    Some(Difference::User { name: format!("role {name}"), drift, rules: format!("{reset}{rules}") })
+}
+
+/// The noun and the plain name for the `name` of a [`Difference::User`].
+pub fn user_or_role(name: &str) -> (&'static str, &str) {
+    name.strip_prefix("role ").map_or(("user", name), |name| ("role", name))
+}
+
 fn users_by_name(server: &Server) -> BTreeMap<&str, User<'_>> {
     server.acl_users().map(|user| (user.name, user)).collect()
 }
@@ -217,11 +245,12 @@ fn user(wanted: Option<&User<'_>>, actual: Option<&User<'_>>) -> Vec<Difference>
         (false, true) => Some(difference(Drift::RevokedPassword, r"\<<password>".to_owned())),
     };
     let clear = if actual.permissions.iter().any(|rule| rule.starts_with('(')) { " clearselectors" } else { "" };
+    let roles = if actual.permissions.iter().any(|rule| rule.starts_with("role=")) { " resetroles" } else { "" };
     let drifts = [
         (!actual.is_on).then(|| difference(Drift::Disabled, "on".to_owned())),
         password,
         (!wanted.has_permissions_of(actual))
-            .then(|| difference(Drift::Permissions, format!("resetkeys resetchannels{clear} {permissions}"))),
+            .then(|| difference(Drift::Permissions, format!("resetkeys resetchannels{clear}{roles} {permissions}"))),
     ];
     drifts.into_iter().flatten().collect()
 }

@@ -186,8 +186,9 @@ fn case(server: &Server, difference: &Difference, reference: &str) -> Case {
                 Drift::Revoked => format!("can log in, but is disabled or deleted on {reference}"),
                 Drift::RevokedPassword => format!("accepts a password that it does not have on {reference}"),
             };
-            let case = Case::new(format!("the user {} {drift}", shown(name)))
-                .tell(server, &format!("ACL SETUSER {} {rules}", shell_word(name)));
+            let (noun, name) = crate::compare::user_or_role(name);
+            let case = Case::new(format!("the {noun} {} {drift}", shown(name)))
+                .tell(server, &format!("ACL SET{} {} {rules}", noun.to_uppercase(), shell_word(name)));
             let keep =
                 "To keep users across restarts, run ACL SAVE if there is an aclfile, and otherwise CONFIG REWRITE.";
             (if server.shares_config() { case } else { case.say(keep) }, true)

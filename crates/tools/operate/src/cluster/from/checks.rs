@@ -126,7 +126,8 @@ fn of_node(group: &Server, node: &Server, size: u64, last_database: u64) -> Vec<
         ("only the group's files have it, so it does not arrive with the data", "copy its line to the nodes");
     findings.extend(found.iter().filter(|it| it.fails_clients()).filter_map(|it| match it {
         Difference::User { name, .. } if !group.shares("users") => {
-            Some(Finding::blocker(format!("the user {name} is missing or differs"), why, remedy))
+            let (noun, name) = inspect::compare::user_or_role(name);
+            Some(Finding::blocker(format!("the {noun} {name} is missing or differs"), why, remedy))
         }
         Difference::Setting { directive, .. } if directive.flags.shared && !group.shares(directive.name) => {
             Some(Finding::warning(format!("{} differs from the group's", directive.name), why, remedy))

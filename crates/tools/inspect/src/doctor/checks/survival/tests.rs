@@ -237,6 +237,26 @@ fn a_replica_needs_the_users_of_its_primary() {
 }
 
 #[test]
+fn a_replica_needs_the_roles_of_its_primary() {
+    let with = |role: &str, held: &str| {
+        changed(SENTINEL, |it| {
+            for (at, role, held) in [(0, "role r -@all +get", ""), (1, role, held)] {
+                it[at].users.insert(0, role.to_owned());
+                it[at].users.push(format!("user app on #1 -@all{held}"));
+            }
+        })
+    };
+    check(&with("role r -@all +get", ""), "", "", &[]);
+    for (role, held, expected) in [
+        ("role other -@all", "", "ACL SETROLE r -@all +get"),
+        ("role r +@all", "", "ACL SETROLE r resetkeys resetchannels alldbs clearselectors -@all +get"),
+        ("role r -@all +get", " role=r", "ACL SETUSER app resetkeys resetchannels resetroles -@all"),
+    ] {
+        check(&with(role, held), "replica-differs", "host a", &[expected]);
+    }
+}
+
+#[test]
 fn a_replica_needs_the_settings_that_clients_rely_on() {
     let with = |name, primary, replica| {
         changed(CLUSTER, |it| {
