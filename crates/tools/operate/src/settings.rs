@@ -163,7 +163,9 @@ pub fn translate(told: &Told) -> Settings {
         let is_alias = name != directive.name && told.setting(directive.name).is_some();
         let was_said = directive.names().any(|name| written.contains(name));
         // Rubellite's default replaces theirs, unless it would allow more.
-        let is_their_default = !was_said && directive.is_default_elsewhere(value) && directive.section() != "security";
+        let protects = directive.section() == "security"
+            || directive.name == "cluster-bus-port-protected-mode" && told.setting("tls-cluster") == Some(b"yes");
+        let is_their_default = !was_said && directive.is_default_elsewhere(value) && !protects;
         if is_own || is_alias || is_their_default {
             continue;
         }

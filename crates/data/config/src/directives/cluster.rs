@@ -149,7 +149,8 @@ impl Config {
     pub(crate) fn check_cluster_bus(&self) -> Result<(), (&'static str, Reason)> {
         const OPEN: &str = "cluster-bus-port-protected-mode is on, but the cluster bus is not authenticated. Set tls-cluster yes, \
                             or firewall the bus port and set cluster-bus-port-protected-mode no";
-        let is_authenticated = self.tls.cluster || self.cluster.name.is_some() && self.security.member_password.is_some();
+        let has_login = self.cluster.name.is_some() && self.security.member_password.is_some();
+        let is_authenticated = self.tls.cluster || has_login && !self.is_challenge_optional();
         let is_allowed = is_authenticated || !self.cluster.enabled || !self.cluster.bus_port_protected_mode;
         is_allowed.ok_or(("cluster-bus-port-protected-mode", Reason::fixed(OPEN)))
     }

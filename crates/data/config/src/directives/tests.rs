@@ -234,6 +234,7 @@ fn a_protected_cluster_bus_must_be_authenticated() {
         ("cluster-enabled yes; cluster-bus-port-protected-mode no", true),
         ("cluster shop", false),
         ("cluster shop; member-password secret", true),
+        ("cluster shop; member-password secret; primaryuser _member; primaryauth secret", false),
         ("cluster shop; tls-replication yes", true),
     ] {
         assert_eq!(read(more).is_ok(), starts, "{more}");
