@@ -37,7 +37,7 @@ pub use check::{Asked, Denied, Reason};
 pub use file::{Declared, Misdeclared, acl_lines, fingerprint, lines};
 pub use log::{AclLog, Entry, Place};
 pub use password::PasswordHash;
-pub use roles::Kind;
+pub use roles::{Kind, held_roles};
 pub use rule::{RuleError, Vocabulary};
 pub use selector::Selector;
 pub use user::{User, allows_channel};

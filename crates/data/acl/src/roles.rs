@@ -52,6 +52,12 @@ impl Kind {
     }
 }
 
+/// The [keys](Kind::key) of the roles that a user holds, from its rules as [`crate::Declared::of`] writes them.
+pub fn held_roles(rules: &[Vec<u8>]) -> Vec<Vec<u8>> {
+    let lists = rules.iter().filter_map(|rule| rule.strip_prefix(b"role="));
+    lists.flat_map(|list| list.split(|byte| *byte == b',')).map(|name| Kind::Role.key(name)).collect()
+}
+
 /// Fails for a name that could not be read back from a file or from a `role=` list.
 pub(crate) fn check_name(name: &[u8]) -> Result<(), RuleError> {
     let fault = |byte: &u8| match byte {

@@ -166,16 +166,6 @@ impl User {
         self.roles.iter().map(Arc::as_ref)
     }
 
-    /// A user with the same rights, which has the selectors of the roles that are `inlined` as its own.
-    #[must_use]
-    pub fn inlining(&self, inlined: impl Fn(&User) -> bool) -> User {
-        let mut user = self.clone();
-        for role in user.roles.extract_if(.., |role| inlined(role)) {
-            user.selectors.extend(role.own_selectors().cloned());
-        }
-        user
-    }
-
     /// The root, then those in parentheses.
     fn own_selectors(&self) -> impl Iterator<Item = &Selector> {
         std::iter::once(&self.root).chain(&self.selectors)

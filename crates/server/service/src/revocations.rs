@@ -1,18 +1,19 @@
 //! Keeps a restart from undoing a revocation that the files with the users do not have yet.
 //!
 //! A named user is *revoked* if its line allows a login that the running server refuses. The record has that user as it is now,
-//! so that a password which has replaced the removed one also lasts, and with no more than its present rights.
+//! so that a password which has replaced the removed one also lasts, and with no more than its present rights. For that, each of its
+//! roles that the files lack or have otherwise gets a record too.
 //!
 //! Invariants
 //! 1. A record applies only to the line that it was made for, so editing that line ends a lock-out.
 //! 2. The record lies beside the data files, which have one owner. A server without persistence has none.
 //! 3. A revocation is acknowledged only when it is recorded.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use acl::{DEFAULT_USER, Declared, PasswordHash, User, Users};
+use acl::{DEFAULT_USER, Declared, Kind, PasswordHash, User, Users, held_roles};
 use command::registry::Registry;
 use config::Config;
 use node::control::Control;
@@ -49,7 +50,7 @@ struct State {
 
 #[derive(Clone)]
 struct Record {
-    /// The [`fingerprint`] of the user's line.
+    /// The [`fingerprint`] of the line of the user or role.
     line: Vec<u8>,
     /// A deleted user has no rules.
     user: Declared,
@@ -72,20 +73,22 @@ impl Revocations {
         let stored =
             paths.iter().rev().find_map(|path| state_file::read(disk, &*platform.host, &REVOKED, path, decode));
         let mut records = stored.clone().unwrap_or_default();
-        let has_ended = |it: &mut Record| own.named(&it.user.name).is_none_or(|user| fingerprint(user) != it.line);
-        for Record { user, .. } in records.extract_if(.., has_ended) {
-            let name = user.name.escape_ascii();
+        let has_ended = |it: &mut Record| fingerprint(own.entry(&it.user.name)) != it.line;
+        for ended in records.extract_if(.., has_ended) {
             platform.warning(format!(
-                "The revocation of the user '{name}' has ended, because its rules have changed or are gone"
+                "The revocation of the {} has ended, because its rules have changed or are gone",
+                ended.subject()
             ));
         }
-        for Record { user, .. } in records.iter().filter(|_| !are_shared) {
+        let held = BTreeSet::from_iter(records.iter().flat_map(|it| held_roles(&it.user.rules)));
+        records.retain(|it| Kind::split(&it.user.name).0 == Kind::User || held.contains(&it.user.name));
+        for record @ Record { user, .. } in records.iter().filter(|_| !are_shared) {
             let declared = control.users.declare(std::slice::from_ref(user), vocabulary(&first, registry));
             let users = declared.ok().filter(|_| !user.rules.is_empty()).or_else(|| control.users.without(&user.name));
             users.into_iter().for_each(|users| control.users = Arc::new(users));
-            let name = user.name.escape_ascii();
+            let subject = record.subject();
             platform
-                .warning(format!("The user '{name}' stays as an ACL command has left it. To undo that, change its rules, or stop the server and delete its *.revoked files"));
+                .warning(format!("The {subject} stays as an ACL command has left it. To undo that, change its rules, or stop the server and delete its *.revoked files"));
         }
         let fixed = own.iter().filter(|user| first.sources.has_user_argument(&user.name)).cloned().collect();
         let revocations = Revocations { first, fixed, state: Mutex::new(State { records, ..State::default() }) };
@@ -101,7 +104,7 @@ impl Revocations {
         let Some(own) = server.features.get::<Revocations>() else { return Ok(()) };
         let (files, control) = (server.files.stored.lock().users.clone(), Control::clone(&server.control.load()));
         let lines = files.iter().chain(own.fixed.iter().filter(|user| !files.knows(&user.name)));
-        let mut next = Vec::from_iter(lines.filter_map(|line| Record::of(line, &files, &control.users)));
+        let mut next = Record::all(lines, &files, &control.users);
         let mut state = own.state.lock();
         if control.config.security.shared_config {
             // The shared configuration keeps the new ones.
@@ -185,13 +188,28 @@ impl Feature for Revocations {
 }
 
 impl Record {
-    fn of(line: &User, files: &Users, running: &Users) -> Option<Record> {
+    /// The records for these `lines` of users, after those of the roles that they need.
+    fn all<'a>(lines: impl Iterator<Item = &'a User>, files: &Users, running: &Users) -> Vec<Record> {
+        let users = Vec::from_iter(lines.filter_map(|line| Record::of(line, running)));
+        let held = users.iter().filter_map(|it| running.named(&it.user.name)).flat_map(|user| user.roles());
+        let roles = BTreeMap::from_iter(held.map(|role| (role.name.clone(), role)));
+        let unsaved = roles.into_values().filter(|role| files.role(&role.name) != Some(*role));
+        let records =
+            unsaved.map(|role| Record { line: fingerprint(files.role(&role.name)), user: Declared::of(role) });
+        records.chain(users).collect()
+    }
+
+    fn of(line: &User, running: &Users) -> Option<Record> {
         let now = running.named(&line.name);
         let is_revoked = line.name != DEFAULT_USER && now.is_none_or(|now| !now.admits_all_of(line));
         let deleted = || Declared { name: line.name.clone(), rules: Vec::new() };
-        // The next start has the roles of the files, which may be missing or allow more.
-        let present = |now: &User| Declared::of(&now.inlining(|role| files.role(&role.name) != Some(role)));
-        is_revoked.then(|| Record { line: fingerprint(line), user: now.map_or_else(deleted, present) })
+        is_revoked.then(|| Record { line: fingerprint(Some(line)), user: now.map_or_else(deleted, Declared::of) })
+    }
+
+    /// `user 'app'` or `role 'reader'`.
+    fn subject(&self) -> String {
+        let (kind, name) = Kind::split(&self.user.name);
+        format!("{} '{}'", kind.keyword(), name.escape_ascii())
     }
 
     fn encode(&self) -> String {
@@ -212,8 +230,9 @@ fn decode(bytes: &[u8]) -> Option<Vec<Record>> {
     REVOKED.envelope().open(bytes).ok()?.lines().map(record).collect()
 }
 
-fn fingerprint(user: &User) -> Vec<u8> {
-    PasswordHash::of(&user.acl_line()).hex()
+/// A role without a line has that of the empty text.
+fn fingerprint(line: Option<&User>) -> Vec<u8> {
+    PasswordHash::of(&line.map_or_default(User::acl_line)).hex()
 }
 
 /// A copy for the snapshot and one for the AOF, so that either can be turned off. Both are in `dir`, because backups and
@@ -236,15 +255,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_has_the_present_rights_of_a_role_that_is_not_saved() {
+    fn a_revoked_user_keeps_its_roles_with_their_present_rights() {
         let registry = Registry::new(Mode::Server);
         let words = vocabulary(&Config::default(), &registry);
         let text = b"role kept +ping\nrole changed +get +set\nuser app on >old role=kept,changed";
         let files = Users::default().load(text, b"", words).unwrap();
         let running = files.with_role(b"changed", &[b"-set"], words).unwrap();
         let running = running.with(b"app", &[b"resetpass"], words).unwrap();
-        let record = Record::of(files.named(b"app").unwrap(), &files, &running).unwrap();
-        let expected = "on resetchannels -@all (resetchannels -@all +get -set) role=kept";
-        assert_eq!(record.user.rules.join(&b' '), expected.as_bytes());
+        let records = Record::all(files.iter(), &files, &running);
+        assert_eq!(Vec::from_iter(records.iter().map(Record::subject)), ["role 'changed'", "user 'app'"]);
+        let restarted = records.into_iter().fold(files, |users, it| users.declare(&[it.user], words).unwrap());
+        assert!(restarted.entries().eq(running.entries()));
     }
 }

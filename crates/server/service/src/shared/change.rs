@@ -244,10 +244,7 @@ impl Change {
                 continue;
             }
             let answer = peers::ask(self.task(), peers::request_to(peer.clone(), &question, protocol::TIMEOUT)).await;
-            answer.map_err(|why| match why.text() == resp::error::common::SYNTAX.text() {
-                true => error::lacks_roles(&format!("{}:{}", peer.host, peer.port)),
-                false => Self::explain(peer, why),
-            })?;
+            answer.map_err(|why| Self::explain(peer, protocol::roles_refusal(peer, why)))?;
         }
         Ok(())
     }

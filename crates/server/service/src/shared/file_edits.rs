@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use acl::{DEFAULT_USER, Kind};
+use acl::{DEFAULT_USER, Kind, held_roles};
 use config::Config;
 use node::server::files::Stored;
 
@@ -232,7 +232,13 @@ impl FileEdits {
                 }
             });
         let (mut next, mut items) = (value.clone(), Vec::new());
-        for item in Vec::from_iter(self.edits.keys().cloned()) {
+        let mut ordered = Vec::from_iter(self.edits.keys().cloned());
+        // A role is changed before the users that hold it, and deleted after them.
+        ordered.sort_by_key(|item| match item {
+            Item::User(key) if Kind::split(key).0 == Kind::Role => 2 * u8::from(self.edits[item].new.is_empty()),
+            _ => 1,
+        });
+        for item in ordered {
             let edit = &self.edits[&item];
             match item.shared(value).map(|shared| (shared == edit.new, self.check(&item, &shared, is_old_file))) {
                 None => self.settle(&item),
@@ -241,14 +247,37 @@ impl FileEdits {
                 Some((_, Some(Conflict::DeletedUser))) if has(&edit.new, b"off") => self.settle(&item),
                 Some((_, Some(why))) => self.refuse(&item, why),
                 Some((_, None)) if edit.has_majority.is_none() => {}
-                Some((_, None)) => {
-                    item.store(&mut next, &edit.new);
-                    items.push(item);
-                }
+                Some((_, None)) => match self.check_roles(&item, &next) {
+                    Ok(()) => {
+                        item.store(&mut next, &edit.new);
+                        items.push(item);
+                    }
+                    Err(Some(why)) => self.refuse(&item, why),
+                    Err(None) => {}
+                },
             }
         }
         retired::record(&value.users, &mut next);
         (next, items)
+    }
+
+    /// Fails if an edit gives a user a role that `next` does not have as intended, or deletes a role that a user still holds.
+    /// The error is `None` while the edit that it depends on is undecided.
+    fn check_roles(&self, item: &Item, next: &Value) -> Result<(), Option<Conflict>> {
+        let Item::User(key) = item else { return Ok(()) };
+        let (new, before) = (&self.edits[item].new, held_roles(next.rules_of(key)));
+        let holder = next.users.iter().find(|user| new.is_empty() && held_roles(&user.rules).contains(key));
+        let added = held_roles(new).into_iter().filter(|role| !before.contains(role));
+        for other in holder.map(|user| user.name.clone()).into_iter().chain(added) {
+            let is_missing = next.rules_of(&other).is_empty();
+            let other = Item::User(other);
+            match self.edits.get(&other).filter(|edit| other.shared(next).as_ref() != Some(&edit.new)) {
+                Some(edit) => return Err(edit.conflict),
+                None if holder.is_some() || is_missing => return Err(Some(Conflict::Invalid)),
+                None => {}
+            }
+        }
+        Ok(())
     }
 
     /// Whether the files look as if an include were empty: only the default user is left, and several users are gone or

@@ -25,6 +25,7 @@ use super::change::Nodes;
 use super::edit::{check_lock_out, check_reserved};
 use super::file_edits::Conflict;
 use super::files::message;
+use super::protocol::Purpose;
 use super::state::SharedConfig;
 use super::value::{MAX_BYTES, Value, table};
 use super::{guards, protocol, retired};
@@ -39,6 +40,8 @@ pub(super) struct Proposer {
     /// The owners that have yet to confirm it, and what the first of them is doing.
     owners: VecDeque<Owner>,
     wait: Option<Wait>,
+    /// Before the first role is offered: the owners that have yet to show that they know roles. `wait` is then about these.
+    unchecked: VecDeque<Owner>,
     due_ms: u64,
     last_error: String,
 }
@@ -87,6 +90,13 @@ impl Proposer {
             self.propose(server, &executor.control(), shared)?;
         }
         let Some(Proposal { value, base, items, is_founding }) = &mut self.proposal else { return Ok(()) };
+        while let Some(owner) = self.unchecked.front() {
+            if !knows_roles(server, owner, &mut self.wait)? {
+                return Ok(());
+            }
+            self.unchecked.pop_front();
+            self.wait = None;
+        }
         while let Some(owner) = self.owners.front() {
             let wait = match self.wait.take() {
                 Some(wait) => wait,
@@ -131,6 +141,8 @@ impl Proposer {
         };
         let nodes = Nodes::of(control)?;
         value.succeed(&from, nodes.epoch, || server.host.entropy())?;
+        self.unchecked =
+            if value.introduces_roles(&from) { Nodes::of(control)?.owners.into() } else { VecDeque::new() };
         self.proposal = Some(Proposal { value: Arc::new(value), base: Some(from.version.stamp()), items, is_founding });
         self.owners = nodes.owners.into();
         Ok(())
@@ -183,6 +195,28 @@ fn add_own_items(server: &Server, control: &Control, value: &mut Value) {
     if value.users.is_empty() && (users != table(&own.users) || users != table(&Users::default())) {
         value.users = users;
         retired::record(&table(&own.users), value);
+    }
+}
+
+/// Asks an owner whether it and its replicas know roles. False until it has answered.
+fn knows_roles(server: &Server, owner: &Owner, wait: &mut Option<Wait>) -> Result<bool, Error> {
+    if owner.is_me {
+        return guards::check_roles(server).map(|()| true);
+    }
+    let Some(Wait::Reply(slot)) = wait.as_ref() else {
+        let (slot, question) = (Arc::new(Mutex::new(None)), protocol::question(None, Purpose::Roles));
+        *wait = Some(Wait::Reply(slot.clone()));
+        protocol::send(server, owner.peer.clone(), &question, move |reply| *slot.lock() = Some(reply));
+        return Ok(false);
+    };
+    let reply = slot.lock().take();
+    match reply {
+        None => Ok(false),
+        Some(Ok(answer)) => match answer.as_error() {
+            Some(why) => Err(protocol::roles_refusal(&owner.peer, Error::foreign(why))),
+            None => Ok(true),
+        },
+        Some(Err(why)) => Err(error::not_now(&why.to_string())),
     }
 }
 

@@ -103,6 +103,14 @@ pub(super) fn is_not_shared(error: &[u8]) -> bool {
     error.starts_with(resp::error::replication::unknown_replconf(OPTION).text())
 }
 
+/// Explains a node's error for [`Purpose::Roles`].
+pub(super) fn roles_refusal(peer: &Peer, why: resp::Error) -> resp::Error {
+    match why.text() == resp::error::common::SYNTAX.text() {
+        true => resp::error::config::shared::lacks_roles(&format!("{}:{}", peer.host, peer.port)),
+        false => why,
+    }
+}
+
 /// The reply to a [`question`].
 pub(crate) enum Answer {
     Same,

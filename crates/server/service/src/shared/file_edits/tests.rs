@@ -152,3 +152,25 @@ fn a_role_is_edited_like_a_user_and_may_return_after_its_deletion() {
     assert_eq!(outcome(&mut edits, &value(before)), "role a,role b");
     assert_eq!(edits.merge(&value(before)).0, value(now));
 }
+
+#[test]
+fn an_edit_that_depends_on_a_refused_one_is_refused_with_it() {
+    for (before, now, shared, expected) in [
+        (
+            "role a +@all; user u on",
+            "role a +get; user u on; user v on role=a",
+            "role a +@all -debug; user u on",
+            "role a=changed-elsewhere,user v=changed-elsewhere",
+        ),
+        (
+            "hz 20; role a; user u on role=a",
+            "hz 30; user u on",
+            "hz 20; role a; user u on +get role=a",
+            "hz,role a=changed-elsewhere,user u=changed-elsewhere",
+        ),
+    ] {
+        let mut edits = restarted(before, now);
+        edits.count(&votes(Vec::new()));
+        assert_eq!(outcome(&mut edits, &value(shared)), expected);
+    }
+}
