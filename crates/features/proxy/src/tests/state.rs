@@ -39,12 +39,12 @@ fn a_transaction_may_select_only_the_current_database() {
 fn the_conditions_of_exec_are_passed_on_and_routed() {
     let mut rig = Rig::cluster(&[("cross-slot", "split")]);
     let client = rig.client();
-    let transaction = ["MULTI", "PING", "EXEC IFEQ b 1 NX {b}2"];
+    let transaction = ["MULTI", "ECHO x", "EXEC IFEQ b 1 NX {b}2"];
     rig.send(client, &transaction);
     rig.serve(1, &["MULTI", "EXEC"], "+OK|*0");
     rig.serve(1, &transaction, "+OK|+QUEUED|*-1");
     assert_eq!(rig.replies(client), "+OK|+QUEUED|*-1");
-    for [command, exec] in [["INCR b", "EXEC NX a"], ["PING", "EXEC NX a XX b"], ["DEL a b", "EXEC NX b"]] {
+    for [command, exec] in [["INCR b", "EXEC NX a"], ["ECHO x", "EXEC NX a XX b"], ["DEL a b", "EXEC NX b"]] {
         rig.send(client, &["MULTI", command, exec, "DISCARD"]);
         (1..=3).for_each(|server| assert!(rig.requests(server).is_empty()));
         let replies = rig.replies(client);
