@@ -62,7 +62,7 @@ section! {
     replica_no_failover: NoFailover = NoFailover::No => "cluster-replica-no-failover" | "cluster-slave-no-failover",
         choice(), [per_host];
     /// Rank among replicas with the same offset in an election; the lowest is first.
-    replica_priority: u32 = 0 => "cluster-replica-priority", int(0, INT_MAX), [per_host],
+    election_priority: u32 = 0 => "cluster-replica-priority", int(0, INT_MAX), [per_host],
         accepted "Replicas with the same offset have no preferred order.";
     /// A replica disconnected from its primary for more than this many node timeouts is not promoted; 0 disables the check.
     replica_validity_factor: u32 = 10 => "cluster-replica-validity-factor" | "cluster-slave-validity-factor",
