@@ -446,6 +446,8 @@ mod tests {
             ("msetex 2 k1 v1 k2 v2 ex 10", "k1[OW update] k2[OW update]"),
             ("sort k1 store k2", "k1[RO access] k2[OW update]"),
             ("sort k1 by store get # store k2 store k3", "k1[RO access] k3[OW update]"),
+            ("sort k1 store by store k2", "k1[RO access] k2[OW update]"),
+            ("sort k1 store store alpha", "k1[RO access] store[OW update]"),
             ("sort k1 limit 0 store", "k1[RO access]"),
             ("sort_ro k1 get store", "k1[RO access]"),
             ("eval return 1 key arg", "key[RW access update]"),

@@ -508,7 +508,11 @@ fn keys_are_found_where_the_peer_finds_them() {
             while request.len() < len {
                 request.push(WORDS[dice.below(WORDS.len())]);
             }
-            requests.push(request);
+            // Valkey 9.1 takes the destination of a SORT for an option if it has the name of one.
+            let is_ambiguous = |pair: &[&str]| matches!(pair, ["store", "store" | "by" | "get" | "limit"]);
+            if row.fullname != "sort" || !request.windows(2).any(is_ambiguous) {
+                requests.push(request);
+            }
         }
     }
     let mut with_keys = 0;

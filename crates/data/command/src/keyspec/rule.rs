@@ -45,6 +45,7 @@ pub(super) fn find(rule: KeyRule, args: &Args<'_>) -> Result<Keys, InvalidKeys> 
                     i += 1;
                 } else if is(i, b"store") && i + 1 < args.len() {
                     store = Some(i + 1);
+                    i += 1;
                 }
                 i += 1;
             }
