@@ -193,6 +193,7 @@ fn asked(client: &Client, row: &Row, mut flags: Flags, args: &Args<'_>) -> Resul
             }
             multi.slot()
         }
+        None if row.is(Traits::RUNS_QUEUE) => None,
         _ => slot_of(row, args)?,
     };
     Ok(slot.and_then(Slot::new).map(|slot| Asked { slot, flags }))

@@ -46,7 +46,7 @@ pub(super) fn abort(client: &mut Client) {
 /// Makes admission and routing treat the conditions of `EXEC` like queued reads of their keys.
 #[cold]
 pub(super) fn include_conditions(client: &mut Client, control: &Control, args: &Args<'_>) {
-    let Some(multi) = &mut client.multi else { return };
+    let Some(multi) = client.multi.as_mut().filter(|multi| !multi.is_aborted()) else { return };
     for (key, _) in conditions::parse(args).unwrap_or_default() {
         multi.include(Flags::READONLY, control.cluster.as_ref().map(|_| crc16::slot(args.at(key))));
         multi.reveals_data = true;

@@ -124,4 +124,7 @@ fn the_conditions_of_exec_are_routed() {
         let heard = node.say(client, &format!("MULTI\r\n{command}\r\nEXEC {conditions}"));
         assert!(heard.starts_with(&format!("+OK\r\n+QUEUED\r\n{reply}")), "{conditions}: {heard}");
     }
+    assert_eq!(node.say(client, "EXEC XX k NX other"), "-ERR EXEC without MULTI\r\n");
+    let heard = node.say(client, "MULTI\r\nGET\r\nEXEC XX k NX other");
+    assert!(heard.ends_with("-EXECABORT Transaction discarded because of previous errors.\r\n"), "{heard}");
 }
