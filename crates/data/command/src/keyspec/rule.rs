@@ -20,6 +20,7 @@ pub enum KeyRule {
     Delex,
     Bitfield,
     Exec,
+    Pfmerge,
 }
 
 #[cold]
@@ -44,6 +45,7 @@ pub(super) fn find(rule: KeyRule, args: &Args<'_>) -> Result<Keys, InvalidKeys> 
                     i += 1;
                 } else if is(i, b"store") && i + 1 < args.len() {
                     store = Some(i + 1);
+                    i += 1;
                 }
                 i += 1;
             }
@@ -99,6 +101,11 @@ pub(super) fn find(rule: KeyRule, args: &Args<'_>) -> Result<Keys, InvalidKeys> 
             2 => key(1, &[KeyFlags::RM, KeyFlags::DELETE]),
             _ => key(1, &[KeyFlags::RW, KeyFlags::DELETE]),
         }),
+        // Its specs find nothing without a source, which the command does not need.
+        KeyRule::Pfmerge => {
+            found.push(key(1, &[KeyFlags::RW, KeyFlags::ACCESS, KeyFlags::INSERT]));
+            found.extend((2..args.len()).map(|index| key(index, &[KeyFlags::RO, KeyFlags::ACCESS])));
+        }
         KeyRule::Exec => {
             let conditions = crate::conditions::parse(args).ok_or(InvalidKeys)?;
             found.extend(conditions.into_iter().map(|(index, _)| key(index, &[KeyFlags::RO, KeyFlags::ACCESS])));

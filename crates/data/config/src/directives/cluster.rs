@@ -62,7 +62,7 @@ section! {
     replica_no_failover: NoFailover = NoFailover::No => "cluster-replica-no-failover" | "cluster-slave-no-failover",
         choice(), [per_host];
     /// Rank among replicas with the same offset in an election; the lowest is first.
-    replica_priority: u32 = 0 => "cluster-replica-priority", int(0, INT_MAX), [per_host],
+    election_priority: u32 = 0 => "cluster-replica-priority", int(0, INT_MAX), [per_host],
         accepted "Replicas with the same offset have no preferred order.";
     /// A replica disconnected from its primary for more than this many node timeouts is not promoted; 0 disables the check.
     replica_validity_factor: u32 = 10 => "cluster-replica-validity-factor" | "cluster-slave-validity-factor",
@@ -149,7 +149,8 @@ impl Config {
     pub(crate) fn check_cluster_bus(&self) -> Result<(), (&'static str, Reason)> {
         const OPEN: &str = "cluster-bus-port-protected-mode is on, but the cluster bus is not authenticated. Set tls-cluster yes, \
                             or firewall the bus port and set cluster-bus-port-protected-mode no";
-        let is_authenticated = self.tls.cluster || self.cluster.name.is_some() && self.security.member_password.is_some();
+        let has_login = self.cluster.name.is_some() && self.security.member_password.is_some();
+        let is_authenticated = self.tls.cluster || has_login && !self.is_challenge_optional();
         let is_allowed = is_authenticated || !self.cluster.enabled || !self.cluster.bus_port_protected_mode;
         is_allowed.ok_or(("cluster-bus-port-protected-mode", Reason::fixed(OPEN)))
     }
