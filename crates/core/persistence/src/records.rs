@@ -212,8 +212,14 @@ mod tests {
 
     #[test]
     fn a_sparse_string_is_written_as_its_bytes_and_loaded_sparse() {
-        for (len, compress) in [(5000, true), (5000, false), (600_000, true), (3 << 20, true), (3 << 20, false)] {
+        let few = [(5000, true), (5000, false), (600_000, true), (3 << 20, true), (3 << 20, false)];
+        let few = few.map(|(len, compress)| (len, compress, false));
+        for (len, compress, is_strided) in few.into_iter().chain([(600_000, true, true), (3 << 20, true, true)]) {
             let mut bytes = vec![0; len];
+            if is_strided {
+                // With the two bytes below, a chunk has at most 128 bits.
+                bytes.iter_mut().step_by(80).for_each(|byte| *byte = 0x80);
+            }
             (bytes[7], bytes[len / 2]) = (1, 0x81);
             let sparse = RawString::sparse_from(&bytes).unwrap();
             let form = Form { compress, ..Form::COMMON };

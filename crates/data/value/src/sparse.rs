@@ -38,6 +38,10 @@ const MAX_OFFSETS: usize = 2048;
 /// See [`Chunk::few_offsets`].
 const FEW_OFFSETS: usize = 128;
 
+/// The most bits of a chunk that is compressed from its offsets. That takes up to 6 bytes for a bit and finds no repeated pattern,
+/// while LZF takes at least 93 bytes for any chunk.
+const MAX_DIRECT_BITS: u32 = 16;
+
 /// A shorter string would save too little for what it costs to load and to read. A longer one would make the list of chunks slow.
 const LENGTHS: RangeInclusive<usize> = 4097..=1 << 30;
 
@@ -207,7 +211,7 @@ impl Sparse {
 
     /// Appends the LZF form of a range. It is not expanded for that if its chunks have few bits.
     fn compress(&self, range: Range<usize>, out: &mut Vec<u8>) {
-        if self.chunks_in(range.clone()).any(|chunk| chunk.few_offsets().is_none()) {
+        if self.chunks_in(range.clone()).any(|chunk| chunk.count > MAX_DIRECT_BITS) {
             return lzf::compress_part(out, &self.part(range));
         }
         // The last byte that may have set bits, and its position. It is written when the zeros after it are known.
