@@ -227,12 +227,12 @@ fn ids_take_few_bytes_also_after_most_are_removed() {
 #[test]
 #[cfg_attr(miri, ignore = "slow")]
 fn values_just_above_a_size_class_take_about_as_much_as_an_allocation_for_each_field() {
-    for len in [129, 135, 161, 193] {
+    for (len, percent) in [(129, 103), (135, 106), (161, 103), (193, 103)] {
         let mut pages = Pages::default();
         (0..3000).for_each(|n: u128| put(&mut pages, &n.to_be_bytes(), &vec![b'v'; len], None));
         // A table took 11 bytes for each field, and a field 4 beside its name and value. With 135 bytes, that nearly fills a size class.
         assert!(
-            100 * pages.footprint() <= 106 * pages.len() * (11 + size_class(4 + 16 + len)),
+            100 * pages.footprint() <= percent * pages.len() * (11 + size_class(4 + 16 + len)),
             "{len}: {}",
             pages.footprint()
         );
@@ -258,10 +258,14 @@ fn cursors_are_small_and_any_number_is_one() {
 #[test]
 #[cfg_attr(miri, ignore = "slow")]
 fn defragmentation_moves_every_allocation() {
-    let mut pages = members(&Vec::from_iter((0..3000).map(text).filter(|text| !(121..256).contains(&text.len()))));
+    let mut pages = members(&Vec::from_iter((0..3000).map(text).chain((115..260).map(|len| vec![b'z'; len]))));
+    /// A member has its own allocation if it does not fit a row, or nearly fills a size class.
+    fn is_long(len: usize) -> bool {
+        len > 231 || (len > 120 && size_class(len) <= len * 17 / 16)
+    }
     fn allocations(slot: &Slot) -> u64 {
         1 + match &slot.content {
-            Content::Page(page) => page.leaf.iter().filter(|row| row.key().len() > 255).count() as u64,
+            Content::Page(page) => page.leaf.iter().filter(|row| is_long(row.key().len())).count() as u64,
             Content::Node(node) => node.slots.iter().map(allocations).sum(),
         }
     }
