@@ -42,7 +42,7 @@ pub use self::elements::Elements;
 use self::index::{Index, short_hash};
 pub use self::load::Loader;
 use self::order::{Cut, key_of, score_of};
-pub use self::pairs::parse_score;
+pub use self::pairs::{listpack_of, parse_score};
 pub use self::small::SmallSortedSet;
 use self::snapshot::Snapshots;
 use self::tree::{LeafId, Side, Tree};

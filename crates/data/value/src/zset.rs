@@ -1,7 +1,8 @@
 //! Sorted sets: a listpack or one leaf while small, and a tree of leaves when large ([`structures::sorted_set`]).
 //!
 //! The encodings have Redis' names and limits. A `listpack` becomes a `skiplist` when a member is added beyond
-//! `zset-max-listpack-entries`, or one longer than `zset-max-listpack-value`; [`Zset::compact`] goes the other way.
+//! `zset-max-listpack-entries`, or one longer than `zset-max-listpack-value`; [`Zset::compact`] goes the other way. If the limits
+//! allow more than a [`SmallSortedSet`] holds, a tree still counts as a `listpack`.
 //!
 //! As in Redis, a `listpack` stores -0 as 0.
 //!
@@ -9,7 +10,7 @@
 //! covers ([`Zset::ranks_by_score`], [`Zset::ranks_by_lex`]); its length is the count; then [`Zset::range`] walks it from either end and
 //! [`Zset::remove_range`] removes it.
 //!
-//! Costs: score O(1), the rest O(log n) and what is walked; a `listpack` O(n) within its limits.
+//! Costs: score O(1), the rest O(log n) and what is walked; a small set O(n) within its 64 kB.
 
 #[cfg(test)]
 mod tests;
@@ -25,7 +26,7 @@ use structures::hash::{self, State};
 use structures::listpack::{self, Listpack};
 use structures::packed::size_class;
 pub use structures::sorted_set::{Change, Elements, Loader};
-use structures::sorted_set::{SmallSortedSet, SortedSet, parse_score};
+use structures::sorted_set::{SmallSortedSet, SortedSet, listpack_of, parse_score};
 
 use self::tree::Tree;
 use crate::random::{Selection, below};
@@ -69,8 +70,14 @@ impl Zset {
         Self { repr: Dual::small(SmallSortedSet::default()) }
     }
 
-    fn of_tree(set: SortedSet) -> Self {
-        Self { repr: Dual::big(Box::new(Tree { set, log: Default::default() })) }
+    fn of_tree(set: SortedSet, listed: Option<usize>) -> Self {
+        Self { repr: Dual::big(Box::new(Tree { set, listed, log: Default::default() })) }
+    }
+
+    /// A tree that counts as a `listpack`, of elements that are in order.
+    fn listed_tree<'a>(elements: impl Iterator<Item = (Item<'a>, f64)> + Clone) -> Self {
+        let longest = elements.clone().map(|(member, _)| member.len()).max().unwrap_or(0);
+        Self::of_tree(SortedSet::from_ordered(elements), Some(longest))
     }
 
     /// The sorted set of a listpack that was read from a file, if it has pairs of different members and scores in order. O(n).
@@ -91,15 +98,18 @@ impl Zset {
             return None;
         }
         Some(if fits(elements.len(), longest, limits) {
-            Self { repr: Dual::small(SmallSortedSet::from_listpack(pack, elements.into_iter())) }
+            match SmallSortedSet::from_listpack(pack, elements.iter().copied()) {
+                Some(small) => Self { repr: Dual::small(small) },
+                None => Self::listed_tree(elements.iter().copied()),
+            }
         } else {
-            Self::of_tree(SortedSet::from_ordered(elements.into_iter()))
+            Self::of_tree(SortedSet::from_ordered(elements.into_iter()), None)
         })
     }
 
     /// The members of a loader, in the encoding that the limits give them.
     pub fn from_loader(loader: &mut Loader, limits: &Limits) -> Zset {
-        let mut zset = Self::of_tree(loader.finish());
+        let mut zset = Self::of_tree(loader.finish(), None);
         zset.compact(limits);
         zset
     }
@@ -116,9 +126,12 @@ impl Zset {
     ) -> Zset {
         if all_fit(elements.clone(), limits) {
             let elements = elements.map(|(member, score)| (member, unsigned_zero(score)));
-            Self { repr: Dual::small(SmallSortedSet::from_ordered(elements)) }
+            match SmallSortedSet::from_ordered(elements.clone()) {
+                Some(small) => Self { repr: Dual::small(small) },
+                None => Self::listed_tree(elements),
+            }
         } else {
-            Self::of_tree(SortedSet::from_ordered(elements))
+            Self::of_tree(SortedSet::from_ordered(elements), None)
         }
     }
 
@@ -139,7 +152,7 @@ impl Zset {
     /// Whether its encoding is `skiplist`.
     #[inline]
     pub fn is_skiplist(&self) -> bool {
-        matches!(self.repr.get(), DualRef::Big(_))
+        matches!(self.repr.get(), DualRef::Big(Tree { listed: None, .. }))
     }
 
     /// `listpack` or `skiplist`.
@@ -154,13 +167,14 @@ impl Zset {
     #[inline]
     pub fn prepare(&mut self, count: usize, longest: usize, limits: &Limits) {
         if count > limits.zset_listpack_entries || longest > limits.zset_listpack_value {
-            self.make_tree();
+            self.make_tree().listed = None;
         }
     }
 
+    /// Makes a small set a tree, which is still a `listpack`.
     fn make_tree(&mut self) -> &mut Tree {
         if let DualRef::Small(_) = self.repr.get() {
-            *self = Self::of_tree(SortedSet::from_ordered(self.iter()));
+            *self = Self::listed_tree(self.iter());
         }
         match self.repr.get_mut() {
             DualMut::Big(tree) => tree,
@@ -220,15 +234,30 @@ impl Zset {
         limits: &Limits,
         choose: impl FnOnce(Option<f64>) -> Option<f64>,
     ) -> Change {
-        let small = match self.repr.get_mut() {
-            DualMut::Big(tree) => return tree.update(member, choose),
-            DualMut::Small(small) => small,
-        };
-        let is_within = small.len() < limits.zset_listpack_entries && member.len() <= limits.zset_listpack_value;
-        if is_within && small.has_room(member.len()) || small.rank(member).is_some() {
-            return small.update(member, |present| choose(present).map(unsigned_zero));
+        match self.repr.get_mut() {
+            DualMut::Big(tree) if tree.listed.is_none() => tree.update(member, choose),
+            DualMut::Small(small)
+                if small.has_room(member.len())
+                    && (fits(small.len() + 1, member.len(), limits) || small.rank(member).is_some()) =>
+            {
+                small.update(member, |present| choose(present).map(unsigned_zero))
+            }
+            _ => {
+                let present = self.score(member);
+                choose(present).map_or(Change::Same, |score| self.set_in_tree(member, present.is_none(), score, limits))
+            }
         }
-        choose(None).map_or(Change::Same, |score| self.make_tree().update(member, |_| Some(score)))
+    }
+
+    /// Gives a score to a member of a `listpack` that outgrows a limit, or is too large for a small set.
+    fn set_in_tree(&mut self, member: &[u8], is_new: bool, score: f64, limits: &Limits) -> Change {
+        let tree = self.make_tree();
+        if is_new {
+            let (count, longest) = (tree.set.len() + 1, tree.listed.map(|longest| longest.max(member.len())));
+            tree.listed = longest.filter(|&longest| fits(count, longest, limits));
+        }
+        let score = if tree.listed.is_some() { unsigned_zero(score) } else { score };
+        tree.update(member, |_| Some(score))
     }
 
     /// Removes a member and answers its score.
@@ -261,7 +290,7 @@ impl Zset {
     pub fn ranks_by_lex(&self, min: LexBound<'_>, max: LexBound<'_>) -> Range<usize> {
         let (Some(from), Some(to)) = (min.as_min(), max.as_max()) else { return 0..0 };
         match self.repr.get() {
-            DualRef::Big(tree) => tree.set.ranks_by_lex(from, to),
+            DualRef::Big(tree) if tree.listed.is_none() || self.has_one_score() => tree.set.ranks_by_lex(from, to),
             DualRef::Small(small) if let Some(ranks) = small.ranks_by_lex(from, to) => ranks,
             // From the first member that is not below the range to the next one above it, as in a listpack of Redis.
             _ => {
@@ -270,6 +299,11 @@ impl Zset {
                 start..start + rest.take_while(|(member, _)| member.with_bytes(|it| max.is_behind(it))).count()
             }
         }
+    }
+
+    /// Whether it has members, and all have the same score.
+    fn has_one_score(&self) -> bool {
+        self.iter().next().zip(self.iter().next_back()).is_some_and(|(lowest, highest)| lowest.1 == highest.1)
     }
 
     /// The members of these ranks, as far as they exist, from either end.
@@ -322,7 +356,7 @@ impl Zset {
     /// Shows members to `f` and answers the next cursor, as ZSCAN does: a `skiplist` about `count` of them, a `listpack` all at
     /// once with cursor 0.
     pub fn scan(&self, cursor: u64, count: usize, mut f: impl FnMut(Item<'_>, f64)) -> u64 {
-        if let DualRef::Big(Tree { set, .. }) = self.repr.get() {
+        if let DualRef::Big(Tree { set, listed: None, .. }) = self.repr.get() {
             return set.scan(cursor, count, f);
         }
         self.iter().for_each(|(member, score)| f(member, score));
@@ -357,14 +391,20 @@ impl Zset {
 
     /// The listpack that Redis would store, unless the set is a `skiplist`. It may have to be built.
     pub fn listpack(&self) -> Option<Cow<'_, Listpack>> {
-        if let DualRef::Small(small) = self.repr.get() { Some(small.listpack()) } else { None }
+        match self.repr.get() {
+            DualRef::Small(small) => Some(small.listpack()),
+            DualRef::Big(tree) => tree.listed.is_some().then(|| Cow::Owned(listpack_of(self.iter()))),
+        }
     }
 
     /// Whether it has a [listpack](Zset::listpack), and every reader understands that.
     pub fn has_portable_listpack(&self) -> bool {
         // Only long members are disputed, and they count in full.
+        const SHORT: usize = listpack::ALWAYS_PORTABLE / 2;
         !self.is_skiplist()
-            && (self.memory() < listpack::ALWAYS_PORTABLE / 2 || self.listpack().is_some_and(|pack| pack.is_portable()))
+            && (self.memory() < SHORT
+                || self.iter().all(|(member, _)| member.len() < SHORT)
+                || self.listpack().is_some_and(|pack| pack.is_portable()))
     }
 
     /// The bytes allocated. O(1).
@@ -383,7 +423,10 @@ impl Zset {
 
     /// The tree of a `skiplist`, which snapshots walk in place and scripts roll back by its log.
     pub(crate) fn tree(&mut self) -> Option<&mut Tree> {
-        if let DualMut::Big(tree) = self.repr.get_mut() { Some(tree) } else { None }
+        match self.repr.get_mut() {
+            DualMut::Big(tree) if tree.listed.is_none() => Some(tree),
+            _ => None,
+        }
     }
 
     /// Presents its allocations for defragmentation.

@@ -51,7 +51,10 @@ pub(super) fn append(item: Item<'_>, out: &mut Vec<u8>) {
         }
         text => text.with_bytes(|text| {
             let len = encode_text_len(text.len(), &mut head);
-            out.extend(head.into_iter().take(len));
+            out.push(head[0]);
+            if len > 1 {
+                out.extend_from_slice(&head[1..len]);
+            }
             out.extend_from_slice(text);
             len + text.len()
         }),

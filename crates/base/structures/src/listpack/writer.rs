@@ -12,13 +12,18 @@ pub struct Writer {
 
 impl Default for Writer {
     fn default() -> Self {
-        let mut bytes = Vec::with_capacity(512);
-        bytes.resize(HEADER, 0);
-        Self { bytes, count: 0 }
+        Self::with_capacity(512 - HEADER - 1)
     }
 }
 
 impl Writer {
+    /// A writer with room for entries of `len` bytes in all.
+    pub(crate) fn with_capacity(len: usize) -> Self {
+        let mut bytes = Vec::with_capacity(HEADER + len + 1);
+        bytes.resize(HEADER, 0);
+        Self { bytes, count: 0 }
+    }
+
     /// Forgets what was written, keeping the memory.
     pub fn clear(&mut self) {
         self.bytes.truncate(HEADER);

@@ -34,9 +34,17 @@ pub(super) fn score_size(score: f64) -> usize {
     with_item(score, |item| Listpack::cost(item))
 }
 
+/// A lower bound of [`score_size`] that formats nothing.
+#[inline]
+pub(super) fn min_score_size(score: f64) -> usize {
+    // The shortest texts, such as `0.5` and `inf`, have three bytes, and an entry adds two.
+    number::whole(score).map_or(5, |whole| Listpack::cost(Item::Int(whole)))
+}
+
 /// The listpack of elements that are in order.
-pub(super) fn listpack<'a>(elements: impl Iterator<Item = (Item<'a>, f64)>) -> Listpack {
-    let mut writer = Writer::default();
+pub fn listpack_of<'a>(elements: impl Iterator<Item = (Item<'a>, f64)>) -> Listpack {
+    // Most pairs take less, so the buffer seldom grows.
+    let mut writer = Writer::with_capacity(48 * elements.size_hint().0);
     elements.for_each(|(member, score)| {
         writer.push(member);
         with_item(score, |item| writer.push(item));
@@ -83,5 +91,20 @@ impl DoubleEndedIterator for Pairs<'_> {
     fn next_back(&mut self) -> Option<Self::Item> {
         let score = score_of(self.0.next_back()?);
         Some((self.0.next_back()?, score))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{min_score_size, score_size};
+
+    #[test]
+    fn the_lower_bound_of_a_score_size_holds() {
+        for score in [0.0, 7.0, -5000.0, 1.8e12, 0.5, f64::INFINITY] {
+            assert_eq!(min_score_size(score), score_size(score), "{score}");
+        }
+        for score in [-0.0, -0.5, 1.0 / 3.0, 1e-7, 5e18, 1e300, f64::NEG_INFINITY] {
+            assert!(min_score_size(score) <= score_size(score), "{score}");
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! A small sorted set in one block: a listpack, or the rows of a leaf if that is smaller.
 //!
 //! A leaf is tried when a set is made or loaded, and when the length of a listpack has doubled. It becomes a listpack again when
-//! it is full, or when a change has made the listpack the smaller one.
+//! a change has made the listpack the smaller one.
 
 use std::borrow::Cow;
 use std::ops::{Bound, Range};
@@ -19,7 +19,10 @@ use crate::item::Item;
 use crate::leaf::{Builder, Leaf, Row};
 use crate::listpack::{self, Listpack};
 
-/// A sorted set in one word. Its methods are those of [`SortedSet`](super::SortedSet), and are O(n).
+/// A listpack of this size is full, as a leaf is. That bounds the cost of an operation, whatever the configured limits.
+const FULL_LISTPACK: usize = 64 << 10;
+
+/// A sorted set of up to about 64 kB, in one word. Its methods are those of [`SortedSet`](super::SortedSet), and are O(n).
 #[derive(Clone)]
 #[repr(transparent)]
 pub struct SmallSortedSet(SmallZset);
@@ -58,17 +61,19 @@ fn may_shrink(member: &[u8], score: f64) -> bool {
 }
 
 impl SmallSortedSet {
-    /// A set of these members, which differ and are in order. Their listpack stays below its greatest size.
-    pub fn from_ordered<'a>(members: impl Iterator<Item = (Item<'a>, f64)> + Clone) -> Self {
-        let Some(leaf) = leaf_of(members.clone()) else { return Self(pairs::listpack(members).into()) };
-        let mut set = Self(leaf.into());
+    /// A set of these members, which differ and are in order; `None` if they do not fit.
+    pub fn from_ordered<'a>(members: impl Iterator<Item = (Item<'a>, f64)>) -> Option<Self> {
+        let mut set = Self(leaf_of(members)?.into());
         set.unpack_if_larger();
-        set
+        Some(set)
     }
 
     /// The same if their listpack is known.
-    pub fn from_listpack<'a>(pack: &Listpack, members: impl Iterator<Item = (Item<'a>, f64)>) -> Self {
-        Self(smaller_leaf(pack, members).map_or_else(|| pack.clone().into(), Into::into))
+    pub fn from_listpack<'a>(pack: &Listpack, members: impl Iterator<Item = (Item<'a>, f64)>) -> Option<Self> {
+        match smaller_leaf(pack, members) {
+            Some(leaf) => Some(Self(leaf.into())),
+            None => (pack.byte_len() < FULL_LISTPACK).then(|| Self(pack.clone().into())),
+        }
     }
 
     /// The number of members.
@@ -86,13 +91,13 @@ impl SmallSortedSet {
         self.len() == 0
     }
 
-    /// Whether its listpack stays below its greatest size with a new member of `len` bytes.
+    /// Whether [`SmallSortedSet::update`] may be called with a member of `len` bytes.
     #[inline]
     pub fn has_room(&self, len: usize) -> bool {
         match self.0.get() {
-            As::Listpack(pack) => pack.byte_len() + len <= listpack::MAX_BYTES,
-            // Unpacking its rows adds a few megabytes at most.
-            As::Leaf(leaf) => leaf.footprint() + len <= listpack::MAX_BYTES / 2,
+            As::Listpack(pack) => pack.byte_len() + len < FULL_LISTPACK,
+            // Long members are outside the leaf, and must still fit a listpack.
+            As::Leaf(leaf) => leaf.has_room() && leaf.footprint() + len <= listpack::MAX_BYTES / 2,
         }
     }
 
@@ -115,9 +120,6 @@ impl SmallSortedSet {
     /// Gives a member the score, if any, that `choose` makes of the present one.
     #[inline]
     pub fn update(&mut self, member: &[u8], choose: impl FnOnce(Option<f64>) -> Option<f64>) -> Change {
-        if matches!(self.0.get(), As::Leaf(leaf) if !leaf.has_room()) {
-            self.unpack();
-        }
         let choose = |old| choose(old).filter(|score| Some(*score) != old);
         let old = match self.0.get_mut() {
             AsMut::Listpack(pack) => {
@@ -187,22 +189,22 @@ impl SmallSortedSet {
 
     fn unpack_if_larger(&mut self) {
         let As::Leaf(leaf) = self.0.get() else { return };
-        let size = |(row, key): (Row<'_>, u64)| Listpack::cost(row.key()) + pairs::score_size(score_of(key));
-        if Listpack::takes_less(leaf.iter().zip(leaf.numbers().iter()).map(size), leaf.footprint()) {
+        // The lower bound formats no score, and usually decides.
+        if listpack_takes_less(leaf, pairs::min_score_size) && listpack_takes_less(leaf, pairs::score_size) {
             self.unpack();
         }
     }
 
     #[cold]
     fn unpack(&mut self) {
-        self.0 = pairs::listpack(self.iter()).into();
+        self.0 = pairs::listpack_of(self.iter()).into();
     }
 
     /// The listpack that Redis would store.
     pub fn listpack(&self) -> Cow<'_, Listpack> {
         match self.0.get() {
             As::Listpack(pack) => Cow::Borrowed(pack),
-            As::Leaf(_) => Cow::Owned(pairs::listpack(self.iter())),
+            As::Leaf(_) => Cow::Owned(pairs::listpack_of(self.iter())),
         }
     }
 
@@ -251,6 +253,12 @@ impl SmallSortedSet {
     pub fn defrag(&mut self, defrag: &mut Defrag<'_>) {
         self.0.defrag(defrag);
     }
+}
+
+/// Whether the listpack of a leaf would take less memory, with these sizes of its scores.
+fn listpack_takes_less(leaf: &Leaf, score_size: impl Fn(f64) -> usize) -> bool {
+    let size = |(row, key): (Row<'_>, u64)| Listpack::cost(row.key()) + score_size(score_of(key));
+    Listpack::takes_less(leaf.iter().zip(leaf.numbers().iter()).map(size), leaf.footprint())
 }
 
 /// The leaf with the elements of a listpack, if it is smaller.

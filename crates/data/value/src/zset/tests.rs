@@ -81,14 +81,29 @@ fn a_listpack_may_be_larger_than_a_leaf() {
     let limits = Limits { zset_listpack_entries: 1500, ..Limits::default() };
     let (mut zset, name) = (Zset::new(), |i: i32| format!("{i:x<60}-{:x<3}", i % 7).into_bytes());
     (0..1500).for_each(|i| _ = zset.insert(&name(i), -f64::from(i % 9) * 1e10, &limits));
-    assert!(zset.memory() > 64 << 10 && zset.tree().is_none());
+    assert!(matches!(zset.repr.get(), DualRef::Big(_)) && zset.tree().is_none());
     assert_eq!(zset.insert(&name(1), 2.5, &limits), Change::Updated { old: -1e10 });
     assert_eq!((zset.encoding(), zset.score(&name(1494)).map(f64::to_bits)), ("listpack", Some(0)));
     assert_eq!(zset.scan(0, 1, |_, _| ()), 0);
     let loaded = Zset::from_listpack(&zset.listpack().unwrap(), &limits).unwrap();
     assert_eq!((loaded.encoding(), elements(loaded.iter())), ("listpack", elements(zset.iter())));
+    assert!(matches!(loaded.repr.get(), DualRef::Big(_)));
     zset.insert(b"one more", -0.0, &limits);
     assert!(zset.is_skiplist() && zset.score(b"one more").unwrap().is_sign_negative());
+}
+
+#[test]
+#[cfg_attr(miri, ignore = "slow")]
+fn a_large_listpack_of_short_elements_is_a_tree() {
+    let limits = Limits { zset_listpack_entries: 100_000, ..Limits::default() };
+    let mut zset = Zset::new();
+    (0..20_000).for_each(|i: i32| _ = zset.insert(i.to_string().as_bytes(), f64::from(-i), &limits));
+    let loaded = Zset::from_listpack(&zset.listpack().unwrap(), &limits).unwrap();
+    let copied = Zset::from_elements(zset.iter(), &limits);
+    for zset in [zset, loaded, copied] {
+        assert!(matches!(zset.repr.get(), DualRef::Big(_)));
+        assert_eq!((zset.encoding(), zset.len(), zset.rank(b"0")), ("listpack", 20_000, Some(19_999)));
+    }
 }
 
 #[test]

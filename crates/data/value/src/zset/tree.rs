@@ -8,6 +8,8 @@ use structures::undo::{LogSlot, Meter, Record};
 pub(crate) struct Tree {
     /// Its members are changed only through the methods here.
     pub(crate) set: SortedSet,
+    /// While it counts as a `listpack`: the length of the longest member that it has had.
+    pub(super) listed: Option<usize>,
     pub(crate) log: LogSlot<Log>,
 }
 
