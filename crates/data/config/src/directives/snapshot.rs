@@ -118,10 +118,8 @@ choice! {
     /// Whether RDB data are compressed. Valkey 9.2 compresses a whole file under `lz4` and `zstd`, which earlier servers cannot read.
     RdbCompression {
         No = "no",
-        Yes = "yes",
-        Lzf = "lzf",
-        Lz4 = "lz4",
-        Zstd = "zstd",
+        /// The other words are aliases, because 0.9.0 accepts only `yes` and `no` in a shared configuration.
+        Yes = "yes" | "lzf" | "lz4" | "zstd",
     }
 }
 
@@ -142,7 +140,7 @@ section! {
     recovery_log: bool = true => "recovery-log", YES_NO;
     /// Reject writes while the last snapshot has failed.
     stop_writes_on_bgsave_error: bool = true => "stop-writes-on-bgsave-error", YES_NO, [shared];
-    /// Compress strings in RDB files with LZF. Every value but `no` does that: Rubellite reads Valkey's `lz4` and `zstd` files, but
+    /// Compress strings in RDB files with LZF. Every value but `no` means `yes`: Rubellite reads Valkey's `lz4` and `zstd` files, but
     /// does not write them.
     rdbcompression: RdbCompression = RdbCompression::Yes => "rdbcompression", choice(), [shared];
     /// Write and verify the checksum of RDB files.

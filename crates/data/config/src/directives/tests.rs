@@ -320,6 +320,15 @@ fn a_list_of_what_slots_count_means_yes() {
 }
 
 #[test]
+fn rdbcompression_is_shared_only_as_yes_or_no() {
+    let directive = crate::directives::find(b"rdbcompression").unwrap();
+    for (value, shown) in [("no", "no"), ("yes", "yes"), ("lzf", "yes"), ("lz4", "yes"), ("zstd", "yes")] {
+        let read = load(format!("rdbcompression {value}").as_bytes(), Mode::Server, &mut Nowhere).ok();
+        assert_eq!(read.map(|read| directive.show(&read.config)), Some(shown.as_bytes().to_vec()), "{value}");
+    }
+}
+
+#[test]
 fn what_only_we_read_at_the_start_can_be_set_to_what_it_is() {
     let bind = |to: &[u8]| set(&Config::default(), &[(b"metrics-bind", to)], Origin::default());
     assert!(bind(b"127.0.0.1").unwrap().changed.is_empty());
