@@ -430,7 +430,7 @@ impl Decoder {
             Summed::TooOld
         } else if !self.options.checksum {
             Summed::Ignored
-        } else if stored == 0 && self.decompressor.is_some() {
+        } else if stored == 0 && self.decompressor.as_ref().is_some_and(|it| it.has_checksum()) {
             Summed::Compressed
         } else if stored == 0 {
             Summed::Absent

@@ -20,12 +20,16 @@ use crate::Damage;
 pub const MAGIC: &[u8] = b"VCS";
 const LEN: usize = 7;
 
+/// This many bytes of a snapshot file contain its first auxiliary fields. A compressed file needs a whole block for them.
+pub const HEAD: usize = 256 << 10;
+
 /// [`Decompressor::read`] stops after about this much output.
 const PIECE: usize = 1 << 20;
 
 /// A window of 8 MB, which is enough for zstd's levels up to 19.
 const MAX_WINDOW_LOG: u32 = 23;
 const ZSTD_BLOCK: usize = 128 << 10;
+const ZSTD_HAS_CHECKSUM: u8 = 1 << 2;
 
 const LZ4_MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 const LZ4_HAS_DICTIONARY: u8 = 1;
@@ -70,6 +74,7 @@ pub struct Decompressor {
     at: usize,
     format: Format,
     is_in_frame: bool,
+    has_checksum: bool,
 }
 
 enum Format {
@@ -93,7 +98,7 @@ struct Lz4 {
 impl Decompressor {
     /// A decompressor for an input of this kind.
     pub fn new(payload: Payload) -> Self {
-        Self { payload, input: Vec::new(), at: 0, format: Format::Undecided, is_in_frame: false }
+        Self { payload, input: Vec::new(), at: 0, format: Format::Undecided, is_in_frame: false, has_checksum: false }
     }
 
     /// Appends a chunk to the input.
@@ -133,6 +138,11 @@ impl Decompressor {
     /// Whether the current frame has yet to end.
     pub fn is_in_frame(&self) -> bool {
         self.is_in_frame
+    }
+
+    /// Whether the first frame has a checksum of its blocks or its content.
+    pub fn has_checksum(&self) -> bool {
+        self.has_checksum
     }
 
     /// The input that has not been read.
@@ -175,15 +185,21 @@ impl Decompressor {
             return Ok(true);
         }
         let Some(&envelope) = self.input.first_chunk::<LEN>() else { return Ok(false) };
-        self.format = if envelope == Codec::Lz4.envelope(self.payload) {
+        let is_lz4 = envelope == Codec::Lz4.envelope(self.payload);
+        if !is_lz4 && envelope != Codec::Zstd.envelope(self.payload) {
+            let [.., version, codec, _, payload] = envelope;
+            return Err(Damage::Envelope { version, codec, payload });
+        }
+        // In both codecs, a frame's flags follow its magic number.
+        let Some(&flags) = self.input.get(LEN + 4) else { return Ok(false) };
+        let checksums = if is_lz4 { LZ4_HAS_CHECKSUM | LZ4_HAS_BLOCK_CHECKSUMS } else { ZSTD_HAS_CHECKSUM };
+        self.has_checksum = flags & checksums != 0;
+        self.format = if is_lz4 {
             Format::Lz4(Box::new(Lz4 { decoder: FrameDecoder::new(VecDeque::new()), frame: None }))
-        } else if envelope == Codec::Zstd.envelope(self.payload) {
+        } else {
             let mut decoder = ZstdDecoder::new().map_err(invalid)?;
             decoder.set_parameter(DParameter::WindowLogMax(MAX_WINDOW_LOG)).map_err(invalid)?;
             Format::Zstd { decoder, has_output: false }
-        } else {
-            let [.., version, codec, _, payload] = envelope;
-            return Err(Damage::Envelope { version, codec, payload });
         };
         (self.at, self.is_in_frame) = (LEN, true);
         Ok(true)

@@ -71,7 +71,7 @@ pub enum Summed {
     Good,
     /// Whoever wrote the file computed none.
     Absent,
-    /// The file has none, but is compressed, and any checksums of its frame fit.
+    /// The file has none, but is compressed, and its frame has a checksum that matches.
     Compressed,
     /// Versions before 5 have none.
     TooOld,

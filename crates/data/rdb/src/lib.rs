@@ -21,7 +21,8 @@
 //!
 //! Invariants:
 //! 1. No input panics, and memory stays below a fixed multiple of the bytes received. Lengths in the input are never
-//!    preallocated. Bitmaps and compressed files can expand further, so [`Bounds`] limit each of their strings.
+//!    preallocated. Bitmaps and compressed files can expand further, so [`Bounds`] limit each of their strings. So can
+//!    hash templates: their field names are copied into each key, whose record may have only a few bytes.
 //! 2. Every error has a cause and an offset ([`Error`]).
 //! 3. Version 10 is written unless the data need a later one, so Redis 7.0 and later can read the file.
 //!

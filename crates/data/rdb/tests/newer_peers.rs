@@ -180,6 +180,21 @@ fn a_compressed_file_is_read_in_chunks_of_any_size_and_its_damage_is_found() {
 }
 
 #[test]
+fn a_frame_without_a_checksum_is_not_reported_as_verified() {
+    let plain = file("VALKEY081", b"\x00\x01k\x01v");
+    let mut lz4 = lz4_flex::frame::FrameEncoder::new(Codec::Lz4.envelope(Payload::Snapshot).to_vec());
+    lz4.write_all(&plain).unwrap();
+    let mut encoder = zstd::Encoder::new(Codec::Zstd.envelope(Payload::Snapshot).to_vec(), 1).unwrap();
+    encoder.include_checksum(false).unwrap();
+    encoder.write_all(&plain).unwrap();
+    for compressed in [lz4.finish().unwrap(), encoder.finish().unwrap()] {
+        for chunk in [1, compressed.len()] {
+            assert_eq!(read(&compressed, chunk, Options::default()).unwrap().summed, Some(Summed::Absent));
+        }
+    }
+}
+
+#[test]
 fn what_follows_the_frame_is_the_rest() {
     let mut decoder = Decoder::new(Options::default());
     decoder.feed(&[&seed!("rdb/valkey_lz4")[1..], b"*1\r\n"].concat());

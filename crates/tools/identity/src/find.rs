@@ -55,7 +55,7 @@ fn text(path: &Path) -> Result<Vec<u8>, Error> {
         return Ok(Vec::new());
     }
     let bytes = fs::read(path).map_err(Error::of(path))?;
-    let is_rdb = [&b"REDIS"[..], b"VALKEY", b"VCS"].iter().any(|magic| bytes.starts_with(magic));
+    let is_rdb = aof::begins_with_snapshot(&bytes);
     let is_aof = bytes.windows(3).any(|bytes| bytes == b"\r\n$");
     Ok(if is_rdb || is_aof { Vec::new() } else { bytes })
 }

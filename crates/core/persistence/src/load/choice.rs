@@ -22,9 +22,6 @@ use rdb::{Decoder, Event};
 use super::LoadError;
 use crate::aof::FULL_SYNC;
 
-/// The auxiliary fields that are read here are among the first. A compressed file needs a whole block for them.
-const HEAD: usize = 256 << 10;
-
 /// The data files in the working directory.
 pub(super) struct Candidates {
     pub(super) snapshot: Option<Lineage>,
@@ -128,7 +125,7 @@ pub(super) fn snapshot_fields<const N: usize>(
     config: &Config,
     names: [&str; N],
 ) -> Option<[Vec<u8>; N]> {
-    let mut head = vec![0; HEAD];
+    let mut head = vec![0; rdb::envelope::HEAD];
     let len = disk.open(disk::path(&config.snapshot.dbfilename)).ok()??.read_at(0, &mut head).ok()?;
     let (mut decoder, mut values) = (Decoder::new(rdb::decode::Options::default()), Vec::new());
     decoder.feed(&head[..len]);

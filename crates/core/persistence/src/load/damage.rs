@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use platform::disk::{self, DiskError};
 use rdb::encode::Checksum;
+use rdb::envelope::{Decompressor, Payload};
 use rdb::{Damage, Remedy};
 
 use super::{LoadError, Reader, SnapshotError};
@@ -71,13 +72,16 @@ impl Reader<'_> {
             .then(|| (path.into(), why))
     }
 
-    /// `None` if the snapshot has no checksum, or is compressed.
+    /// `None` if the snapshot has no checksum.
     fn has_wrong_checksum(&mut self, path: &Path) -> Result<Option<bool>, DiskError> {
         let Some(mut file) = self.platform.disk.open(path)? else { return Ok(None) };
         let (mut stored, mut sum, mut buffer) = ([0; 8], Checksum::new(true), vec![0; self.piece]);
         file.read_at(0, &mut stored)?;
         if stored.starts_with(rdb::envelope::MAGIC) {
-            return Ok(None);
+            return has_damaged_frame(&mut buffer, |into| {
+                let len = file.read(into)?;
+                Ok(self.importer.pause(0).is_ok().then_some(len))
+            });
         }
         let mut left = file.size()?.saturating_sub(8);
         file.read_at(left, &mut stored)?;
@@ -90,5 +94,59 @@ impl Reader<'_> {
             left -= len as u64;
         }
         Ok((stored != [0; 8]).then(|| sum.finish() != stored))
+    }
+}
+
+/// Decompresses a file and discards the output. `read` returns 0 at the end, and `None` to give up. The result is `None` if
+/// the envelope is unknown, or the frame is complete and has no checksum.
+fn has_damaged_frame(
+    buffer: &mut [u8],
+    mut read: impl FnMut(&mut [u8]) -> Result<Option<usize>, DiskError>,
+) -> Result<Option<bool>, DiskError> {
+    let (mut decompressor, mut piece) = (Decompressor::new(Payload::Snapshot), Vec::new());
+    loop {
+        piece.clear();
+        match decompressor.read(&mut piece) {
+            Ok(true) => continue,
+            Ok(false) => {}
+            Err(Damage::Frame(_)) => return Ok(Some(true)),
+            Err(_) => return Ok(None),
+        }
+        match read(buffer)? {
+            None => return Ok(None),
+            Some(0) => break,
+            Some(len) => decompressor.feed(&buffer[..len]),
+        }
+    }
+    let is_unfinished = decompressor.is_in_frame() || !decompressor.rest().is_empty();
+    Ok((is_unfinished || decompressor.has_checksum()).then_some(is_unfinished))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::has_damaged_frame;
+
+    fn verdict(mut file: &[u8]) -> Option<bool> {
+        let result = has_damaged_frame(&mut [0; 16], |into| Ok(std::io::Read::read(&mut file, into).ok()));
+        result.ok().flatten()
+    }
+
+    #[test]
+    fn the_frame_decides_whether_a_compressed_file_is_damaged() {
+        let seed: &[u8] = include_bytes!("../../../../../fuzz/seeds/rdb/valkey_zstd");
+        // The first byte of a seed is the fuzzer's.
+        let file = &seed[1..];
+        assert_eq!(verdict(file), Some(false));
+        assert_eq!(verdict(&file[..file.len() - 1]), Some(true));
+
+        // The type of a key becomes that of a path hash, which is unsupported.
+        let mut changed = file.to_vec();
+        let at = file.windows(5).position(|bytes| bytes == b"\x00\x03key").unwrap();
+        changed[at] = 23;
+        assert_eq!(verdict(&changed), Some(true));
+
+        // A later release may know this codec.
+        changed[4] = 9;
+        assert_eq!(verdict(&changed), None);
     }
 }

@@ -48,8 +48,7 @@ pub fn check(shards: &[(PathBuf, Vec<usize>)], servers: &[Server], directories: 
 fn sizes(snapshot: &Path) -> io::Result<(u64, u64)> {
     let (file, mut head, mut decoder) = (File::open(snapshot)?, Vec::new(), Decoder::new(Options::default()));
     let file_size = file.metadata()?.len();
-    // A compressed file needs a whole block for its first fields.
-    file.take(256 << 10).read_to_end(&mut head)?;
+    file.take(rdb::envelope::HEAD as u64).read_to_end(&mut head)?;
     decoder.feed(&head);
     while let Ok(Some(event)) = decoder.next() {
         if let Event::Aux { name: b"used-mem", value } = event {
