@@ -1,8 +1,8 @@
 //! `repl-compression`, as Valkey 9.2 negotiates it.
 //!
 //! A replica declares each codec that it accepts with `REPLCONF capa`, and the primary takes the best that its own setting allows.
-//! No reply says which: a snapshot and the stream each begin with an [envelope](rdb::envelope), or are plain. All offsets and limits
-//! count the plain bytes, and each connection starts a new frame.
+//! No reply says which: a snapshot and the stream each begin with an [envelope](rdb::envelope), or are plain. Offsets and limits
+//! count the plain bytes, except `replica-full-sync-buffer-limit`. Each connection starts a new frame.
 //!
 //! A stream is flushed after each batch, and its history is kept. LZ4 has a checksum for each block, so nothing damaged is applied.
 //! zstd has one only at the end of a frame. Between Rubellite servers its output therefore goes through LZ4 as well:

@@ -101,7 +101,7 @@ struct Feed {
     awaits_written: ReplOffset,
     /// The result of a pending background read from the snapshot file or the AOF.
     reading: Option<Pending>,
-    /// That of the snapshot, and then that of the stream.
+    /// Compresses the snapshot, and is then replaced by a compressor for the stream.
     compressor: Option<Arc<Mutex<Compressor>>>,
     /// A chunk that is being compressed, with its plain length. Nothing else is queued before it.
     compressing: Option<(Pending, usize)>,

@@ -18,6 +18,7 @@ mod inbox;
 mod ports;
 mod receiver;
 mod silence;
+mod unpacker;
 
 use std::sync::Arc;
 
@@ -26,7 +27,7 @@ use engine::Clock;
 use journal::{Journal, ReplId, ReplOffset};
 use parking_lot::{Mutex, MutexGuard};
 use platform::{Host, LogLevel};
-use rdb::envelope::{Codec, Decompressor};
+use rdb::envelope::Codec;
 use resp::encode;
 use roster::PROGRESS_BYTES;
 use session::ClientInfo;
@@ -40,6 +41,7 @@ pub use self::ports::{Introduction, Line, LinkError, Load, Local, OldData, Store
 pub use self::receiver::{DRAIN_BYTES, HANDOVER_MS, Next, Receiver};
 pub use self::silence::Inquiry;
 use self::silence::Silence;
+use self::unpacker::Unpacker;
 use crate::compression::{self, StreamDecompressor};
 use crate::link::{Action, Link, Settings};
 use crate::{LinkStage, Replication, Target};
@@ -69,6 +71,8 @@ pub struct Follower<'s, L> {
     backoff: Backoff,
     /// The stream continues with a command that cannot be applied.
     needs_full_sync: bool,
+    /// Damaged commands may have been applied before their checksum arrived. Only a full sync repairs that.
+    has_unverified_writes: bool,
     session: Option<Session>,
 }
 
@@ -87,8 +91,10 @@ struct Session {
     destination: Destination,
     /// The best codec that the handshake has offered.
     codec: Option<Codec>,
-    /// That of the snapshot, if there is such a codec.
-    decompressor: Option<Decompressor>,
+    /// Decompresses the arriving snapshot, if the handshake has offered a codec.
+    unpacker: Option<Unpacker>,
+    /// The stream that a dual-channel sync has buffered is being applied.
+    is_applying_buffer: bool,
     streams_since: Option<u64>,
     silence: Silence,
     acked_ms: u64,
@@ -101,10 +107,12 @@ struct Session {
 }
 
 impl Session {
-    /// Whether the stream could have another codec, now that this one is allowed.
+    /// Whether the stream could have another codec, now that this one is allowed. What has arrived is applied first,
+    /// because the primary may no longer have it.
     fn needs_renegotiation(&self, allowed: Option<Codec>) -> bool {
         let is_plain = || self.inbox.lock().decompressor.as_ref().is_some_and(StreamDecompressor::is_plain);
-        allowed != self.codec && self.streams_since.is_some() && (allowed.is_some() || !is_plain())
+        let is_caught_up = self.streams_since.is_some() && !self.is_applying_buffer && self.held == 0;
+        allowed != self.codec && is_caught_up && (allowed.is_some() || !is_plain())
     }
 }
 
@@ -127,6 +135,7 @@ impl<'s, L: Local> Follower<'s, L> {
             generation: 0,
             backoff,
             needs_full_sync: false,
+            has_unverified_writes: false,
             session: None,
         }
     }
@@ -170,7 +179,10 @@ impl<'s, L: Local> Follower<'s, L> {
             state.link_reached(LinkStage::Handshake);
             (state.is_handing_over(), state.resume_point(history, end))
         });
-        let resume = (self.journal.has_backlog() && !is_stuck && !needs_full_sync).then_some(position);
+        // In a `FAILOVER` this server has been the primary, so its data are the reference.
+        self.has_unverified_writes &= !take_over;
+        let may_resume = !is_stuck && !needs_full_sync && !self.has_unverified_writes;
+        let resume = (self.journal.has_backlog() && may_resume).then_some(position);
         // Only the main connection shows its roster. A second one could reach a primary that has restarted empty.
         let may_use_channel = line.has_channel() && !take_over && !self.local.is_awaited();
         let (announced_host, announced_port) = config.announced_address();
@@ -201,7 +213,8 @@ impl<'s, L: Local> Follower<'s, L> {
             position: None,
             destination: Destination::Parser,
             codec,
-            decompressor: None,
+            unpacker: None,
+            is_applying_buffer: false,
             streams_since: None,
             silence: Silence::since(self.now_ms()),
             acked_ms: 0,
@@ -279,10 +292,9 @@ impl<'s, L: Local> Follower<'s, L> {
         let (now, session) = (self.now_ms(), self.session.take());
         let streamed_ms = session.as_ref().and_then(|session| session.streams_since).map_or(0, |since| now - since);
         let is_refusal = matches!(error, Some(LinkError::Refused(_)));
-        // Damaged commands may have been applied before their checksum arrived.
         let is_unverified =
             |it: &Session| it.inbox.lock().decompressor.as_ref().is_some_and(StreamDecompressor::is_unverified);
-        self.needs_full_sync |=
+        self.has_unverified_writes |=
             matches!(error, Some(LinkError::Protocol(_))) && session.as_ref().is_some_and(is_unverified);
         self.local.rest();
         if let Some(why) = error.map(LinkError::to_string) {
@@ -361,7 +373,7 @@ impl<'s, L: Local> Follower<'s, L> {
                 Action::Payload(bytes) => self.payload(&bytes, line)?,
                 Action::Loaded => {
                     self.end_payload(line)?;
-                    self.needs_full_sync = false;
+                    (self.needs_full_sync, self.has_unverified_writes) = (false, false);
                     self.begin_stream(line)?;
                 }
                 Action::Continue(id) => {
@@ -430,10 +442,18 @@ impl<'s, L: Local> Follower<'s, L> {
                 return Err(error);
             }
             // No lock of the keyspace is held here.
-            if (inbox.batches.is_empty() || inbox.size() <= MOST_HELD) && inbox.decompress()? {
+            let has_more = (inbox.batches.is_empty() || inbox.size() <= MOST_HELD) && inbox.decompress()?;
+            drop(inbox);
+            if has_more {
+                // Each piece has its own loan, which may be too short for the receiver to acknowledge anything.
+                let acked_ms = self.session()?.acked_ms;
+                let is_due = self.now_ms().saturating_sub(acked_ms) >= HANDOVER_MS;
+                if is_asked && is_due && !self.local.awaits_shared_config() {
+                    self.acknowledge(line)?;
+                    is_asked = false;
+                }
                 continue;
             }
-            drop(inbox);
             let stops_at_record = self.local.awaits_shared_config() && !self.session()?.inbox.lock().batches.is_empty();
             if !stops_at_record || !Self::await_shared_config(&mut self.local, line)? {
                 break;

@@ -156,9 +156,10 @@ impl<L: Local> Follower<'_, L> {
     fn end_channel(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
         line.close_channel();
         self.end_payload(line)?;
-        self.needs_full_sync = false;
+        (self.needs_full_sync, self.has_unverified_writes) = (false, false);
         let Channel { buffer, mut buffered, .. } = self.session()?.channel.take().ok_or(LinkError::Lost)?;
         self.begin_stream(line)?;
+        self.session()?.is_applying_buffer = true;
         for bytes in buffer {
             self.stream(&bytes, line)?;
             buffered -= bytes.len() as u64;
@@ -166,6 +167,7 @@ impl<L: Local> Follower<'_, L> {
             self.session()?.silence = Silence::since(self.now_ms());
             self.poll(line)?;
         }
+        self.session()?.is_applying_buffer = false;
         self.note(log_text::dual_channel::APPLIED);
         Ok(())
     }

@@ -11,12 +11,11 @@
 //! With an AOF and no save points, the file becomes the base of the AOF instead of `dbfilename`. With neither it is
 //! deleted: nothing would update it, and a restart would bring its old values back.
 //!
-//! A compressed payload is decompressed first, so the file is one that any server reads.
+//! A compressed payload is decompressed first, so the file is an ordinary RDB file.
 
 use config::directives::replication::DisklessLoad;
-use rdb::Damage;
-use rdb::envelope::{Decompressor, Payload};
 
+use super::unpacker::Unpacker;
 use super::{Follower, Line, LinkError, Load, Local, OldData, PATIENCE_MS};
 
 /// How much of a file is read at a time.
@@ -35,9 +34,9 @@ pub(super) enum Destination {
 impl<L: Local> Follower<'_, L> {
     pub(super) fn begin_payload(&mut self, length: Option<u64>, line: &mut dyn Line) -> Result<(), LinkError> {
         self.replication.with(|state| state.snapshot_announced(length));
-        let session = self.session()?;
-        session.decompressor = session.codec.map(|_| Decompressor::new(Payload::Snapshot));
         let config = self.local.config();
+        let session = self.session()?;
+        session.unpacker = session.codec.map(|_| Unpacker::new(config.snapshot.rdbchecksum));
         let diskless = match config.replication.repl_diskless_load {
             DisklessLoad::Disabled => None,
             DisklessLoad::OnEmptyDb => self.local.is_empty().then_some(OldData::Keep),
@@ -64,17 +63,15 @@ impl<L: Local> Follower<'_, L> {
     }
 
     pub(super) fn payload(&mut self, bytes: &[u8], line: &mut dyn Line) -> Result<(), LinkError> {
-        let Some(decompressor) = &mut self.session()?.decompressor else { return self.plain_payload(bytes, line) };
-        decompressor.feed(bytes);
-        let mut piece = Vec::new();
-        while let Some(decompressor) = &mut self.session()?.decompressor
-            && decompressor.read(&mut piece).map_err(LinkError::decompression)?
+        let Some(unpacker) = &mut self.session()?.unpacker else { return self.plain_payload(bytes, line) };
+        unpacker.feed(bytes);
+        while let Some(unpacker) = &mut self.session()?.unpacker
+            && let Some(piece) = unpacker.read().map_err(LinkError::decompression)?
         {
-            if decompressor.codec().is_some() {
+            if unpacker.is_compressed() {
                 self.replication.with(|state| state.forget_snapshot_length());
             }
             self.plain_payload(&piece, line)?;
-            piece.clear();
         }
         Ok(())
     }
@@ -95,8 +92,12 @@ impl<L: Local> Follower<'_, L> {
     }
 
     pub(super) fn end_payload(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
-        if self.session()?.decompressor.take().is_some_and(|it| it.is_in_frame() || !it.rest().is_empty()) {
-            return Err(LinkError::decompression(Damage::Truncated));
+        let unpacker = self.session()?.unpacker.take();
+        if let Some(unpacker) = unpacker {
+            let rest = unpacker.finish().map_err(LinkError::decompression)?;
+            if !rest.is_empty() {
+                self.plain_payload(&rest, line)?;
+            }
         }
         let refused = |error: LinkError| LinkError::Refused(error.to_string());
         let destination = self.session()?.destination;

@@ -64,3 +64,20 @@ fn a_change_at_either_end_takes_effect_without_a_full_sync() {
     }
     assert_eq!(primary.info("sync_full"), "1");
 }
+
+#[test]
+fn durable_writes_and_wait_are_acknowledged_over_a_compressed_link() {
+    e2e::rubellite_only!("Valkey has no replicated durability");
+    let arguments = ["--durability", "replicated", "--durability-timeout", "60000"];
+    let (primary, replica) = (start("zstd", &arguments), start("zstd", &arguments));
+    primary.connect().expect("DURABILITY FORCE", "OK");
+    primary.wait_for_info("durability_state", "leading");
+    replica.follow(primary.port());
+    replica.wait_for_info("durability_member", "1");
+    let mut client = primary.connect();
+    // The replica decompresses this in several pieces.
+    client.expect(&format!("SET long {}", "ab".repeat(1_500_000)), "OK");
+    assert_eq!(replica.run("STRLEN long").integer(), 3_000_000);
+    assert_eq!(client.run("WAIT 1 0").integer(), 1);
+    assert_eq!(field(&primary, "repl_compression").as_deref(), Some("zstd"));
+}
