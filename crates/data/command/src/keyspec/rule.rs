@@ -26,7 +26,7 @@ pub enum KeyRule {
 #[cold]
 pub(super) fn find(rule: KeyRule, args: &Args<'_>) -> Result<Keys, InvalidKeys> {
     if args.len() < 2 {
-        return Err(InvalidKeys);
+        return if rule == KeyRule::Exec { Ok(Keys::new()) } else { Err(InvalidKeys) };
     }
     let is = |i: usize, word: &[u8]| args.get(i).is_some_and(|arg| arg.eq_ignore_ascii_case(word));
     let key = |index: usize, flags: &[KeyFlags]| KeyAt { index: index as u32, flags: KeyFlags::of(flags) };
