@@ -48,6 +48,7 @@ fn memory_is_grouped_by_prefix() {
     let server = Server::start(&[]);
     server.run("MSET app:user:1 a app:user:2 b app:job:1 c plain d img/a e");
     server.run("SETRANGE video:1 100000 x");
+    server.run("SETRANGE app:user:1 1000 x");
     let rows = |flags: &[&str]| {
         let report = server.cli(&[&["--memkeys", "--by-prefix"], flags].concat()).stdout;
         let lines = report.lines().skip_while(|line| !line.ends_with("Prefix")).skip(1);
