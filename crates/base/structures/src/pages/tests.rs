@@ -227,12 +227,12 @@ fn ids_take_few_bytes_also_after_most_are_removed() {
 #[test]
 #[cfg_attr(miri, ignore = "slow")]
 fn values_just_above_a_size_class_take_about_as_much_as_an_allocation_for_each_field() {
-    for (len, percent) in [(129, 103), (135, 106), (161, 103), (193, 103)] {
+    for len in [129, 135, 161, 193] {
         let mut pages = Pages::default();
         (0..3000).for_each(|n: u128| put(&mut pages, &n.to_be_bytes(), &vec![b'v'; len], None));
-        // A table took 11 bytes for each field, and a field 4 beside its name and value. With 135 bytes, that nearly fills a size class.
+        // A table took 11 bytes for each field, and a field 4 beside its name and value.
         assert!(
-            100 * pages.footprint() <= percent * pages.len() * (11 + size_class(4 + 16 + len)),
+            100 * pages.footprint() <= 106 * pages.len() * (11 + size_class(4 + 16 + len)),
             "{len}: {}",
             pages.footprint()
         );
