@@ -317,9 +317,17 @@ impl Space<'_> {
         if self.drop_expired(key).is_none() {
             return false;
         }
-        let (table, mut observers) = self.change_as(key, ChangeKind::KeyTtl, Extent::Part);
+        let (db, arrival) = (self.db, self.arrival());
+        let (table, mut observers, packer) =
+            self.prepare(key, ChangeKind::KeyTtl, Extent::Part).parts_to_insert(db, key.hash);
         let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut observers) else { return false };
-        found.get_mut().set_expire(expire.map(|at| at.0));
+        let entry = found.get_mut();
+        let grows = expire.is_some() && entry.expire().is_none();
+        entry.set_expire(expire.map(|at| at.0));
+        // Packing may save a size class only now. An AOF and a slot migration send each TTL after its value.
+        if grows {
+            entry.pack_key(packer, arrival);
+        }
         found.set_flag(expire.is_some());
         if let Some(at) = expire {
             found.due(at.0.max(0) as u64);

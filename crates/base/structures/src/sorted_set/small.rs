@@ -56,8 +56,8 @@ fn leaf_of<'a>(elements: impl Iterator<Item = (Item<'a>, f64)>) -> Option<Leaf> 
 }
 
 /// Whether a leaf may store this element in fewer bytes than a listpack.
-fn may_shrink(member: &[u8], score: f64) -> bool {
-    pairs::score_size(score) > 4 || is_id(member)
+fn may_shrink((member, score): (Item<'_>, f64)) -> bool {
+    pairs::score_size(score) > 4 || member.with_bytes(is_id)
 }
 
 impl SmallSortedSet {
@@ -131,7 +131,7 @@ impl SmallSortedSet {
                 pairs::insert(pack, member, score);
                 let has_doubled = old.is_none() && pack.len() > 2 && pack.len().is_power_of_two();
                 if has_doubled
-                    && may_shrink(member, score)
+                    && Pairs(pack.iter()).any(may_shrink)
                     && let Some(leaf) = smaller_leaf(pack, Pairs(pack.iter()))
                 {
                     self.0 = leaf.into();

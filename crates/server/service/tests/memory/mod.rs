@@ -132,3 +132,23 @@ fn restored_keys_have_the_templates_of_a_load() {
         assert_eq!(sizes, [32, 64, 32]);
     });
 }
+
+#[test]
+fn a_key_takes_the_same_whether_its_ttl_came_with_it_or_later() {
+    Instance::lend(8, |server| {
+        server.run(&["SET user:100000 x EX 9999", "SET user:100001 x", "EXPIRE user:100001 9999"].map(String::from));
+        assert_eq!(server.integer("MEMORY USAGE user:100001"), server.integer("MEMORY USAGE user:100000"));
+    });
+}
+
+#[test]
+fn a_small_sorted_set_is_packed_although_plain_words_double_its_length() {
+    Instance::lend(8, |server| {
+        let add = |n: usize| match n.is_power_of_two() {
+            true => format!("ZADD z {n} {}", "w".repeat(1 + n.ilog2() as usize)),
+            false => format!("ZADD z {n} https://example.com/products/{}", 1000 + n),
+        };
+        server.run(&Vec::from_iter((1..=100).map(add)));
+        assert!(server.integer("MEMORY USAGE z") < 2000);
+    });
+}
