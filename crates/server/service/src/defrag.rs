@@ -29,6 +29,22 @@ pub struct Defragmenter<'s> {
     background: Background<'s, Shard>,
     next_measurement: u64,
     pass: Option<Pass>,
+    pause: Pause,
+}
+
+/// The wait after a pass that did not help.
+#[derive(Default)]
+struct Pause {
+    until: u64,
+    /// The fragmented bytes that the pass has left.
+    left: u64,
+}
+
+impl Pause {
+    /// New fragmentation ends it early.
+    fn holds(&self, now: u64, fragmented: u64) -> bool {
+        now < self.until && fragmented <= self.left + self.left / 10
+    }
 }
 
 #[derive(Default)]
@@ -64,7 +80,7 @@ impl<'s> Defragmenter<'s> {
     /// `me` is an executor of the calling thread.
     pub fn new(server: &'s Server, me: usize) -> Self {
         let background = server.handle().background(me);
-        Defragmenter { server, me, background, next_measurement: 0, pass: None }
+        Defragmenter { server, me, background, next_measurement: 0, pass: None, pause: Pause::default() }
     }
 
     /// When [`Defragmenter::run_slice`] is due, on the monotonic clock.
@@ -78,13 +94,15 @@ impl<'s> Defragmenter<'s> {
         let control = server.control.load();
         let config = &control.config;
         let Some(heap) = server.host.defrag_heap().filter(|_| config.memory.activedefrag && !control.loading) else {
-            return self.stop(0);
+            return self.stop(Pause::default());
         };
         let now = server.engine.clock().nanos();
         if now >= self.next_measurement {
             self.next_measurement = now + MEASURE_NANOS;
             let (fragmented, used) = (heap.fragmented_bytes(), server.host.used_memory() as u64);
-            if let Some(effort) = effort(config, fragmented, used) {
+            if let Some(effort) = effort(config, fragmented, used)
+                && (self.pass.is_some() || !self.pause.holds(now, fragmented))
+            {
                 let new = || Pass { found: fragmented, began: now, counted: now, next_slice: now, ..Pass::default() };
                 let pass = self.pass.get_or_insert_with(new);
                 // A pass does not slow down as it succeeds.
@@ -116,13 +134,14 @@ impl<'s> Defragmenter<'s> {
         server.stats.defrag_pass_nanos.set(now - pass.began);
         server.stats.latency.note("active-defrag-cycle", now - began, server.engine.now());
         if pass.shard == server.engine.shards.count() {
-            let pause = pass.pause_nanos(heap.fragmented_bytes());
-            self.stop(now + pause);
+            let left = heap.fragmented_bytes();
+            let until = now + pass.pause_nanos(left);
+            self.stop(Pause { until, left });
         }
     }
 
-    fn stop(&mut self, next_measurement: u64) {
-        (self.pass, self.next_measurement) = (None, next_measurement);
+    fn stop(&mut self, pause: Pause) {
+        (self.pass, self.pause, self.next_measurement) = (None, pause, 0);
         self.server.stats.defrag_effort.set(0);
         self.server.stats.defrag_pass_nanos.set(0);
     }
@@ -193,5 +212,11 @@ mod tests {
         assert_eq!(pass(3 * SECOND).pause_nanos(1100), 0, "keys were deleted meanwhile");
         assert_eq!(pass(3 * SECOND).pause_nanos(990), 300 * SECOND);
         assert_eq!(pass(1).pause_nanos(1000), 10 * SECOND);
+    }
+
+    #[test]
+    fn new_fragmentation_ends_a_pause() {
+        let pause = Pause { until: 50, left: 1000 };
+        assert_eq!([pause.holds(49, 1100), pause.holds(49, 1101), pause.holds(50, 1000)], [true, false, false]);
     }
 }
