@@ -253,7 +253,8 @@ impl Decoder {
 
     /// An error of this file as people should read it.
     pub fn refusal(&self, error: Error) -> Refusal {
-        Refusal { error, key: self.key().map(<[u8]>::to_vec), version: self.header.map(|header| header.version) }
+        let (key, version) = (self.key().map(<[u8]>::to_vec), self.header.map(|header| header.version));
+        Refusal { error, key, version, has_wrong_checksum: false }
     }
 
     /// The next event; `None` when more input is needed, or the end has been given:

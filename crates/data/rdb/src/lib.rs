@@ -17,7 +17,7 @@
 //! - [`encode::Form`] writes records whole or, for large collections, element by element. [`encode::Checksum`] is separate,
 //!   so encoding can run under a lock and checksumming outside it.
 //! - [`dump`] handles the payloads of DUMP and RESTORE, [`functions`] those of FUNCTION DUMP and RESTORE.
-//! - [`Refusal`] describes an error for the operator: the key and the remedy.
+//! - [`Refusal`] describes an error for the operator: the key and the remedy. [`Verifier`] tells damage from unknown data.
 //!
 //! Invariants:
 //! 1. No input panics, and memory stays below a fixed multiple of the bytes received. Lengths in the input are never
@@ -43,6 +43,7 @@ mod old;
 mod producers;
 mod read;
 mod refusal;
+mod verify;
 mod version;
 
 pub use decode::Decoder;
@@ -53,4 +54,5 @@ pub use feature::Feature;
 pub use kind::Kind;
 pub use read::Bounds;
 pub use refusal::{Refusal, Remedy};
+pub use verify::Verifier;
 pub use version::{Acceptance, Header, Magic, Version};

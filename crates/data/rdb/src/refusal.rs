@@ -14,6 +14,8 @@ pub struct Refusal {
     pub key: Option<Vec<u8>>,
     /// The version that the file names.
     pub version: Option<Version>,
+    /// A [`Verifier`](crate::Verifier) has found the file damaged, whatever the error looks like.
+    pub has_wrong_checksum: bool,
 }
 
 /// What helps.
@@ -37,6 +39,8 @@ pub enum Remedy {
     Unchecked,
     /// A copy of the file.
     Restore,
+    /// The same, because what looks like unsupported data is in a file with a wrong checksum.
+    RestoreChanged,
     /// Another file.
     OtherFile,
 }
@@ -44,6 +48,11 @@ pub enum Remedy {
 impl Refusal {
     /// What helps.
     pub fn remedy(&self) -> Remedy {
+        let apparent = self.apparent_remedy();
+        if self.has_wrong_checksum && !apparent.is_for_damage() { Remedy::RestoreChanged } else { apparent }
+    }
+
+    fn apparent_remedy(&self) -> Remedy {
         match self.error.damage {
             Damage::Signature => Remedy::OtherFile,
             Damage::Version(version) if Version(version).is_distant() => Remedy::Relax,
@@ -63,6 +72,13 @@ impl Refusal {
     /// Whether the file is of a server that may know more than we do.
     fn is_foreign(&self) -> bool {
         self.version.is_some_and(|version| version.is_foreign() || version.is_future())
+    }
+}
+
+impl Remedy {
+    /// Whether the file has lost its contents, so that no other release or setting would load them.
+    pub fn is_for_damage(self) -> bool {
+        matches!(self, Self::Restore | Self::RestoreChanged | Self::Unchecked | Self::OtherFile)
     }
 }
 
@@ -92,6 +108,7 @@ impl fmt::Display for Remedy {
             Self::RaiseLimit => "Set 'proto-max-bulk-len' as on the server that wrote this file",
             Self::Unchecked => "Restore a backup, or set 'rdbchecksum no' to load the file without verification",
             Self::Restore => "The file is corrupt: restore a backup",
+            Self::RestoreChanged => "The file has a wrong checksum, so it is corrupt: restore a backup",
             Self::OtherFile => "This is not an RDB file: check 'dir' and 'dbfilename'",
         })
     }

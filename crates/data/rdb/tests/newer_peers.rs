@@ -15,7 +15,7 @@ use std::io::Write;
 use rdb::decode::Options;
 use rdb::dump::{self, Refused};
 use rdb::envelope::{Codec, Payload};
-use rdb::{Acceptance, Bounds, Content, Damage, Decoder, Event, Feature, Refusal, Remedy, Summed};
+use rdb::{Acceptance, Bounds, Content, Damage, Decoder, Event, Feature, Refusal, Remedy, Summed, Verifier};
 use value::{Limits, Value};
 
 use crate::common::{Plain, plain, read};
@@ -176,6 +176,24 @@ fn a_compressed_file_is_read_in_chunks_of_any_size_and_its_damage_is_found() {
             changed[at] ^= 1;
             assert!(read(&changed, 7, Options::default()).ok().is_none_or(|read| read == whole), "changed at {at}");
         }
+    }
+}
+
+#[test]
+fn the_frame_decides_whether_a_compressed_file_is_damaged() {
+    let verdict = |file: &[u8]| {
+        let mut verifier = Verifier::default();
+        file.chunks(16).for_each(|chunk| verifier.feed(chunk));
+        verifier.is_damaged(None)
+    };
+    for file in [&seed!("rdb/valkey_lz4")[1..], &seed!("rdb/valkey_zstd")[1..]] {
+        assert_eq!((verdict(file), verdict(&file[..file.len() - 1])), (Some(false), Some(true)));
+        let mut changed = file.to_vec();
+        changed[file.len() / 2] ^= 1;
+        assert_eq!(verdict(&changed), Some(true));
+        // A later release may know this codec.
+        changed[4] = 9;
+        assert_eq!(verdict(&changed), None);
     }
 }
 

@@ -13,7 +13,7 @@ use command::registry::{Mode, Registry};
 use keyspace::shadow;
 use node::import::{Renamed, knows};
 use rdb::decode::{Doing, Options};
-use rdb::{Acceptance, Content, Damage, Decoder, Event, Header, Remedy, Summed};
+use rdb::{Acceptance, Content, Damage, Decoder, Event, Header, Remedy, Summed, Verifier};
 use resp::args::OwnedArgs;
 
 use crate::console::Console;
@@ -102,7 +102,7 @@ pub fn run(console: &mut Console<'_>, args: &[OsString], now: i64) -> i32 {
     let mut check = Check::new(console, request, now);
     check.info(0, format_args!("Checking RDB file {}", path.display()));
     match File::open(&path) {
-        Ok(mut file) => i32::from(check.whole(&mut file).is_none()),
+        Ok(mut file) => i32::from(check.whole(&mut file, path.extension().is_none_or(|it| it != "aof")).is_none()),
         Err(error) => {
             check.console.complain(format_args!("Cannot open file {}: {}", path.display(), os_text(&error)));
             check.info(0, format_args!("Check RDB returned error code 1 (0 means success)"));
@@ -115,7 +115,7 @@ pub fn run(console: &mut Console<'_>, args: &[OsString], now: i64) -> i32 {
 pub fn preamble(console: &mut Console<'_>, path: &Path, file: &mut dyn Read, now: i64) -> Option<Checked> {
     let mut check = Check::new(console, Request::default(), now);
     check.info(0, format_args!("Checking RDB file {}", path.display()));
-    check.whole(file)
+    check.whole(file, path.extension().is_some_and(|it| it == "rdb"))
 }
 
 /// A check under way.
@@ -138,10 +138,11 @@ impl<'c, 't> Check<'c, 't> {
         self.console.line(format_args!("[offset {offset}] {text}"));
     }
 
-    fn whole(&mut self, file: &mut dyn Read) -> Option<Checked> {
+    /// `is_alone`: no commands follow the snapshot.
+    fn whole(&mut self, file: &mut dyn Read, is_alone: bool) -> Option<Checked> {
         let options = Options { acceptance: Acceptance::Relaxed, skip: true, ..Options::default() };
         let mut decoder = Decoder::new(options);
-        let sound = self.read(&mut decoder, file);
+        let sound = self.read(&mut decoder, file, is_alone.then(Verifier::default));
         let refused = self.counts.left_out > 0;
         let (offset, code) = (decoder.offset(), i32::from(!sound || refused));
         self.info(offset, format_args!("Check RDB returned error code {code} (0 means success)"));
@@ -170,7 +171,7 @@ impl<'c, 't> Check<'c, 't> {
     }
 
     /// Reads to the end of the snapshot; false, and all is told, if it is damaged.
-    fn read(&mut self, decoder: &mut Decoder, file: &mut dyn Read) -> bool {
+    fn read(&mut self, decoder: &mut Decoder, file: &mut dyn Read, mut verifier: Option<Verifier>) -> bool {
         let mut chunk = vec![0; CHUNK];
         loop {
             let mut failure = None;
@@ -180,7 +181,10 @@ impl<'c, 't> Check<'c, 't> {
             });
             let Some(event) = next else {
                 if let Some(error) = failure {
-                    let refusal = decoder.refusal(error);
+                    let mut refusal = decoder.refusal(error);
+                    if let Some(verifier) = verifier.filter(|_| !refusal.remedy().is_for_damage()) {
+                        refusal.has_wrong_checksum = has_wrong_checksum(verifier, file, &refusal.error.damage);
+                    }
                     let text = text_of(&refusal.error.damage, decoder.header());
                     self.damage(decoder, refusal.error.offset, &text);
                     self.console.line(format_args!("[additional info] {}", refusal.remedy()));
@@ -194,6 +198,7 @@ impl<'c, 't> Check<'c, 't> {
                     Ok(count) => {
                         self.counts.bytes += count as u64;
                         decoder.feed(&chunk[..count]);
+                        verifier.iter_mut().for_each(|verifier| verifier.feed(&chunk[..count]));
                     }
                     Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                     Err(error) => {
@@ -331,6 +336,18 @@ fn shown(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
+/// Reads the rest of a file in which the decoder has found this.
+fn has_wrong_checksum(mut verifier: Verifier, file: &mut dyn Read, found: &Damage) -> bool {
+    let mut chunk = vec![0; CHUNK];
+    loop {
+        match file.read(&mut chunk) {
+            Ok(0) => return verifier.is_damaged(Some(found)) == Some(true),
+            Ok(count) => verifier.feed(&chunk[..count]),
+            Err(_) => return false,
+        }
+    }
+}
+
 fn text_of(damage: &Damage, header: Option<Header>) -> String {
     match (*damage).clone() {
         Damage::Type(byte) | Damage::Foreign(byte) => match header.map(|header| header.version) {
@@ -426,6 +443,14 @@ mod tests {
             assert!(text.contains(&format!("[offset 9] {noted} detected\n")), "{text}");
             assert!(text.contains(&format!("[offset 96] \\o/ RDB looks OK{verdict}\n")), "{text}");
         }
+    }
+
+    #[test]
+    fn an_unknown_type_is_damage_only_if_the_checksum_is_wrong() {
+        let mut bytes = file(b"VALKEY081", &[&b"\x63\x01k"[..], &vec![1; 2 * CHUNK]].concat());
+        assert!(check(&bytes, &[]).1.contains("A newer server wrote this file"));
+        bytes[9] += 1;
+        assert!(check(&bytes, &[]).1.contains("it is corrupt"));
     }
 
     #[test]

@@ -6,9 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use platform::disk::{self, DiskError};
-use rdb::encode::Checksum;
-use rdb::envelope::{Decompressor, Payload};
-use rdb::{Damage, Remedy};
+use rdb::{Damage, Verifier};
 
 use super::{LoadError, Reader, SnapshotError};
 use crate::aof::AofError;
@@ -54,99 +52,43 @@ impl Reader<'_> {
         Some(DamagedFile { path, why })
     }
 
-    /// A changed byte can look like an unknown type, and a new type like a changed byte. So the checksum decides.
+    /// Lets the checksum decide whether a file that was refused for unsupported data is corrupt instead.
+    pub(super) fn verified(&mut self, path: &Path, mut error: SnapshotError) -> SnapshotError {
+        if let SnapshotError::Refused(refusal) = &mut error
+            && !refusal.remedy().is_for_damage()
+        {
+            let verdict = self.has_wrong_checksum(path, Some(&refusal.error.damage));
+            refusal.has_wrong_checksum = matches!(verdict, Ok(Some(true)));
+        }
+        error
+    }
+
+    /// Without a checksum, the kind of the error decides.
     fn snapshot_damage(&mut self, path: &Path, error: &SnapshotError) -> Option<(PathBuf, String)> {
-        let (looks_damaged, why) = match error {
-            SnapshotError::Refused(it) if matches!(it.error.damage, Damage::Version(_)) => return None,
-            SnapshotError::Refused(it) => (
-                matches!(it.remedy(), Remedy::Restore | Remedy::Unchecked | Remedy::OtherFile),
-                format!("{} at offset {}", it.error.damage, it.error.offset),
-            ),
-            _ => (false, "its checksum is wrong".to_owned()),
+        let (found, looks_damaged, why) = match error {
+            SnapshotError::Refused(it) => (Some(&it.error.damage), it.remedy().is_for_damage(), it.error.to_string()),
+            _ => (None, false, "its checksum is wrong".to_owned()),
         };
-        // Commands follow the snapshot in a file from before Redis 7.
-        let has_commands = path.extension().is_some_and(|it| it == "aof");
-        let verdict = if has_commands { Ok(None) } else { self.has_wrong_checksum(path) };
-        verdict
+        self.has_wrong_checksum(path, found)
             .map_or_else(|error| error.is_media_error(), |it| it.unwrap_or(looks_damaged))
             .then(|| (path.into(), why))
     }
 
-    /// `None` if the snapshot has no checksum.
-    fn has_wrong_checksum(&mut self, path: &Path) -> Result<Option<bool>, DiskError> {
+    /// See [`Verifier::is_damaged`]. It reads the file again.
+    fn has_wrong_checksum(&mut self, path: &Path, found: Option<&Damage>) -> Result<Option<bool>, DiskError> {
+        // Commands may follow the snapshot in an AOF from before Redis 7.
+        let is_dump = path == disk::path(&self.server.config().snapshot.dbfilename);
+        if !is_dump && path.extension().is_none_or(|it| it != "rdb") {
+            return Ok(None);
+        }
         let Some(mut file) = self.platform.disk.open(path)? else { return Ok(None) };
-        let (mut stored, mut sum, mut buffer) = ([0; 8], Checksum::new(true), vec![0; self.piece]);
-        file.read_at(0, &mut stored)?;
-        if stored.starts_with(rdb::envelope::MAGIC) {
-            return has_damaged_frame(&mut buffer, |into| {
-                let len = file.read(into)?;
-                Ok(self.importer.pause(0).is_ok().then_some(len))
-            });
-        }
-        let mut left = file.size()?.saturating_sub(8);
-        file.read_at(left, &mut stored)?;
-        while left > 0 {
-            let len = file.read(&mut buffer[..left.min(self.piece as u64) as usize])?;
-            if len == 0 || self.importer.pause(0).is_err() {
-                return Ok(None);
+        let (mut verifier, mut buffer) = (Verifier::default(), vec![0; self.piece]);
+        while self.importer.pause(0).is_ok() {
+            match file.read(&mut buffer)? {
+                0 => return Ok(verifier.is_damaged(found)),
+                len => verifier.feed(&buffer[..len]),
             }
-            sum.update(&buffer[..len]);
-            left -= len as u64;
         }
-        Ok((stored != [0; 8]).then(|| sum.finish() != stored))
-    }
-}
-
-/// Decompresses a file and discards the output. `read` returns 0 at the end, and `None` to give up. The result is `None` if
-/// the envelope is unknown, or the frame is complete and has no checksum.
-fn has_damaged_frame(
-    buffer: &mut [u8],
-    mut read: impl FnMut(&mut [u8]) -> Result<Option<usize>, DiskError>,
-) -> Result<Option<bool>, DiskError> {
-    let (mut decompressor, mut piece) = (Decompressor::new(Payload::Snapshot), Vec::new());
-    loop {
-        piece.clear();
-        match decompressor.read(&mut piece) {
-            Ok(true) => continue,
-            Ok(false) => {}
-            Err(Damage::Frame(_)) => return Ok(Some(true)),
-            Err(_) => return Ok(None),
-        }
-        match read(buffer)? {
-            None => return Ok(None),
-            Some(0) => break,
-            Some(len) => decompressor.feed(&buffer[..len]),
-        }
-    }
-    let is_unfinished = decompressor.is_in_frame() || !decompressor.rest().is_empty();
-    Ok((is_unfinished || decompressor.has_checksum()).then_some(is_unfinished))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::has_damaged_frame;
-
-    fn verdict(mut file: &[u8]) -> Option<bool> {
-        let result = has_damaged_frame(&mut [0; 16], |into| Ok(std::io::Read::read(&mut file, into).ok()));
-        result.ok().flatten()
-    }
-
-    #[test]
-    fn the_frame_decides_whether_a_compressed_file_is_damaged() {
-        let seed: &[u8] = include_bytes!("../../../../../fuzz/seeds/rdb/valkey_zstd");
-        // The first byte of a seed is the fuzzer's.
-        let file = &seed[1..];
-        assert_eq!(verdict(file), Some(false));
-        assert_eq!(verdict(&file[..file.len() - 1]), Some(true));
-
-        // The type of a key becomes that of a path hash, which is unsupported.
-        let mut changed = file.to_vec();
-        let at = file.windows(5).position(|bytes| bytes == b"\x00\x03key").unwrap();
-        changed[at] = 23;
-        assert_eq!(verdict(&changed), Some(true));
-
-        // A later release may know this codec.
-        changed[4] = 9;
-        assert_eq!(verdict(&changed), None);
+        Ok(None)
     }
 }

@@ -113,11 +113,12 @@ impl<'a> Reader<'a> {
                     self.persistence.loading.update(|figures| figures.loaded = 0);
                     return self.snapshot(path, Options { keep_expired: true, expire_fields: false, ..options });
                 }
-                fed => fed?,
+                fed => fed.map_err(|error| self.verified(path, error))?,
             }
             self.pause(n, loader.keys() - std::mem::replace(&mut keys, loader.keys()))?;
         }
-        let summary = loader.finish(self.server, &mut self.importer.space())?;
+        let finished = loader.finish(self.server, &mut self.importer.space());
+        let summary = finished.map_err(|error| self.verified(path, error))?;
         self.importer.inherit(summary.writer);
         if !options.is_trial {
             self.importer.open_slot_imports(&summary.slot_imports);
@@ -185,7 +186,7 @@ impl<'a> Reader<'a> {
                 }
                 read += n as u64;
                 let fed = self.feed(&mut loader, &buffer[..n]);
-                fed.map_err(|error| LoadError::Base { name: name.clone(), error: Some(error) })?;
+                fed.map_err(|error| LoadError::Base { name: name.clone(), error: Some(self.verified(path, error)) })?;
                 if !loader.is_done() {
                     self.pause(n, loader.keys() - std::mem::replace(&mut keys, loader.keys()))?;
                     n = file.read(&mut buffer).map_err(fail)?;

@@ -356,3 +356,26 @@ fn an_aof_gives_the_data_of_a_client_in_any_number_of_groups() {
         assert_eq!(node.say(client, "DEBUG DIGEST"), digest, "{threads} threads");
     }
 }
+
+#[test]
+fn damage_that_looks_like_newer_data_is_called_corrupt() {
+    let refusal = |file: &[u8]| {
+        let node = Node::with_files("loading-process-events-interval-bytes 1024", &[("dump.rdb", file)]);
+        crate::drive::assemble::recover(node.server, 1).expect_err("it is refused").to_string()
+    };
+    let (body, mut sum) = ([&b"VALKEY081\x63\x01k"[..], &[1; 3000], b"\xff"].concat(), Checksum::new(true));
+    sum.update(&body);
+    // The envelope, and a frame with one uncompressed block and its checksum. As in Valkey's files, the CRC is zero.
+    let (head, block) = (b"VCS\x01\x02\x00\x01\x28\xb5\x2f\xfd\x04\x58", (body.len() as u32 + 8) << 3 | 1);
+    let zstd = [&head[..], &block.to_le_bytes()[..3], &body, &[0; 8], b"\x70\xcd\x81\xd9"].concat();
+    for intact in [zstd, [&body[..], &sum.finish()].concat()] {
+        assert!(refusal(&intact).contains("A newer server wrote this file"), "{}", refusal(&intact));
+        let at = intact.iter().position(|byte| *byte == b'k').expect("the key");
+        // An unknown type, and a path hash.
+        for kind in [98, 23] {
+            let mut changed = intact.clone();
+            changed[at - 2] = kind;
+            assert!(refusal(&changed).contains("it is corrupt"), "{}", refusal(&changed));
+        }
+    }
+}
