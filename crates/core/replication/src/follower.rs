@@ -71,8 +71,6 @@ pub struct Follower<'s, L> {
     backoff: Backoff,
     /// The stream continues with a command that cannot be applied.
     needs_full_sync: bool,
-    /// Damaged commands may have been applied before their checksum arrived. Only a full sync repairs that.
-    has_unverified_writes: bool,
     session: Option<Session>,
 }
 
@@ -96,6 +94,8 @@ struct Session {
     /// The stream that a dual-channel sync has buffered is being applied.
     is_applying_buffer: bool,
     streams_since: Option<u64>,
+    /// The offset at which the stream has begun.
+    stream_start: ReplOffset,
     silence: Silence,
     acked_ms: u64,
     /// The last acknowledgement declined a promotion.
@@ -113,6 +113,11 @@ impl Session {
         let is_plain = || self.inbox.lock().decompressor.as_ref().is_some_and(StreamDecompressor::is_plain);
         let is_caught_up = self.streams_since.is_some() && !self.is_applying_buffer && self.held == 0;
         allowed != self.codec && is_caught_up && (allowed.is_some() || !is_plain())
+    }
+
+    /// The offset from which commands were applied before their checksum arrived, if this stream does that.
+    fn unverified_from(&self) -> Option<ReplOffset> {
+        self.inbox.lock().decompressor.as_ref()?.is_unverified().then_some(self.stream_start)
     }
 }
 
@@ -135,7 +140,6 @@ impl<'s, L: Local> Follower<'s, L> {
             generation: 0,
             backoff,
             needs_full_sync: false,
-            has_unverified_writes: false,
             session: None,
         }
     }
@@ -179,10 +183,7 @@ impl<'s, L: Local> Follower<'s, L> {
             state.link_reached(LinkStage::Handshake);
             (state.is_handing_over(), state.resume_point(history, end))
         });
-        // In a `FAILOVER` this server has been the primary, so its data are the reference.
-        self.has_unverified_writes &= !take_over;
-        let may_resume = !is_stuck && !needs_full_sync && !self.has_unverified_writes;
-        let resume = (self.journal.has_backlog() && may_resume).then_some(position);
+        let resume = (self.journal.has_backlog() && !is_stuck && !needs_full_sync).then_some(position);
         // Only the main connection shows its roster. A second one could reach a primary that has restarted empty.
         let may_use_channel = line.has_channel() && !take_over && !self.local.is_awaited();
         let (announced_host, announced_port) = config.announced_address();
@@ -216,6 +217,7 @@ impl<'s, L: Local> Follower<'s, L> {
             unpacker: None,
             is_applying_buffer: false,
             streams_since: None,
+            stream_start: end,
             silence: Silence::since(self.now_ms()),
             acked_ms: 0,
             has_declined: false,
@@ -292,11 +294,13 @@ impl<'s, L: Local> Follower<'s, L> {
         let (now, session) = (self.now_ms(), self.session.take());
         let streamed_ms = session.as_ref().and_then(|session| session.streams_since).map_or(0, |since| now - since);
         let is_refusal = matches!(error, Some(LinkError::Refused(_)));
-        let is_unverified =
-            |it: &Session| it.inbox.lock().decompressor.as_ref().is_some_and(StreamDecompressor::is_unverified);
-        self.has_unverified_writes |=
-            matches!(error, Some(LinkError::Protocol(_))) && session.as_ref().is_some_and(is_unverified);
         self.local.rest();
+        let is_bad_input = is_refusal || matches!(error, Some(LinkError::Protocol(_)));
+        if let Some(start) = session.as_ref().filter(|_| is_bad_input).and_then(Session::unverified_from)
+            && start < self.journal.end()
+        {
+            self.local.fork_history(start);
+        }
         if let Some(why) = error.map(LinkError::to_string) {
             if self.backoff.failed(&why, session.as_ref().is_none_or(|session| !session.is_accepted), now) {
                 match error {
@@ -373,7 +377,7 @@ impl<'s, L: Local> Follower<'s, L> {
                 Action::Payload(bytes) => self.payload(&bytes, line)?,
                 Action::Loaded => {
                     self.end_payload(line)?;
-                    (self.needs_full_sync, self.has_unverified_writes) = (false, false);
+                    self.needs_full_sync = false;
                     self.begin_stream(line)?;
                 }
                 Action::Continue(id) => {
@@ -395,9 +399,9 @@ impl<'s, L: Local> Follower<'s, L> {
     }
 
     fn begin_stream(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
-        let now = self.now_ms();
+        let (now, end) = (self.now_ms(), self.journal.end());
         let session = self.session()?;
-        (session.streams_since, session.is_accepted) = (Some(now), true);
+        (session.streams_since, session.stream_start, session.is_accepted) = (Some(now), end, true);
         self.acknowledge(line)
     }
 

@@ -156,7 +156,7 @@ impl<L: Local> Follower<'_, L> {
     fn end_channel(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
         line.close_channel();
         self.end_payload(line)?;
-        (self.needs_full_sync, self.has_unverified_writes) = (false, false);
+        self.needs_full_sync = false;
         let Channel { buffer, mut buffered, .. } = self.session()?.channel.take().ok_or(LinkError::Lost)?;
         self.begin_stream(line)?;
         self.session()?.is_applying_buffer = true;

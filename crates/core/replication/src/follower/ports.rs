@@ -203,6 +203,9 @@ pub trait Local {
 
     /// Continues the history `asked`, under the new ID if the primary has sent one.
     fn resume(&mut self, asked: ReplId, id: Option<ReplId>) -> Result<(), LinkError>;
+    /// The stream after this offset may have been damaged. Moves it to a replication ID of its own, also in the files, so that
+    /// no partial resynchronization continues from it.
+    fn fork_history(&mut self, at: ReplOffset);
     /// Creates the file in which the snapshot waits to be loaded, and which then becomes the base of the AOF. Returns
     /// false if the snapshot is to go to the [`Line`]'s file instead.
     fn create_base(&mut self) -> bool;

@@ -2,6 +2,7 @@
 
 use journal::{History, ReplId, ReplOffset};
 use node::server::LogLevel;
+use platform::replication_id;
 use replication::FullSyncReason;
 use replication::follower::Local;
 
@@ -32,6 +33,22 @@ impl Applier<'_> {
             server.describe_data();
         }
         server.disconnect_replicas();
+    }
+
+    /// Gives the log after `at` a new ID. The primary's stays in the history, or the checks before a full sync would refuse that
+    /// server as unrelated. The executor holds the global lock.
+    pub(super) fn disown_stream(&self, at: ReplOffset) {
+        let (server, mut history) = (self.server, self.server.journal.history());
+        server.host.log(LogLevel::Warning, "Damaged writes may have been applied, so this replica needs a full sync");
+        server.durability.with(|state, at| state.diverge(at));
+        history.follow(replication_id(&*server.host), at);
+        server.journal.set_history(history);
+        server.disconnect_replicas();
+        server.persistence.aof.record_position();
+        if !self.config().snapshot.save.is_empty() {
+            // The snapshot file may have such writes under the primary's ID.
+            server.persistence.schedule_save();
+        }
     }
 
     /// Logs and counts a full sync to this offset.

@@ -369,6 +369,16 @@ impl<'s> Local for Applier<'s> {
         Ok(())
     }
 
+    fn fork_history(&mut self, at: ReplOffset) {
+        self.wait_for_global_lock();
+        if self.executor.control().is_replica() {
+            self.disown_stream(at);
+        }
+        self.executor.lease.release();
+        self.server.persistence.aof.catch_up();
+        self.server.persistence.recovery.flush_unless_stalled();
+    }
+
     fn create_base(&mut self) -> bool {
         // With save points, `dbfilename` is expected to have the current data too.
         let config = Some(self.config()).filter(|config| config.snapshot.save.is_empty());

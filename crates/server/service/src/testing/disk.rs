@@ -86,6 +86,11 @@ impl MemoryDisk {
         self.find(Path::new(path)).map(|bytes| bytes.lock().clone())
     }
 
+    /// Copies all files to another disk.
+    pub fn copy_to(&self, other: &MemoryDisk) {
+        self.0.lock().iter().for_each(|(path, bytes)| other.put(&path.to_string_lossy(), &bytes.lock()));
+    }
+
     fn find(&self, path: &Path) -> Option<Bytes> {
         self.0.lock().get(&name(path)).cloned()
     }

@@ -5,43 +5,11 @@ use std::assert_matches;
 use engine::lease::Taken;
 use journal::{DbIndex, History, RecordKind, ReplId, ReplOffset};
 use node::run::{Executor, OwnTask};
-use replication::follower::{HANDOVER_MS, Line, LinkError};
-use session::ClientInfo;
+use replication::follower::{HANDOVER_MS, LinkError};
 
+use super::mock_primary::Primary;
 use crate::replica::{self, Follower, Receiver};
 use crate::testing::Node;
-
-/// The primary's end of the link.
-#[derive(Default)]
-struct Primary {
-    unread: Vec<u8>,
-    /// The words of each command that the replica has sent.
-    requests: Vec<Vec<String>>,
-}
-
-impl Line for Primary {
-    fn send(&mut self, bytes: &[u8]) -> Result<(), LinkError> {
-        self.requests.push(String::from_utf8_lossy(bytes).lines().skip(2).step_by(2).map(str::to_owned).collect());
-        Ok(())
-    }
-    fn receive_ready(&mut self, _: usize) -> Result<Option<Vec<u8>>, LinkError> {
-        Ok(Some(std::mem::take(&mut self.unread)).filter(|bytes| !bytes.is_empty()))
-    }
-    fn create_file(&mut self, _: &[u8]) -> Result<(), LinkError> {
-        Err(LinkError::Lost)
-    }
-    fn write_file(&mut self, _: &[u8]) -> Result<(), LinkError> {
-        Err(LinkError::Lost)
-    }
-    fn finish_file(&mut self) -> Result<(), LinkError> {
-        Err(LinkError::Lost)
-    }
-    fn read_file(&mut self, _: u64, _: &mut [u8]) -> Result<usize, LinkError> {
-        Err(LinkError::Lost)
-    }
-    fn remove_file(&mut self) {}
-    fn pause(&mut self, _: u64) {}
-}
 
 struct Replica {
     node: Node<'static>,
@@ -63,17 +31,9 @@ impl Replica {
         server.journal.restart(History::new(id), ReplOffset(0), Some(DbIndex(0)));
         server.durability.with(|state, at| state.snapshot_installed(at));
         let (mut follower, mut primary) = (replica::follower(server, crate::commands::table(), 1), Primary::default());
-        let target = follower.target().expect("it is a replica");
-        follower.connecting(&target);
-        follower.connected(&target, ClientInfo::new(99, 0, -1, 0), &mut primary).expect("it sends PING");
-        while !follower.lend() {
-            let reply = match &primary.requests.remove(0)[..] {
-                [name, ..] if name == "PSYNC" => "+CONTINUE\r\n",
-                [_, option, ..] if option.starts_with("durability") => "-ERR unknown option\r\n",
-                _ => "+OK\r\n",
-            };
-            follower.received(reply.as_bytes(), &mut primary).expect("the handshake goes on");
-        }
+        primary.accept(&mut follower);
+        follower.received(b"+CONTINUE\r\n", &mut primary).expect("the stream begins");
+        assert!(follower.lend());
         let mut receiver = follower.receiver().expect("it is durable");
         receiver.step(&mut primary);
         node.pass_idle(HANDOVER_MS as i64);
@@ -249,41 +209,4 @@ fn the_lag_is_bounded() {
     // Both commands form one run, of which the journal has a part.
     assert_eq!(it.apply(), Ok(()));
     assert_eq!((it.node.server.journal.end().0, it.ask("GET n")), (end, "$1\r\n1\r\n".to_owned()));
-}
-
-/// Connects, answers the handshake up to `PSYNC`, and returns the replication ID that this asks for.
-fn requested_history(follower: &mut Follower<'static>, primary: &mut Primary) -> String {
-    primary.requests.clear();
-    let target = follower.target().expect("it is a replica");
-    follower.connecting(&target);
-    follower.connected(&target, ClientInfo::new(99, 0, -1, 0), primary).expect("it sends PING");
-    loop {
-        let request = primary.requests.remove(0);
-        if request[0] == "PSYNC" {
-            return request[1].clone();
-        }
-        follower.received(b"+OK\r\n", primary).expect("the handshake goes on");
-    }
-}
-
-#[test]
-fn a_wrong_checksum_in_the_zstd_stream_of_valkey_forces_a_full_sync() {
-    let config = "repl-compression zstd\npropagation-error-behavior ignore";
-    let mut node = Node::with_threads(config, 1, 8);
-    crate::drive::assemble::recover(node.server, 1).expect("there are no files");
-    let (server, client) = (node.server, node.connect());
-    node.say(client, "REPLICAOF 127.0.0.1 7000");
-    let id = ReplId::parse(&[b'a'; 40]).expect("an id");
-    server.journal.restart(History::new(id), ReplOffset(0), Some(DbIndex(0)));
-    let (mut follower, mut primary) = (replica::follower(server, crate::commands::table(), 1), Primary::default());
-    assert_eq!(requested_history(&mut follower, &mut primary), "a".repeat(40));
-    follower.received(b"+CONTINUE\r\n", &mut primary).expect("the stream begins");
-
-    // The envelope, the frame's header, and a last block of 14 uncompressed bytes. Then comes the checksum.
-    let frame = b"VCS\x01\x02\x00\x02\x28\xb5\x2f\xfd\x04\x58\x71\x00\x00*1\r\n$4\r\nPING\r\n";
-    follower.received(frame, &mut primary).expect("nothing is verified yet");
-    let error = follower.received(&[0; 4], &mut primary).expect_err("the checksum is wrong");
-    assert_matches!(error, LinkError::Protocol(_));
-    follower.closed(Some(&error));
-    assert_eq!(requested_history(&mut follower, &mut primary), "?");
 }
