@@ -26,6 +26,7 @@
 //!   owners     one           in such a cluster: after every event at most one node serves a slot, and it has every acknowledged write
 //!   history    complete      the faults give no cause to lose a write, so the final primaries must have every acknowledged one
 //!   operator   patient       without Sentinels: waits for a primary that is gone, and nothing may be lost
+//!   compressed often         two seeds of three have `repl-compression`
 //!   calm-ms    300           how long nothing happens at first
 //!   run-ms     6000          when faults are over
 //!   heal-ms    20000         how long the survivors may take to agree
@@ -148,6 +149,8 @@ pub struct Scenario {
     pub think_ms: Span,
     /// Of a thousand reads from its primary, a durable replica applies so many late.
     pub slow_apply: u64,
+    /// Whether most runs have `repl-compression`.
+    pub has_compressed_runs: bool,
     /// How long nothing happens at first.
     pub calm_ms: u64,
     /// When faults are over.
@@ -228,6 +231,7 @@ impl Scenario {
             administrators: 0,
             think_ms: one(20),
             slow_apply: 20,
+            has_compressed_runs: false,
             calm_ms: 300,
             run_ms: 6000,
             heal_ms: 30_000,
@@ -299,6 +303,7 @@ impl Scenario {
             "clients" => self.clients = Span::parse(value)?,
             "proxy-clients" => self.proxy_clients = value.parse().ok()?,
             "administrators" => self.administrators = value.parse().ok()?,
+            "compressed" if value == "often" => self.has_compressed_runs = true,
             "slow-apply" => self.slow_apply = value.parse().ok()?,
             "think-ms" => self.think_ms = Span::parse(value)?,
             "calm-ms" => self.calm_ms = value.parse().ok()?,

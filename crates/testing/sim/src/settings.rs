@@ -55,6 +55,8 @@ pub struct Settings {
     pub stated_failure_ms: u64,
     /// What the drawn values add to the stated ones.
     pub extra: Extra,
+    /// The value of `repl-compression`, unless that is `no`.
+    pub codec: Option<&'static str>,
 }
 
 impl Settings {
@@ -63,13 +65,17 @@ impl Settings {
         let mut random = Random::new(seed.rotate_left(16) ^ 0x5e77);
         let stated = fix(scenario, |it| Some(it.value.clone()));
         let has_defaults = seed % ALL_DEFAULTS == 1;
+        // Compression changes the packets of a run, so the recorded seeds of weakened rules have none.
+        let is_compressed = scenario.has_compressed_runs && !has_defaults && scenario.weakened.is_none();
+        let codec = [Some("lz4"), None, Some("zstd")][(seed % 3) as usize].filter(|_| is_compressed);
         loop {
             let mut drawn = fix(scenario, |it| it.draw(&mut random).filter(|_| !has_defaults));
             let extra = Extra::between(&stated, &drawn);
             let (usual, longer) = (scenario.run_ms, scenario.run_ms + extra.cost_ms());
             if has_defaults || random.below(longer * longer) <= usual * usual {
                 drawn.heal_ms += extra.heal_ms;
-                return Settings { scenario: drawn, stated_failure_ms: stated.failure_timeout_ms(), extra };
+                drawn.server.extend(codec.map(|codec| format!("repl-compression {codec}\n")));
+                return Settings { scenario: drawn, stated_failure_ms: stated.failure_timeout_ms(), extra, codec };
             }
         }
     }

@@ -132,7 +132,7 @@ pub fn run(scenario: &Scenario, template: &Template, orders: &Orders) -> Outcome
     let settings = Settings::draw(scenario, orders.seed);
     let template = template.with(&settings.scenario.server);
     let mut world = World::new(&settings, &template, orders, &arena);
-    let lived = catch_unwind(AssertUnwindSafe(|| world.live()));
+    let lived = catch_unwind(AssertUnwindSafe(|| world.live().and_then(|()| world.check_codecs())));
     let has_panicked = lived.is_err();
     let lived = lived.unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
@@ -374,6 +374,15 @@ impl<'s> World<'s> {
             let client = ClientProgram::new(pid, n, finding, self.think, random);
             self.processes[pid.index()].start(Program::Client(Box::new(client)), &mut self.u);
         }
+    }
+
+    /// Every link has the codec that the run has drawn.
+    fn check_codecs(&self) -> Result<(), String> {
+        let mut codecs = self.processes.iter().filter_map(|it| it.server()).flat_map(|server| server.codecs());
+        let wanted = self.settings.codec;
+        codecs
+            .find(|codec| *codec != wanted)
+            .map_or(Ok(()), |codec| Err(format!("a link has {codec:?}, not {wanted:?}")))
     }
 
     fn live(&mut self) -> Result<(), String> {

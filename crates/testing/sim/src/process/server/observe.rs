@@ -36,6 +36,12 @@ impl ServerProgram<'_> {
         if is_over { std::mem::take(&mut self.traffic.has_full_sync) } else { self.traffic.has_full_sync }
     }
 
+    /// The codec of each of its replicas.
+    pub fn codecs(&self) -> Vec<Option<&'static str>> {
+        let codec = |replica: &replication::Replica| replica.announced().codec.map(|codec| codec.name());
+        self.server.replication.with(|state| state.replicas().iter().map(codec).collect())
+    }
+
     /// Whether its snapshot thread is working on a full sync.
     pub fn sends_snapshot(&self) -> bool {
         self.job.is_some() && self.server.persistence.running() == Some(Kind::Sync)
