@@ -1,4 +1,4 @@
-//! The TTLs of hash fields and set members: the `HEXPIRE` and `SEXPIRE` families, once their arguments are parsed.
+//! The TTLs of hash fields and set members: the `HEXPIRE` and `SEXPIRE` families, apart from the order of their options.
 //!
 //! ```text
 //!   -2  no such element, or no such key      0  the condition does not hold      2  the time is past: the element is removed
@@ -10,8 +10,9 @@
 
 use command::context::{Context, Done};
 use command::effects::class;
-use keyspace::{FieldTtl, Key, RdbFeatures, UnixMillis};
+use keyspace::{FieldTtl, Key, UnixMillis};
 use resp::args::Args;
+use resp::error::Error;
 use smallvec::SmallVec;
 use structures::number;
 use value::{ElementKind, Expiring};
@@ -21,6 +22,28 @@ use crate::options::expired_already;
 
 /// Names of fields or members.
 pub(crate) type Names<'a> = SmallVec<&'a [u8], 8>;
+
+/// What a command replies if its `FIELDS n …` or `MEMBERS n …` is malformed.
+pub(crate) struct ListErrors {
+    pub keyword: Error,
+    pub not_integer: Error,
+    pub not_positive: Error,
+    /// The number is not that of the remaining arguments.
+    pub mismatch: Error,
+}
+
+/// The elements with which a command ends, each `width` words long. Their keyword is at index `at`.
+pub(crate) fn listed<'a, T: Expiring>(
+    args: &Args<'a>,
+    at: usize,
+    width: usize,
+    errors: ListErrors,
+) -> Result<Args<'a>, Error> {
+    args.at(at).eq_ignore_ascii_case(T::KIND.keyword()).ok_or(errors.keyword)?;
+    let count = number::parse_i64(args.at(at + 1)).ok_or(errors.not_integer)?;
+    let count = usize::try_from(count).ok().filter(|count| *count > 0).ok_or(errors.not_positive)?;
+    Some(args.from(at + 2)).filter(|named| count.checked_mul(width) == Some(named.len())).ok_or(errors.mismatch)
+}
 
 /// Gives the named elements an expiry time.
 pub(crate) fn expire<T: Expiring>(
@@ -87,7 +110,6 @@ pub(crate) fn report<T: Expiring>(
     match ttl {
         FieldTtl::At(at) => {
             ctx.space.timed(key, T::KIND, at);
-            ctx.space.note_features(key, T::KIND.choose(RdbFeatures::NONE, RdbFeatures::MEMBER_TIMES));
             changed::<T>(ctx, key, names, T::KIND.choose("hexpire", "sexpire"), left);
         }
         FieldTtl::None => changed::<T>(ctx, key, names, T::KIND.choose("hpersist", "spersist"), left),

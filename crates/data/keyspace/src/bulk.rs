@@ -152,7 +152,7 @@ impl Space<'_> {
         }
         let (expire, mut is_timed) = (entry.expire(), false);
         if let Payload::Value(value) = entry.payload() {
-            self.note_features(&key, RdbFeatures::of(value));
+            self.note_features(&key, RdbFeatures::to_remember(value));
             is_timed = first_due(entry.payload()).is_some();
         }
         let (table, mut observers) = match self.must_prepare(&key) {

@@ -429,7 +429,7 @@ impl Space<'_> {
         self.pack_key(key, &mut entry);
         let timed = first_due(entry.payload()).is_some();
         if let Payload::Value(value) = entry.payload() {
-            self.note_features(key, RdbFeatures::of(value));
+            self.note_features(key, RdbFeatures::to_remember(value));
         }
         let access = self.access(key);
         let (table, mut observers) = self.change(key);
@@ -553,7 +553,7 @@ impl Space<'_> {
         let mut over = false;
         let timed = matches!(&new, Content::Value(value) if value.earliest_expire().is_some());
         if let Content::Value(value) = &new {
-            self.note_features(key, RdbFeatures::of(value));
+            self.note_features(key, RdbFeatures::to_remember(value));
         }
         let arrival = self.arrival();
         let (table, mut observers, packer) =

@@ -33,7 +33,7 @@ impl RdbFeatures {
     pub const INDEXES: Self = Self(1 << 5);
     /// Dictionaries, synonyms, and options of indexes that release 0.4.0 does not have.
     pub const INDEXES_2: Self = Self(1 << 6);
-    /// Set members with a TTL.
+    /// Set members with a TTL. These are known exactly, too.
     pub const MEMBER_TIMES: Self = Self(1 << 7);
     /// How a replica or the target of a slot migration declares that it supports those.
     pub const MEMBER_TIMES_CAPABILITY: &str = "member-ttls";
@@ -77,7 +77,7 @@ impl RdbFeatures {
         for shard in shards {
             all |= Self::FIELD_TIMES.when(shard.has_times());
             for (_, db) in shard.dbs.iter().filter(|(_, db)| !db.is_empty()) {
-                all |= db.features.without(Self::MEMBER_TIMES.when(!db.timed.has_sets()));
+                all |= db.features | Self::MEMBER_TIMES.when(db.timed.has_sets());
             }
         }
         all
@@ -90,9 +90,13 @@ impl RdbFeatures {
 
     /// What this value needs, apart from field TTLs.
     pub fn of(value: &Value) -> Self {
+        if let Value::Set(set) = value { Self::MEMBER_TIMES.when(set.expiring() > 0) } else { Self::to_remember(value) }
+    }
+
+    /// The part of that which a database remembers, because it does not count such values.
+    pub(crate) fn to_remember(value: &Value) -> Self {
         match value {
-            Value::Raw(_) | Value::List(_) | Value::Hash(_) | Value::Zset(_) => Self::NONE,
-            Value::Set(set) => Self::MEMBER_TIMES.when(set.expiring() > 0),
+            Value::Raw(_) | Value::List(_) | Value::Hash(_) | Value::Set(_) | Value::Zset(_) => Self::NONE,
             Value::Stream(stream) => {
                 Self::STREAMS
                     | Self::PRODUCERS.when(stream.producers.is_some())
@@ -117,7 +121,7 @@ impl Shard {
                     break;
                 }
                 if let Payload::Value(value) = found.payload() {
-                    present |= RdbFeatures::of(value);
+                    present |= RdbFeatures::to_remember(value);
                 }
             }
             db.features = present;

@@ -314,17 +314,20 @@ fn same_extension(old: &mut Link, ours: &mut Link, of: &ValueType, key: &[u8], i
 
 fn string(link: &mut Link, key: &[u8]) -> Result<Option<RawString>> {
     let payload = link.ask(&[b"DUMP".as_slice(), key])?;
-    Ok(match rdb::dump::read(payload.as_bytes().unwrap_or_default(), &Limits::default(), Acceptance::Relaxed, true) {
-        Ok(Content::Int(number)) => Some(RawString::from_bytes(number.to_string().as_bytes())),
-        Ok(Content::Bytes(bytes)) => Some(RawString::from_bytes(bytes)),
-        Ok(Content::Value(value::Value::Raw(string))) => Some(string),
+    Ok(match content(&payload) {
+        Some(Content::Int(number)) => Some(RawString::from_bytes(number.to_string().as_bytes())),
+        Some(Content::Bytes(bytes)) => Some(RawString::from_bytes(bytes)),
+        Some(Content::Value(value::Value::Raw(string))) => Some(string),
         _ => None,
     })
 }
 
+fn content(dump: &Value) -> Option<Content<'_>> {
+    rdb::dump::read(dump.as_bytes()?, &Limits::default(), Acceptance::Relaxed, true).ok()
+}
+
 fn decoded(dump: &Value) -> Option<value::Value> {
-    let content = rdb::dump::read(dump.as_bytes()?, &Limits::default(), Acceptance::Relaxed, true);
-    if let Ok(Content::Value(value)) = content { Some(value) } else { None }
+    if let Content::Value(value) = content(dump)? { Some(value) } else { None }
 }
 
 fn extension(link: &mut Link, key: &[u8]) -> Result<Option<Extension>> {

@@ -43,3 +43,20 @@ pub const fn block(name: &'static str, args: &'static [Arg]) -> Arg {
     arg.args = args;
     arg
 }
+
+const EX: Arg = integer("seconds").token("EX");
+const PX: Arg = integer("milliseconds").token("PX");
+const EXAT: Arg = unix_time("unix-time-seconds").token("EXAT");
+const PXAT: Arg = unix_time("unix-time-milliseconds").token("PXAT");
+
+/// The TTL options of a command that writes a value.
+pub const EXPIRATION_OR_KEEPTTL: Arg =
+    oneof("expiration", &[EX, PX, EXAT, PXAT, word("keepttl", "KEEPTTL")]).optional();
+
+/// The TTL options of a command that keeps the TTL by default.
+pub const EXPIRATION_OR_PERSIST: Arg =
+    oneof("expiration", &[EX, PX, EXAT, PXAT, word("persist", "PERSIST")]).optional();
+
+/// The options of `EXPIRE` and its variants.
+pub const EXPIRE_CONDITION: Arg =
+    oneof("condition", &[word("nx", "NX"), word("xx", "XX"), word("gt", "GT"), word("lt", "LT")]).optional();

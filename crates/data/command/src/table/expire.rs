@@ -1,7 +1,7 @@
 //! Keys of any type: expiration.
 
 use crate::keyspec::{KeyFlags as K, KeySpec};
-use crate::row::arg::{integer, key, oneof, unix_time, word};
+use crate::row::arg::{EXPIRE_CONDITION, integer, key, unix_time};
 use crate::row::{Categories as C, Flags as F, Group, Row};
 
 pub static ROWS: &[Row] = &[
@@ -11,13 +11,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::KEYSPACE])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::UPDATE])])
-        .args(&[
-            key("key", 0),
-            integer("seconds"),
-            oneof("condition", &[word("nx", "NX"), word("xx", "XX"), word("gt", "GT"), word("lt", "LT")])
-                .optional()
-                .since("7.0.0"),
-        ])
+        .args(&[key("key", 0), integer("seconds"), EXPIRE_CONDITION.since("7.0.0")])
         .history(&[("7.0.0", "New: `NX`, `XX`, `GT` and `LT`.")]),
     Row::new("expireat", Group::Generic, "1.2.0", -3)
         .summary("Set a key's expiration as a Unix time in seconds")
@@ -25,13 +19,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::KEYSPACE])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::UPDATE])])
-        .args(&[
-            key("key", 0),
-            unix_time("unix-time-seconds"),
-            oneof("condition", &[word("nx", "NX"), word("xx", "XX"), word("gt", "GT"), word("lt", "LT")])
-                .optional()
-                .since("7.0.0"),
-        ])
+        .args(&[key("key", 0), unix_time("unix-time-seconds"), EXPIRE_CONDITION.since("7.0.0")])
         .history(&[("7.0.0", "New: `NX`, `XX`, `GT` and `LT`.")]),
     Row::new("expiretime", Group::Generic, "7.0.0", 2)
         .summary("Return a key's expiration as a Unix time in seconds")
@@ -53,13 +41,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::KEYSPACE])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::UPDATE])])
-        .args(&[
-            key("key", 0),
-            integer("milliseconds"),
-            oneof("condition", &[word("nx", "NX"), word("xx", "XX"), word("gt", "GT"), word("lt", "LT")])
-                .optional()
-                .since("7.0.0"),
-        ])
+        .args(&[key("key", 0), integer("milliseconds"), EXPIRE_CONDITION.since("7.0.0")])
         .history(&[("7.0.0", "New: `NX`, `XX`, `GT` and `LT`.")]),
     Row::new("pexpireat", Group::Generic, "2.6.0", -3)
         .summary("Set a key's expiration as a Unix time in milliseconds")
@@ -67,13 +49,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::KEYSPACE])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::UPDATE])])
-        .args(&[
-            key("key", 0),
-            unix_time("unix-time-milliseconds"),
-            oneof("condition", &[word("nx", "NX"), word("xx", "XX"), word("gt", "GT"), word("lt", "LT")])
-                .optional()
-                .since("7.0.0"),
-        ])
+        .args(&[key("key", 0), unix_time("unix-time-milliseconds"), EXPIRE_CONDITION.since("7.0.0")])
         .history(&[("7.0.0", "New: `NX`, `XX`, `GT` and `LT`.")]),
     Row::new("pexpiretime", Group::Generic, "7.0.0", 2)
         .summary("Return a key's expiration as a Unix time in milliseconds")

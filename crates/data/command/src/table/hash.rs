@@ -1,7 +1,10 @@
 //! Hashes and their expiring fields.
 
 use crate::keyspec::{KeyFlags as K, KeySpec};
-use crate::row::arg::{block, double, integer, key, oneof, pattern, string, unix_time, word};
+use crate::row::arg::{
+    EXPIRATION_OR_KEEPTTL, EXPIRATION_OR_PERSIST, EXPIRE_CONDITION, block, double, integer, key, oneof, pattern,
+    string, word,
+};
 use crate::row::{Categories as C, Flags as F, Group, Row};
 use crate::traits::Traits;
 
@@ -30,7 +33,7 @@ pub static ROWS: &[Row] = &[
         .args(&[
             key("key", 0),
             integer("seconds"),
-            oneof("condition", &[word("nx", "NX"), word("xx", "XX"), word("gt", "GT"), word("lt", "LT")]).optional(),
+            EXPIRE_CONDITION,
             block("fields", &[integer("numfields"), string("field").multiple()]).token("FIELDS"),
         ]),
     Row::new("hexpireat", Group::Hash, "9.0.0", -6)
@@ -42,9 +45,7 @@ pub static ROWS: &[Row] = &[
         .args(&[
             key("key", 0),
             integer("unix-time-seconds"),
-            oneof("condition", &[word("nx", "NX"), word("xx", "XX"), word("gt", "GT"), word("lt", "LT")])
-                .optional()
-                .since("9.0.0"),
+            EXPIRE_CONDITION.since("9.0.0"),
             block("fields", &[integer("numfields").key_spec(0), string("field").multiple()]).token("FIELDS"),
         ]),
     Row::new("hexpiretime", Group::Hash, "9.0.0", -5)
@@ -90,17 +91,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::UPDATE])])
         .args(&[
             key("key", 0),
-            oneof(
-                "expiration",
-                &[
-                    integer("seconds").token("EX"),
-                    integer("milliseconds").token("PX"),
-                    unix_time("unix-time-seconds").token("EXAT"),
-                    unix_time("unix-time-milliseconds").token("PXAT"),
-                    word("persist", "PERSIST"),
-                ],
-            )
-            .optional(),
+            EXPIRATION_OR_PERSIST,
             block("fields", &[integer("numfields").key_spec(0), string("field").multiple()]).token("FIELDS"),
         ]),
     Row::new("himport", Group::Hash, "8.10.0", -2)
@@ -194,9 +185,7 @@ pub static ROWS: &[Row] = &[
         .args(&[
             key("key", 0),
             integer("milliseconds"),
-            oneof("condition", &[word("nx", "NX"), word("xx", "XX"), word("gt", "GT"), word("lt", "LT")])
-                .optional()
-                .since("9.0.0"),
+            EXPIRE_CONDITION.since("9.0.0"),
             block("fields", &[integer("numfields").key_spec(0), string("field").multiple()]).token("FIELDS"),
         ]),
     Row::new("hpexpireat", Group::Hash, "9.0.0", -6)
@@ -208,9 +197,7 @@ pub static ROWS: &[Row] = &[
         .args(&[
             key("key", 0),
             integer("unix-time-milliseconds"),
-            oneof("condition", &[word("nx", "NX"), word("xx", "XX"), word("gt", "GT"), word("lt", "LT")])
-                .optional()
-                .since("9.0.0"),
+            EXPIRE_CONDITION.since("9.0.0"),
             block("fields", &[integer("numfields").key_spec(0), string("field").multiple()]).token("FIELDS"),
         ]),
     Row::new("hpexpiretime", Group::Hash, "9.0.0", -5)
@@ -277,17 +264,7 @@ pub static ROWS: &[Row] = &[
             key("key", 0),
             oneof("key-condition", &[word("nx", "NX"), word("xx", "XX")]).optional(),
             oneof("fields-condition", &[word("fnx", "FNX"), word("fxx", "FXX")]).optional(),
-            oneof(
-                "expiration",
-                &[
-                    integer("seconds").token("EX"),
-                    integer("milliseconds").token("PX"),
-                    unix_time("unix-time-seconds").token("EXAT"),
-                    unix_time("unix-time-milliseconds").token("PXAT"),
-                    word("keepttl", "KEEPTTL"),
-                ],
-            )
-            .optional(),
+            EXPIRATION_OR_KEEPTTL,
             block(
                 "fields",
                 &[integer("numfields").key_spec(0), block("data", &[string("field"), string("value")]).multiple()],

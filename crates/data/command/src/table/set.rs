@@ -1,13 +1,13 @@
 //! Sets.
 
 use crate::keyspec::{KeyFlags as K, KeySpec};
-use crate::row::arg::{block, integer, key, oneof, pattern, string, unix_time, word};
+use crate::row::arg::{
+    EXPIRATION_OR_KEEPTTL, EXPIRE_CONDITION, block, integer, key, oneof, pattern, string, unix_time, word,
+};
 use crate::row::{Arg, Categories as C, Flags as F, Group, Row};
 use crate::traits::Traits;
 
 const MEMBERS: Arg = block("members", &[integer("nummembers"), string("member").multiple()]).token("MEMBERS");
-const CONDITION: Arg =
-    oneof("condition", &[word("nx", "NX"), word("xx", "XX"), word("gt", "GT"), word("lt", "LT")]).optional();
 
 /// A command that reads the TTLs of members.
 const fn reads_ttl(name: &'static str, summary: &'static str) -> Row {
@@ -44,17 +44,7 @@ pub static ROWS: &[Row] = &[
         .args(&[
             key("key", 0),
             oneof("condition", &[word("mnx", "MNX"), word("mxx", "MXX")]).optional(),
-            oneof(
-                "expiration",
-                &[
-                    integer("seconds").token("EX"),
-                    integer("milliseconds").token("PX"),
-                    unix_time("unix-time-seconds").token("EXAT"),
-                    unix_time("unix-time-milliseconds").token("PXAT"),
-                    word("keepttl", "KEEPTTL"),
-                ],
-            )
-            .optional(),
+            EXPIRATION_OR_KEEPTTL,
             MEMBERS,
         ]),
     Row::new("scard", Group::Set, "1.0.0", 2)
@@ -89,11 +79,11 @@ pub static ROWS: &[Row] = &[
     sets_ttl("sexpire", -6, &[F::WRITE, F::FAST], "Set the TTL of set members in seconds").args(&[
         key("key", 0),
         integer("seconds"),
-        CONDITION,
+        EXPIRE_CONDITION,
         MEMBERS,
     ]),
     sets_ttl("sexpireat", -6, &[F::WRITE, F::FAST], "Set the expiration of set members as a Unix time in seconds")
-        .args(&[key("key", 0), unix_time("unix-time-seconds"), CONDITION, MEMBERS]),
+        .args(&[key("key", 0), unix_time("unix-time-seconds"), EXPIRE_CONDITION, MEMBERS]),
     reads_ttl("sexpiretime", "Return the expiration of set members as a Unix time in seconds"),
     Row::new("sinter", Group::Set, "1.0.0", -2)
         .summary("Intersect sets")
@@ -151,7 +141,7 @@ pub static ROWS: &[Row] = &[
     sets_ttl("spexpire", -6, &[F::WRITE, F::FAST], "Set the TTL of set members in milliseconds").args(&[
         key("key", 0),
         integer("milliseconds"),
-        CONDITION,
+        EXPIRE_CONDITION,
         MEMBERS,
     ]),
     sets_ttl(
@@ -160,7 +150,7 @@ pub static ROWS: &[Row] = &[
         &[F::WRITE, F::FAST],
         "Set the expiration of set members as a Unix time in milliseconds",
     )
-    .args(&[key("key", 0), unix_time("unix-time-milliseconds"), CONDITION, MEMBERS]),
+    .args(&[key("key", 0), unix_time("unix-time-milliseconds"), EXPIRE_CONDITION, MEMBERS]),
     reads_ttl("spexpiretime", "Return the expiration of set members as a Unix time in milliseconds"),
     Row::new("spop", Group::Set, "1.0.0", -2)
         .summary("Pop random members from a set")

@@ -1,7 +1,9 @@
 //! Strings.
 
 use crate::keyspec::{KeyFlags as K, KeyRule, KeySpec};
-use crate::row::arg::{block, double, integer, key, oneof, string, unix_time, word};
+use crate::row::arg::{
+    EXPIRATION_OR_KEEPTTL, EXPIRATION_OR_PERSIST, block, double, integer, key, oneof, string, unix_time, word,
+};
 use crate::row::{Categories as C, Flags as F, Group, Row};
 use crate::traits::Traits;
 
@@ -85,20 +87,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1)
             .flags(&[K::RW, K::ACCESS, K::UPDATE])
             .notes("Changes the expiration, hence RW and UPDATE")])
-        .args(&[
-            key("key", 0),
-            oneof(
-                "expiration",
-                &[
-                    integer("seconds").token("EX"),
-                    integer("milliseconds").token("PX"),
-                    unix_time("unix-time-seconds").token("EXAT"),
-                    unix_time("unix-time-milliseconds").token("PXAT"),
-                    word("persist", "PERSIST"),
-                ],
-            )
-            .optional(),
-        ]),
+        .args(&[key("key", 0), EXPIRATION_OR_PERSIST]),
     Row::new("getrange", Group::String, "2.4.0", 4)
         .summary("Read a part of a string")
         .complexity("O(N), N = length of the part returned.")
@@ -149,17 +138,7 @@ pub static ROWS: &[Row] = &[
             word("saturate", "SATURATE").optional().summary("Stop at the bound instead of leaving the value alone."),
             string("lowerbound").token("LBOUND").optional().summary("A number of the increment's kind."),
             string("upperbound").token("UBOUND").optional().summary("A number of the increment's kind."),
-            oneof(
-                "expiration",
-                &[
-                    integer("seconds").token("EX"),
-                    integer("milliseconds").token("PX"),
-                    unix_time("unix-time-seconds").token("EXAT"),
-                    unix_time("unix-time-milliseconds").token("PXAT"),
-                    word("persist", "PERSIST"),
-                ],
-            )
-            .optional(),
+            EXPIRATION_OR_PERSIST,
             word("enx", "ENX").optional().summary("Leave an expiration that is there alone."),
         ]),
     Row::new("lcs", Group::String, "7.0.0", -3)
@@ -202,17 +181,7 @@ pub static ROWS: &[Row] = &[
             integer("numkeys"),
             block("data", &[key("key", 0), string("value")]).multiple(),
             oneof("condition", &[word("nx", "NX"), word("xx", "XX")]).optional(),
-            oneof(
-                "expiration",
-                &[
-                    integer("seconds").token("EX"),
-                    integer("milliseconds").token("PX"),
-                    unix_time("unix-time-seconds").token("EXAT"),
-                    unix_time("unix-time-milliseconds").token("PXAT"),
-                    word("keepttl", "KEEPTTL"),
-                ],
-            )
-            .optional(),
+            EXPIRATION_OR_KEEPTTL,
         ])
         .tips(&["request_policy:multi_shard", "response_policy:all_succeeded"]),
     Row::new("msetnx", Group::String, "1.0.1", -3)

@@ -9,8 +9,16 @@ use resp::error::{self, Error};
 use structures::number;
 use value::{Hash, Met};
 
+use crate::element_ttl::{ListErrors, listed};
 pub(super) use crate::element_ttl::{Names, journal};
-use crate::options::{integer, is};
+use crate::options::is;
+
+pub(super) const ERRORS: ListErrors = ListErrors {
+    keyword: error::common::SYNTAX,
+    not_integer: error::common::NOT_INTEGER,
+    not_positive: error::hash::NUMFIELDS,
+    mismatch: error::hash::NUMFIELDS,
+};
 
 /// Where FIELDS stands behind optional words, which begin at `first`.
 pub(super) fn find(args: &Args<'_>, first: usize) -> Result<usize, Error> {
@@ -20,10 +28,7 @@ pub(super) fn find(args: &Args<'_>, first: usize) -> Result<usize, Error> {
 
 /// The fields behind the word FIELDS at this place, if there are as many as their number says, each `width` words long.
 pub(super) fn named<'a>(args: &Args<'a>, at: usize, width: usize) -> Result<Args<'a>, Error> {
-    let count = integer(args.at(at + 1))?;
-    let fields = args.from(at + 2);
-    let fits = usize::try_from(count).is_ok_and(|count| count > 0 && count.checked_mul(width) == Some(fields.len()));
-    if fits { Ok(fields) } else { Err(error::hash::NUMFIELDS) }
+    listed::<Hash>(args, at, width, ERRORS)
 }
 
 /// The arguments with all options in front of FIELDS, if some stand behind the fields. Redis 8.6 takes them there, and journals them so.
@@ -37,11 +42,6 @@ pub(super) fn reordered(args: &Args<'_>, first: usize, width: usize) -> Option<O
     let mut words: Vec<&[u8]> = args.iter().collect();
     words[place..].rotate_left(end - place);
     Some(OwnedArgs::from_slices(&words))
-}
-
-/// The fields of a command that has no optional words.
-pub(super) fn plain<'a>(args: &Args<'a>) -> Result<Args<'a>, Error> {
-    if is(args.at(2), "FIELDS") { named(args, 2, 1) } else { Err(error::common::SYNTAX) }
 }
 
 /// What a command that writes a hash finds out about the times of its fields, to be told when it is done with it.

@@ -35,5 +35,5 @@ fn set(ctx: &mut Context<'_, '_>, unit: TimeUnit) -> Done {
 }
 
 pub(super) fn hpersist(ctx: &mut Context<'_, '_>) -> Done {
-    element_ttl::persist::<Hash>(ctx, fields::plain(&ctx.args)?)
+    element_ttl::persist::<Hash>(ctx, fields::named(&ctx.args, 2, 1)?)
 }

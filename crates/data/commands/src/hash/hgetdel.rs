@@ -10,7 +10,7 @@ use super::answer_or_null;
 use super::fields::{self, Names, Times};
 
 pub(super) fn hgetdel(ctx: &mut Context<'_, '_>) -> Done {
-    let named = fields::plain(&ctx.args)?;
+    let named = fields::named(&ctx.args, 2, 1)?;
     let (key, moment) = (ctx.key(1), ctx.space.moment());
     let Some(hash) = ctx.space.edit::<Hash>(&key)? else {
         ctx.reply.array(named.len());

@@ -1,11 +1,13 @@
 //! HTTL, HPTTL, HEXPIRETIME, HPEXPIRETIME: when fields of a hash expire.
 
 use command::context::{Context, Done};
-use resp::error;
+use resp::error::common::{NOT_INTEGER, SYNTAX};
 use value::Hash;
 
-use super::fields;
-use crate::element_ttl;
+use crate::element_ttl::{self, ListErrors};
+
+const ERRORS: ListErrors =
+    ListErrors { keyword: SYNTAX, not_integer: NOT_INTEGER, not_positive: SYNTAX, mismatch: SYNTAX };
 
 pub(super) fn httl(ctx: &mut Context<'_, '_>) -> Done {
     let now = ctx.now().0;
@@ -27,7 +29,6 @@ pub(super) fn hpexpiretime(ctx: &mut Context<'_, '_>) -> Done {
 
 /// Answers the times from `base` to the ends of the fields, in units of `millis` milliseconds.
 fn answer(ctx: &mut Context<'_, '_>, base: i64, millis: i64) -> Done {
-    let named =
-        fields::plain(&ctx.args).map_err(|e| if e == error::hash::NUMFIELDS { error::common::SYNTAX } else { e })?;
+    let named = element_ttl::listed::<Hash>(&ctx.args, 2, 1, ERRORS)?;
     element_ttl::times::<Hash>(ctx, named, base, millis)
 }

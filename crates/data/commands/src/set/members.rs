@@ -40,13 +40,6 @@ pub(super) fn count(word: &[u8]) -> Option<usize> {
     number::parse_i64(word).filter(|count| (1..=i32::MAX.into()).contains(count)).map(|count| count as usize)
 }
 
-/// The members of a command that has no options.
-pub(super) fn plain<'a>(args: &Args<'a>) -> Result<Args<'a>, Error> {
-    is(args.at(2), "MEMBERS").ok_or(error::set::STTL_KEYWORD)?;
-    let count = number::parse_i64(args.at(3)).filter(|count| *count > 0).ok_or(error::set::STTL_COUNT)?;
-    Some(args.from(4)).filter(|members| members.len() as i64 == count).ok_or(error::set::STTL_MISMATCH)
-}
-
 /// The expiry time that an argument means.
 pub(super) fn expiry_time(ctx: &Context<'_, '_>, time: Time<'_>) -> Result<UnixMillis, Error> {
     (integer(time.amount)? >= 0).ok_or(error::set::NEGATIVE_TIME)?;

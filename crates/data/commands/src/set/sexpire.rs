@@ -7,7 +7,7 @@ use resp::error::{self, Error};
 use value::Set;
 
 use super::members;
-use crate::element_ttl;
+use crate::element_ttl::{self, ListErrors};
 use crate::keys::expire::Conditions;
 use crate::options::{Time, TimeUnit, is};
 
@@ -28,7 +28,7 @@ pub(super) fn spexpireat(ctx: &mut Context<'_, '_>) -> Done {
 }
 
 pub(super) fn spersist(ctx: &mut Context<'_, '_>) -> Done {
-    let named = members::plain(&ctx.args).map_err(|error| wrong_type_or(ctx, error))?;
+    let named = listed(ctx)?;
     element_ttl::persist::<Set>(ctx, named)
 }
 
@@ -49,8 +49,19 @@ pub(super) fn spexpiretime(ctx: &mut Context<'_, '_>) -> Done {
 }
 
 fn times(ctx: &mut Context<'_, '_>, base: i64, millis: i64) -> Done {
-    let named = members::plain(&ctx.args).map_err(|error| wrong_type_or(ctx, error))?;
+    let named = listed(ctx)?;
     element_ttl::times::<Set>(ctx, named, base, millis)
+}
+
+/// The members of a command that has no options.
+fn listed<'a>(ctx: &mut Context<'a, '_>) -> Result<Args<'a>, Error> {
+    const ERRORS: ListErrors = ListErrors {
+        keyword: error::set::STTL_KEYWORD,
+        not_integer: error::set::STTL_COUNT,
+        not_positive: error::set::STTL_COUNT,
+        mismatch: error::set::STTL_MISMATCH,
+    };
+    element_ttl::listed::<Set>(&ctx.args, 2, 1, ERRORS).map_err(|error| wrong_type_or(ctx, error))
 }
 
 fn expire(ctx: &mut Context<'_, '_>, unit: TimeUnit) -> Done {
