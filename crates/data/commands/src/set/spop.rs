@@ -28,12 +28,13 @@ pub(super) fn spop(ctx: &mut Context<'_, '_>) -> Done {
 fn pop_one(ctx: &mut Context<'_, '_>) -> Done {
     let (key, moment) = (ctx.key(1), ctx.space.moment());
     let set = ctx.space.edit::<Set>(&key)?;
+    // Before the draw, so that the compiler merges this test with that of `alive`.
+    let had_ttls = set.as_ref().is_some_and(|set| set.expiring() > 0);
     let drawn = set.as_ref().and_then(|set| set.alive(moment).random(&mut || ctx.random.draw()));
     let (Some(member), Some(set)) = (drawn.map(|member| Text::from(&*member.text())), set) else {
         ctx.reply.null();
         return Ok(());
     };
-    let had_ttls = set.expiring() > 0;
     set.remove(&member);
     Removal::of(set, had_ttls).report(ctx, &key, "spop", 1);
     ctx.effects.rewrite(ctx.space.db, &[b"SREM", key.bytes, &member]);
