@@ -8,8 +8,8 @@
 //! distinguishes a record from other encodings (see `dual`). It also says whether the hash has passed the limits of a listpack.
 //!
 //! Invariants:
-//! 1. The names alone decide whether a hash that a client writes becomes a record (`worth`). Waiting for names to recur
-//!    would make the size of a data set depend on the order in which it is written. `names` has the table of lists.
+//! 1. A hash that a client writes becomes a record if its names look like those of an object (`worth`), and the table of lists
+//!    (`names`) has or admits them.
 //! 2. Removing a field clears its bit and keeps the list, so it never allocates. `supersets` finds such lists again
 //!    during a load, also for hashes whose remaining names would not get a list of their own.
 
@@ -115,21 +115,22 @@ impl Record {
         arrival: Arrival,
     ) -> Option<Record> {
         let (names, count) = encode_names(names)?;
-        let (gets_list, is_loaded) = (deserves_list(&names), arrival == Arrival::Loaded);
-        if !gets_list && !is_loaded {
-            return None;
+        if arrival == Arrival::Written {
+            let list = deserves_list(&names).then(|| table.intern(&names, arrival))??;
+            return Some(Record::new(list, first(count), MARK, &[&encode_values(values)?]));
         }
-        let values = encode_values(values).filter(|values| gets_list || capacity(HEADER + values.len()) < memory)?;
+        let values =
+            encode_values(values).filter(|values| capacity(HEADER + values.len()) < memory || deserves_list(&names))?;
         let record = |list, mask| Record::new(list, mask, MARK, &[&values]);
         if let Some(list) = table.find(&names) {
             return Some(record(list, first(count)));
         }
+        let gets_list = deserves_list(&names);
         let surcharge = if gets_list { 0 } else { LIST_OVERHEAD + names.len() };
-        if is_loaded && let Some(superset) = table.supersets().find(&names, surcharge) {
-            let list = table.find(&superset.list).unwrap_or_else(|| table.intern(&superset.list));
-            return Some(record(list, superset.mask));
+        match table.supersets().find(&names, surcharge) {
+            Some(superset) => Some(record(table.intern(&superset.list, arrival)?, superset.mask)),
+            None => Some(record(gets_list.then(|| table.intern(&names, arrival))??, first(count))),
         }
-        gets_list.then(|| record(table.intern(&names), first(count)))
     }
 
     /// `values` are encoded, and within the limit.
@@ -272,8 +273,7 @@ impl Record {
         if count > MOST_NAMES || !deserves_list(&names) {
             return None;
         }
-        let table = list.table();
-        Some(Record::new(table.find(&names).unwrap_or_else(|| table.intern(&names)), first(count), mark, &values))
+        Some(Record::new(list.table().intern(&names, Arrival::Written)?, first(count), mark, &values))
     }
 
     /// Removes a field, and returns whether it was there.

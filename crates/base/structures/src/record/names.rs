@@ -8,6 +8,7 @@
 //! 1. A list is in its table exactly while it has references. The count reaches zero only under the write lock of its
 //!    stripe, and a lookup raises it under the read lock.
 //! 2. Every change of the table's memory is reported to its owner, on the thread that causes it.
+//! 3. A list that one hash has alone is a loss. So beyond the first thousand lists, names get one only if they recur.
 //!
 //! The table belongs to all shards together, so that its size does not depend on the number of threads. A record
 //! reads its names without a lock. The locks are leaves, held for one operation on a hash table.
@@ -18,6 +19,7 @@ use std::ptr::NonNull;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 
+use super::Arrival;
 use super::supersets::Supersets;
 use crate::defrag::Defrag;
 use crate::footprint::Footprint;
@@ -26,6 +28,16 @@ use crate::packed::{size_class, slice, write_bytes};
 use crate::table::{Table, Thin};
 
 const STRIPES: usize = 32;
+
+/// A stripe takes so many lists at first sight.
+const FREE_LISTS: usize = 32;
+
+/// After that, a loaded list needs so many hashes. Clients need more, and more with each list, so that a load, which sees the
+/// hashes in another order, finds their lists again.
+const LOADED_HASHES: u16 = 4;
+
+/// The lists that a stripe can be counting at once.
+const CANDIDATES: usize = 512;
 
 /// One reference, in [`Header::state`]. The bits below it hold the length.
 const REFERENCE: u64 = 1 << 16;
@@ -52,9 +64,33 @@ struct Padded(RwLock<Stripe>);
 struct Stripe {
     lists: Table<List>,
     on_resize: Option<OnResize>,
+    candidates: Vec<Candidate>,
+}
+
+/// The names that lead a majority vote among those that share this slot.
+#[derive(Clone, Copy, Default)]
+struct Candidate {
+    tag: u16,
+    votes: u16,
 }
 
 impl Stripe {
+    /// Counts a hash whose names have no list, and returns whether they get one.
+    fn admits(&mut self, hash: u64, arrival: Arrival) -> bool {
+        if self.lists.len() < FREE_LISTS {
+            return true;
+        }
+        let written_hashes = u16::try_from(self.lists.len() / 4).unwrap_or(u16::MAX);
+        self.candidates.resize(CANDIDATES, Candidate::default());
+        let (candidate, tag) = (&mut self.candidates[hash as usize / STRIPES % CANDIDATES], (hash >> 32) as u16);
+        if candidate.tag != tag && candidate.votes > 0 {
+            candidate.votes -= 1;
+            return false;
+        }
+        *candidate = Candidate { tag, votes: candidate.votes.saturating_add(1).min(written_hashes) };
+        candidate.votes >= if arrival == Arrival::Loaded { LOADED_HASHES } else { written_hashes }
+    }
+
     /// The bucket that an empty table keeps is not counted.
     fn memory(&self) -> usize {
         if self.lists.is_empty() { 0 } else { self.lists.footprint() }
@@ -89,18 +125,23 @@ impl NameTable {
         stripe.lists.find(hash, names).map(|list| list.refer())
     }
 
-    /// The same, added if it is new. It takes the write lock, so try [`NameTable::find`] first.
-    pub(super) fn intern(&self, names: &[u8]) -> Names {
+    /// The same, added if it is new and admitted.
+    pub(super) fn intern(&self, names: &[u8], arrival: Arrival) -> Option<Names> {
+        self.find(names).or_else(|| self.add(names, arrival))
+    }
+
+    fn add(&self, names: &[u8], arrival: Arrival) -> Option<Names> {
         let hash = hash(names);
         let mut stripe = self.write(hash);
         if let Some(list) = stripe.lists.find(hash, names) {
-            return list.refer();
+            return Some(list.refer());
         }
+        stripe.admits(hash, arrival).then_some(())?;
         let (list, before) = (List::new(names, self.clone()), stripe.memory());
         let reference = list.refer();
         stripe.lists.insert(hash, list, &mut ());
         stripe.report(before, stripe.memory());
-        reference
+        Some(reference)
     }
 
     fn stripe(&self, hash: u64) -> &RwLock<Stripe> {

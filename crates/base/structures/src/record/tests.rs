@@ -25,7 +25,7 @@ fn split(pairs: &Listpack) -> Option<(Buffer, Buffer)> {
 /// A record, whatever its names look like.
 fn shared(pairs: &Listpack, table: &NameTable) -> Record {
     let (names, values) = split(pairs).expect("it is within the limits");
-    Record::new(table.find(&names).unwrap_or_else(|| table.intern(&names)), first(pairs.len() / 2), MARK, &[&values])
+    Record::new(table.intern(&names, Arrival::Written).unwrap(), first(pairs.len() / 2), MARK, &[&values])
 }
 
 fn with_names(names: &str) -> Listpack {
@@ -184,6 +184,26 @@ fn a_load_tells_apart_kinds_that_have_names_in_common() {
             records.push(record);
         }
         assert!(bytes.load(Relaxed) < 20 * records.len(), "{}", bytes.load(Relaxed));
+    }
+}
+
+#[test]
+#[cfg_attr(miri, ignore = "slow")]
+fn only_names_that_recur_get_lists_beyond_the_first() {
+    for arrival in [Arrival::Written, Arrival::Loaded] {
+        let ((table, bytes), mut random) = (counted(), Random::new(1));
+        let mut word = || String::from_iter((0..16).map(|_| char::from(b'a' + random.below(26) as u8)));
+        let mut unique = || record_of(&with_names(&[word(), word(), word()].join(" ")), &table, arrival);
+        let mut records = Vec::from_iter((0..3000).filter_map(|_| unique()));
+        let before = bytes.load(Relaxed);
+        records.extend((0..3000).filter_map(|_| unique()));
+        assert_eq!((records.len(), bytes.load(Relaxed)), (1024, before));
+        // Kinds that arrive later, in turn and among unique names, soon get their lists.
+        for n in 0..2000 {
+            let common = record_of(&with_names(&format!("user_id created_at kind_{}", n % 100)), &table, arrival);
+            assert!(unique().is_none() && (n < 1200 || common.is_some()), "{n}");
+            records.extend(common);
+        }
     }
 }
 

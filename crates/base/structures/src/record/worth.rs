@@ -1,4 +1,4 @@
-//! Decides from the names alone whether a hash gets a list of names, so that the order of writes does not matter.
+//! Decides from the names alone whether a hash may get a list of names.
 //!
 //! A hash that is used as a map, such as a cart, has names that no other hash has. A list would make it larger, and
 //! each new field would lock the table. It keeps its names.
