@@ -38,6 +38,7 @@ pub use self::id::Id;
 pub(crate) use self::words::are_same;
 use crate::hash::hash;
 use crate::item::Item;
+use crate::packed::read_uint;
 use crate::{number, varint};
 
 /// The longest text that is packed.
@@ -109,8 +110,15 @@ pub(crate) fn strip(prefix: &[u8], suffix: &[u8], text: &[u8]) -> Option<Range<u
 pub struct IdRef<'a>(pub(crate) &'a [u8]);
 
 impl<'a> IdRef<'a> {
-    /// The text.
+    /// The ID that these bytes begin with, and the rest.
     #[inline]
+    pub fn split(bytes: &'a [u8]) -> (Self, &'a [u8]) {
+        let (id, rest) = split_id(bytes);
+        (IdRef(id), rest)
+    }
+
+    /// The text.
+    #[inline(always)]
     pub fn item(self) -> Item<'a> {
         id::integer(self.0).map_or(Item::Packed(Packed { template: &[], id: self.0 }), Item::Int)
     }
@@ -130,17 +138,24 @@ impl std::fmt::Debug for Packed<'_> {
 }
 
 /// Writes the text of an item, and returns its length.
-#[inline]
+#[inline(always)]
 fn write(template: &[u8], id: &[u8], out: &mut [u8; MAX_TEXT + 7]) -> usize {
+    // Most items are a short prefix and a short number, which need no call.
+    if let [len @ 4..=8, prefix @ ..] = template
+        && prefix.len() == usize::from(*len)
+        && id::short_width(id[0]).is_some()
+        && let number @ ..100_000_000 = read_uint(&id[1..])
+    {
+        out[..8].copy_from_slice(&read_uint(prefix).to_le_bytes());
+        return prefix.len() + words::write_decimal(number, &mut out[prefix.len()..]);
+    }
+    write_any(template, id, out)
+}
+
+fn write_any(template: &[u8], id: &[u8], out: &mut [u8; MAX_TEXT + 7]) -> usize {
     let (prefix, suffix) = affixes(template);
-    // Most prefixes are short, and two moves cost less than a call.
-    match (prefix.len(), prefix.first_chunk::<4>(), prefix.last_chunk::<4>()) {
-        (0, ..) => {}
-        (len @ ..=8, Some(first), Some(last)) => {
-            out[..4].copy_from_slice(first);
-            out[len - 4..len].copy_from_slice(last);
-        }
-        (len, ..) => out[..len].copy_from_slice(prefix),
+    if !prefix.is_empty() {
+        out[..prefix.len()].copy_from_slice(prefix);
     }
     let end = prefix.len() + id::write(id, &mut out[prefix.len()..]);
     if !suffix.is_empty() {
@@ -273,7 +288,8 @@ pub fn is_id(text: &[u8]) -> bool {
 /// The bytes of the templates that repeat an earlier one. A leaf saves at most these over items that stand alone.
 pub fn repeated_template_bytes<'a>(items: impl Iterator<Item = Item<'a>>) -> usize {
     let (mut seen, mut bytes) = (SmallVec::<u64, 64>::new(), 0);
-    for parts in items.filter_map(Parts::of).filter(|parts| parts.template_size() > 0) {
+    let texts = items.filter(|item| !matches!(item, Item::Int(_)));
+    for parts in texts.filter_map(Parts::of).filter(|parts| parts.template_size() > 0) {
         match parts.template_hash() {
             template if seen.contains(&template) => bytes += parts.template_size(),
             template => seen.push(template),
@@ -323,16 +339,19 @@ pub fn split(bytes: &[u8]) -> (Item<'_>, &[u8]) {
             let (id, rest) = split_id(rest);
             (Item::Packed(Packed { template, id }), rest)
         }
-        LONG => split_long(rest),
+        LONG => {
+            let (text, rest) = split_long(rest);
+            (Item::Bytes(text), rest)
+        }
         _ => {
-            let (id, rest) = split_id(bytes);
-            (IdRef(id).item(), rest)
+            let (id, rest) = IdRef::split(bytes);
+            (id.item(), rest)
         }
     }
 }
 
-fn split_long(mut rest: &[u8]) -> (Item<'_>, &[u8]) {
-    (Item::Bytes(varint::read_bytes(&mut rest).expect("a text follows its length")), rest)
+fn split_long(mut rest: &[u8]) -> (&[u8], &[u8]) {
+    (varint::read_bytes(&mut rest).expect("a text follows its length"), rest)
 }
 
 /// What follows the first item.
@@ -348,12 +367,12 @@ pub fn skip(bytes: &[u8]) -> &[u8] {
     }
 }
 
-#[inline]
+#[inline(always)]
 pub(crate) fn split_template(bytes: &[u8]) -> (&[u8], &[u8]) {
     bytes[1..].split_at(bytes[0].into())
 }
 
-#[inline]
+#[inline(always)]
 pub(crate) fn split_id(bytes: &[u8]) -> (&[u8], &[u8]) {
     bytes.split_at(id::size(bytes[0]))
 }

@@ -281,6 +281,7 @@ impl Listpack {
     }
 
     /// The element at `pos`.
+    #[inline]
     pub fn get(&self, pos: Pos) -> Item<'_> {
         decode(self.as_bytes(), pos.offset()).0
     }
@@ -571,7 +572,7 @@ impl<'a> Iter<'a> {
 impl<'a> Iterator for Iter<'a> {
     type Item = Item<'a>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Item<'a>> {
         if self.front >= self.back {
             return None;
@@ -583,7 +584,7 @@ impl<'a> Iterator for Iter<'a> {
 }
 
 impl DoubleEndedIterator for Iter<'_> {
-    #[inline]
+    #[inline(always)]
     fn next_back(&mut self) -> Option<Self::Item> {
         if self.front >= self.back {
             return None;

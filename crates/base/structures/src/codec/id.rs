@@ -278,7 +278,21 @@ impl Padded {
 
 /// The ID of a text of up to [`MAX_TEXT`](super::MAX_TEXT) bytes, if sharing the text around it is likely to pay: its first UUID,
 /// or else its longest run of digits.
+#[inline]
 pub(super) fn find(text: &[u8]) -> Option<(Range<usize>, Id)> {
+    // Most texts have no digits, or only a short number at their end.
+    let digit = words::first_digit(text)?;
+    let is_apart = text.len() < MIN_HEX || digit == 0 || !text[digit - 1].is_ascii_hexdigit();
+    match short_number(text, digit..text.len()) {
+        Some(number) if is_apart && text.len() - digit >= MIN_ALONE && text.is_ascii() => {
+            Some((digit..text.len(), Id::integer(number as i64)))
+        }
+        _ => find_any(text),
+    }
+}
+
+/// The same for any text.
+pub(super) fn find_any(text: &[u8]) -> Option<(Range<usize>, Id)> {
     if !text.is_ascii() {
         return None;
     }
@@ -334,7 +348,7 @@ pub(super) fn find(text: &[u8]) -> Option<(Range<usize>, Id)> {
 
 /// The value of an ID that is a number.
 #[inline(always)]
-pub(super) fn integer(id: &[u8]) -> Option<i64> {
+pub(crate) fn integer(id: &[u8]) -> Option<i64> {
     match id[0] {
         NUMBER..NEGATIVE => Some(read_uint(&id[1..]) as i64),
         NEGATIVE..HEX => Some(!read_uint(&id[1..]) as i64),

@@ -7,6 +7,7 @@ pub(crate) fn text() -> impl Strategy<Value = Vec<u8>> {
     let id = prop_oneof![
         "-?[0-9]{1,22}",
         "[0-9]{1,2}",
+        "[a-gé]{0,16}[0-9]{2,9}",
         "[0-9a-f]{14,70}",
         "[0-9A-F]{14,34}",
         "[0-9aF]{16}",
@@ -39,6 +40,10 @@ fn check(text: &[u8], other: &[u8]) {
     item.with_bytes(|bytes| assert_eq!(bytes, text));
     assert_eq!(matches!(item, Item::Int(_)), number::parse_i64(text).is_some());
     assert_eq!(encoded(item)[..], bytes[..bytes.len() - 1]);
+    if text.len() <= MAX_TEXT {
+        let plain = |(place, id): (Range<usize>, Id)| (place, id.to_vec());
+        assert_eq!(id::find(text).map(plain), id::find_any(text).map(plain), "{}", text.escape_ascii());
+    }
     if let Some(id) = Id::of(text) {
         assert_eq!(id[..], bytes[..bytes.len() - 1], "{}", text.escape_ascii());
     }

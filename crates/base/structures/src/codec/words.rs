@@ -20,6 +20,20 @@ pub(super) fn digits(word: u64) -> u64 {
     within(word, b'0', b'9')
 }
 
+/// Where any text has its first digit.
+#[inline(always)]
+pub(super) fn first_digit(text: &[u8]) -> Option<usize> {
+    let Some(last) = text.len().checked_sub(8) else { return text.iter().position(u8::is_ascii_digit) };
+    let mut at = 0;
+    loop {
+        match digits(word(text, at) & !HIGH) & !word(text, at) {
+            0 if at == last => return None,
+            0 => at = last.min(at + 8),
+            found => return Some(at + found.trailing_zeros() as usize / 8),
+        }
+    }
+}
+
 /// Whether any text has only digits.
 #[inline(always)]
 pub(super) fn are_digits(text: &[u8]) -> bool {

@@ -38,7 +38,7 @@ impl<'a> Encoded<'a> {
 }
 
 /// Appends an element's entry.
-#[inline]
+#[inline(always)]
 pub(super) fn append(item: Item<'_>, out: &mut Vec<u8>) {
     let (mut head, mut back) = ([0; 9], [0; 5]);
     let len = match item.canonical() {
@@ -87,6 +87,7 @@ pub(super) fn size(item: Item<'_>) -> usize {
     entry + back_len(entry)
 }
 
+#[inline(always)]
 fn encode_int(value: i64, out: &mut [u8; 9]) -> usize {
     let bytes = value.to_le_bytes();
     let (code, width) = match value {
@@ -105,10 +106,12 @@ fn encode_int(value: i64, out: &mut [u8; 9]) -> usize {
         _ => (0xF4, 8),
     };
     out[0] = code;
-    out[1..=width].copy_from_slice(&bytes[..width]);
+    // The bytes beyond the width are not used, and a copy of a fixed length needs no call.
+    out[1..].copy_from_slice(&bytes);
     width + 1
 }
 
+#[inline(always)]
 fn encode_text_len(len: usize, out: &mut [u8; 9]) -> usize {
     let bytes = (len as u32).to_le_bytes();
     match len {
@@ -192,28 +195,42 @@ pub(super) fn entry_len(bytes: &[u8], at: usize) -> Option<usize> {
     })
 }
 
+/// An element in two words. An [`Item`] that a call returns is copied in wider moves than those that wrote it, which stalls.
+enum Stored<'a> {
+    Int(i64),
+    Bytes(&'a [u8]),
+}
+
 /// The element at `at` and the offset behind its entry. The bytes are valid.
-#[inline]
+#[inline(always)]
 pub(super) fn decode(bytes: &[u8], at: usize) -> (Item<'_>, usize) {
+    match decode_stored(bytes, at) {
+        (Stored::Int(value), next) => (Item::Int(value), next),
+        (Stored::Bytes(text), next) => (Item::Bytes(text), next),
+    }
+}
+
+#[inline]
+fn decode_stored(bytes: &[u8], at: usize) -> (Stored<'_>, usize) {
     let code = bytes[at];
     let (item, len) = match code {
-        0..=0x7F => return (Item::Int(i64::from(code)), at + 2),
+        0..=0x7F => return (Stored::Int(i64::from(code)), at + 2),
         0x80..=0xBF => {
             let len = 1 + usize::from(code & 0x3F);
-            return (Item::Bytes(&bytes[at + 1..at + len]), at + len + 1);
+            return (Stored::Bytes(&bytes[at + 1..at + len]), at + len + 1);
         }
         0xC0..=0xDF => {
             let raw = i64::from(code & 0x1F) << 8 | i64::from(bytes[at + 1]);
-            return (Item::Int((raw ^ 0x1000) - 0x1000), at + 3);
+            return (Stored::Int((raw ^ 0x1000) - 0x1000), at + 3);
         }
         0xE0..=0xEF => {
             let len = 2 + (usize::from(code & 0x0F) << 8 | usize::from(bytes[at + 1]));
-            (Item::Bytes(&bytes[at + 2..at + len]), len)
+            (Stored::Bytes(&bytes[at + 2..at + len]), len)
         }
         0xF0 => {
             let head = &bytes[at + 1..at + 5];
             let len = 5 + u32::from_le_bytes([head[0], head[1], head[2], head[3]]) as usize;
-            (Item::Bytes(&bytes[at + 5..at + len]), len)
+            (Stored::Bytes(&bytes[at + 5..at + len]), len)
         }
         0xF1 => return decode_int::<2>(bytes, at),
         0xF2 => return decode_int::<3>(bytes, at),
@@ -225,8 +242,8 @@ pub(super) fn decode(bytes: &[u8], at: usize) -> (Item<'_>, usize) {
 
 /// [`decode`] for an integer of `WIDTH` bytes. A width that is known makes the copy a load.
 #[inline(always)]
-fn decode_int<const WIDTH: usize>(bytes: &[u8], at: usize) -> (Item<'_>, usize) {
+fn decode_int<const WIDTH: usize>(bytes: &[u8], at: usize) -> (Stored<'_>, usize) {
     let mut raw = [0; 8];
     raw[8 - WIDTH..].copy_from_slice(&bytes[at + 1..at + 1 + WIDTH]);
-    (Item::Int(i64::from_le_bytes(raw) >> (64 - 8 * WIDTH)), at + WIDTH + 2)
+    (Stored::Int(i64::from_le_bytes(raw) >> (64 - 8 * WIDTH)), at + WIDTH + 2)
 }

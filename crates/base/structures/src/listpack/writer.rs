@@ -31,6 +31,7 @@ impl Writer {
     }
 
     /// Appends an element.
+    #[inline]
     pub fn push<'a>(&mut self, item: impl Into<Item<'a>>) {
         entry::append(item.into(), &mut self.bytes);
         self.count += 1;

@@ -81,13 +81,14 @@ pub(super) struct Pairs<'a>(pub Iter<'a>);
 impl<'a> Iterator for Pairs<'a> {
     type Item = (Item<'a>, f64);
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         Some((self.0.next()?, score_of(self.0.next()?)))
     }
 }
 
 impl DoubleEndedIterator for Pairs<'_> {
+    #[inline(always)]
     fn next_back(&mut self) -> Option<Self::Item> {
         let score = score_of(self.0.next_back()?);
         Some((self.0.next_back()?, score))

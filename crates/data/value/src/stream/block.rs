@@ -19,7 +19,7 @@
 //! How large the same entries would be as the peers' listpack is counted all the same: it decides when a block is full, so
 //! that trimming by whole blocks drops what it would drop there.
 
-use structures::codec::{self, Id};
+use structures::codec::{Id, IdRef};
 use structures::defrag::Defrag;
 use structures::footprint::arc_size;
 use structures::listpack::Listpack;
@@ -149,17 +149,13 @@ fn take_text<'a>(bytes: &mut &'a [u8]) -> Item<'a> {
         return Item::Int((value >> 1).cast_signed() ^ -(value & 1).cast_signed());
     }
     if head == PACKED_TEXT {
-        return take_packed(bytes);
+        let id;
+        (id, *bytes) = IdRef::split(bytes);
+        return id.item();
     }
     let (text, rest) = bytes.split_at((head >> 1) as usize - 1);
     *bytes = rest;
     Item::Bytes(text)
-}
-
-fn take_packed<'a>(bytes: &mut &'a [u8]) -> Item<'a> {
-    let item;
-    (item, *bytes) = codec::split(bytes);
-    item
 }
 
 /// The ID as the one that would come next without being told.
