@@ -14,9 +14,10 @@
 //! Invariants:
 //! 1. Each template is used by a row of this leaf, and goes with the last one. An item whose template finds no room is stored
 //!    as [`codec::encode`] writes it.
-//! 2. A *long* item has its own allocation, which the leaf owns: one that does not fit the 255 bytes of a row, or one above
+//! 2. A *long* item has its own allocation, which the leaf owns: one that does not fit its row, or one above
 //!    [`codec::MAX_TEXT`] bytes that nearly fills its size class. The last field exists only with such items.
-//! 3. Removing rows never makes a leaf larger.
+//! 3. A *wide* row has over 255 bytes and a length of 0. It has a single item, which gives its size.
+//! 4. Removing rows never makes a leaf larger.
 //!
 //! Costs: a search reads the tags and the rows whose tag matches. A change moves the bytes after it.
 
@@ -37,9 +38,9 @@ pub use self::builder::Builder;
 pub use self::numbers::Numbers;
 use self::numbers::{Column, Span};
 pub use self::rows::{Items, Row, Rows};
-use self::search::sum;
+use self::search::{row_size, sum, sum_wide};
 use self::storage::Storage;
-use self::templates::Templates;
+use self::templates::{ALONE, Templates};
 use crate::codec::{self, OUTSIDE_SIZE};
 use crate::footprint::Footprint;
 use crate::item::Item;
@@ -63,8 +64,11 @@ const SHIFT: u8 = 0x3f;
 const VERBATIM: u8 = 0x80;
 const OWNERS_FLAG: u8 = 0x40;
 const MODES: u8 = VERBATIM | OWNERS_FLAG;
+/// A row may be wide. Only a rebuild of the leaf clears it.
+const HAS_WIDE: u8 = 0x20;
+const COUNT: u8 = !(MODES | HAS_WIDE);
 /// What the other bits can count.
-const MAX_ROWS: usize = u16::from_le_bytes([u8::MAX, !MODES]) as usize;
+const MAX_ROWS: usize = u16::from_le_bytes([u8::MAX, COUNT]) as usize;
 
 /// Up to this, one more row fits, with its templates and with wider numbers.
 fn has_room(size: usize, rows: usize) -> bool {
@@ -90,20 +94,13 @@ struct Layout {
 impl Layout {
     #[inline(always)]
     fn of(header: &[u8; HEADER]) -> Layout {
-        let rows = usize::from(u16::from_le_bytes([header[ROWS], header[ROWS + 1] & !MODES]));
+        let rows = usize::from(u16::from_le_bytes([header[ROWS], header[ROWS + 1] & COUNT]));
         let width = usize::from(header[WIDTHS] & 15);
         let lengths = HEADER + rows;
         let numbers = lengths + rows + usize::from(header[WIDTHS] >> 4);
         let templates = numbers + width * rows;
         let items = templates + usize::from(header[TEMPLATES_SIZE]);
         Layout { rows, width, lengths, base: lengths + rows, numbers, templates, items }
-    }
-
-    /// Where the items of a row begin.
-    #[inline(always)]
-    fn row(&self, bytes: &[u8], index: usize) -> usize {
-        assert!(index <= self.rows);
-        self.items + sum(&bytes[self.lengths..], index)
     }
 
     /// Where the tag, the length and the number of a row are.
@@ -239,13 +236,24 @@ impl Leaf {
 
     /// Inserts a row before row `index`. The leaf [has room](Leaf::has_room).
     pub fn insert(&mut self, index: usize, tag: u8, number: u64, items: &[Item<'_>]) {
+        self.insert_row(index, tag, number, items, OUTSIDE_SIZE);
+    }
+
+    /// The same for a row that will never get a second item, and so may be wide.
+    #[inline]
+    pub fn insert_alone(&mut self, index: usize, tag: u8, number: u64, item: Item<'_>) {
+        self.insert_row(index, tag, number, &[item], ALONE);
+    }
+
+    fn insert_row(&mut self, index: usize, tag: u8, number: u64, items: &[Item<'_>], taken: usize) {
         let mut body = SmallVec::<u8, 256>::new();
-        self.pack(items, OUTSIDE_SIZE, &mut body);
+        self.pack(items, taken, &mut body);
+        let length = row_length(&body);
         let code = self.code_of(number, None);
         let layout = self.layout();
         assert!(layout.rows < MAX_ROWS, "a leaf has room");
         let [tag_at, length_at, number_at] = layout.cells(index);
-        let body_at = if index == layout.rows { self.all_bodies().end } else { layout.row(self.0.bytes(), index) };
+        let body_at = if index == layout.rows { self.all_bodies().end } else { self.bodies(index..index).start };
         let (end, width, body) = (self.0.bytes().len(), layout.width, &body[..]);
         let cells = 2 + width;
         self.0.resize(end + cells + body.len());
@@ -258,7 +266,8 @@ impl Leaf {
         if length_at < number_at {
             bytes.copy_within(length_at..number_at, length_at + 2);
         }
-        bytes[length_at + 1] = row_length(body.len());
+        bytes[length_at + 1] = length;
+        bytes[ROWS + 1] |= if length == 0 { HAS_WIDE } else { 0 };
         bytes.copy_within(tag_at..length_at, tag_at + 1);
         bytes[tag_at] = tag;
         numbers::write_code(bytes, number_at + cells, width, code);
@@ -286,7 +295,7 @@ impl Leaf {
         let layout = self.layout();
         let old = row.start + kept + layout.items - start..row.end + layout.items - start;
         // A panic after the release would free the long items again.
-        let length = row_length(kept + body.len());
+        let length = narrow_length(kept + body.len());
         storage::checked_size(self.0.bytes().len() - old.len() + body.len());
         let (used, freed) = self.release(old.clone());
         self.0.bytes_mut()[layout.lengths + index] = length;
@@ -308,14 +317,13 @@ impl Leaf {
             let rows = from.min(to)..from.max(to) + 1;
             let (layout, bodies) = (self.layout(), self.bodies(rows.clone()));
             let (start, end, bytes) = (layout.cells(rows.start), layout.cells(rows.end), self.0.bytes_mut());
-            let (length, mut own) = (bytes[layout.lengths + from].into(), [0; 256]);
+            let (length, own) = (bytes[layout.lengths + from], &bytes[bodies.clone()]);
+            let length = match length {
+                0 if from > to => own.len() - sum_wide(&bytes[start[1]..end[1] - 1], own),
+                _ => row_size(length, own),
+            };
             let mut rotate = |field: Range<usize>, width: usize| {
-                let (field, own) = (&mut bytes[field], &mut own[..width]);
-                let rest = field.len() - width;
-                let (old, others, shifted, new) = if from < to { (0, width, 0, rest) } else { (rest, 0, width, 0) };
-                own.copy_from_slice(&field[old..old + width]);
-                field.copy_within(others..others + rest, shifted);
-                field[new..new + width].copy_from_slice(own);
+                if from < to { bytes[field].rotate_left(width) } else { bytes[field].rotate_right(width) }
             };
             rotate(start[0]..end[0], 1);
             rotate(start[1]..end[1], 1);
@@ -348,7 +356,7 @@ impl Leaf {
     #[inline]
     fn set_len(&mut self, rows: usize) {
         let (header, [low, high]) = (self.0.bytes_mut(), (rows as u16).to_le_bytes());
-        (header[ROWS], header[ROWS + 1]) = (low, header[ROWS + 1] & MODES | high);
+        (header[ROWS], header[ROWS + 1]) = (low, header[ROWS + 1] & !COUNT | high);
     }
 
     /// Where the items of these rows are.
@@ -356,8 +364,12 @@ impl Leaf {
     fn bodies(&self, rows: Range<usize>) -> Range<usize> {
         let (layout, bytes) = (self.layout(), self.0.bytes());
         assert!(rows.start <= rows.end && rows.end <= layout.rows);
-        let start = layout.row(bytes, rows.start);
-        let lengths = &bytes[layout.lengths + rows.start..];
+        let lengths = &bytes[layout.lengths..];
+        if self.0.header()[ROWS + 1] & HAS_WIDE != 0 {
+            let offset = |row: usize| layout.items + sum_wide(&lengths[..row], &bytes[layout.items..]);
+            return offset(rows.start)..offset(rows.end);
+        }
+        let (start, lengths) = (layout.items + sum(lengths, rows.start), &lengths[rows.start..]);
         start..start + if rows.len() == 1 { lengths[0].into() } else { sum(lengths, rows.len()) }
     }
 
@@ -458,22 +470,26 @@ impl Leaf {
         }
     }
 
-    /// Brings the start of the leaf towards the cache.
+    /// Requests as much as a typical leaf of IDs has for the CPU cache, so that a lookup waits for memory once.
     #[inline]
     pub fn prefetch(&self) {
-        self.0.prefetch(4);
-    }
-
-    /// The same for as much as a typical page of IDs has, so that a lookup waits for memory once.
-    #[inline]
-    pub fn prefetch_page(&self) {
         self.0.prefetch(8);
     }
 }
 
+/// The length of a row that is not wide. A wrong one would make the leaf read an address from other bytes.
 #[inline]
-fn row_length(size: usize) -> u8 {
-    u8::try_from(size).expect("a row has at most two items and an integer")
+fn narrow_length(size: usize) -> u8 {
+    u8::try_from(size)
+        .ok()
+        .filter(|length| *length > 0)
+        .expect("a row has a name, and at most two items and an integer")
+}
+
+/// The length that is stored for a row with these items.
+#[inline]
+fn row_length(body: &[u8]) -> u8 {
+    if body.len() > u8::MAX.into() && codec::skip(body).is_empty() { 0 } else { narrow_length(body.len()) }
 }
 
 impl Footprint for Leaf {

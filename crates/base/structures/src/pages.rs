@@ -64,7 +64,8 @@ impl<const N: usize> Default for Pages<N> {
 /// From a single page, whose rows were written through [`Place`].
 impl<const N: usize> From<Leaf> for Pages<N> {
     fn from(leaf: Leaf) -> Self {
-        let (expiring, earliest) = Element::<N>::expiries(&leaf);
+        let (expiring, earliest) =
+            Element::<N>::expiries(&leaf).fold((0, i64::MAX), |(count, first), at| (count + 1, first.min(at)));
         let (tally, memory) = (Tally { len: leaf.len(), earliest }, leaf.footprint());
         let root = Slot { tally, content: Content::Page(Page { leaf, parity: 0 }) };
         let mut pages = Self::with_root(root, expiring, memory);
@@ -159,7 +160,9 @@ impl<const N: usize> Pages<N> {
 
     /// Splits the page of a hash, and its parts, until none is overfull.
     fn split_overfull(&mut self, hash: u64) {
-        if Load::of(self.root.leaf(hash)).is_too_high(hash)
+        let load = Load::of(self.root.leaf(hash));
+        if load.is_too_high(hash)
+            && !(matches!(self.root.content, Content::Page(_)) && load.suits_only_page())
             && let Some(middle) = self.root.split(hash, &mut self.memory)
         {
             self.split_overfull(middle - 1);

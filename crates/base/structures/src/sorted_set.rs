@@ -59,7 +59,7 @@ const ROWS: usize = 64;
 /// Whether a leaf is to be split. A change moves its `size`, and during a snapshot copies its `footprint`.
 #[inline]
 fn is_overfull(rows: usize, size: usize, footprint: usize) -> bool {
-    rows > ROWS || rows > 16 && size > 1024 || rows > 8 && footprint > 32 << 10
+    rows > ROWS || rows > 32 && size > 1024 || rows > 16 && size > 2048 || rows > 8 && footprint > 32 << 10
 }
 
 /// Whether a new first or last row starts another leaf, given the measures of the leaf with it. Leaves that are filled in order,
@@ -193,7 +193,7 @@ impl SortedSet {
         let leaf = self.tree.leaf(id);
         leaf.prefetch();
         let (row, before) = (cut.position(leaf), leaf.footprint());
-        self.edit(id, |leaf| leaf.insert(row, hash as u8, key_of(score), &[Item::Bytes(member)]));
+        self.edit(id, |leaf| leaf.insert_alone(row, hash as u8, key_of(score), Item::Bytes(member)));
         (id, row, self.tree.leaf(id).footprint() > before)
     }
 
@@ -346,7 +346,7 @@ impl SortedSet {
             if lowest == highest {
                 return self.count_before(&cut);
             }
-            order::partition_point(0..self.len(), |rank| self.get(rank).0.with_bytes(|text| cut.follows_member(text)))
+            cut.count_members(self.len(), |rank| self.get(rank).0)
         })
     }
 

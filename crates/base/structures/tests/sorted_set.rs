@@ -55,6 +55,7 @@ fn name(number: u16) -> Vec<u8> {
         1 => format!("{id}"),
         2 => format!("{:x}:{id}:y", id % 97),
         3 => format!("{id:x>110}"),
+        4 if id % 2 == 0 => format!("{id:-<260}"),
         4 => format!("{id:-<130}"),
         5 => format!("{:032x}", u128::from(id) << 100 | 0xa),
         _ => format!("player:{id}"),

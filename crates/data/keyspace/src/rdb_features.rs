@@ -8,7 +8,7 @@ use std::any::TypeId;
 use std::ops::{BitOr, BitOrAssign};
 
 use structures::entry::Payload;
-use value::{Expiring, Stream, Typed, Value, ValueType};
+use value::{Stream, Typed, Value, ValueType};
 
 use crate::Shard;
 

@@ -159,7 +159,7 @@ impl Digest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{End, Expiring, Hash, Limits, List, Set, Zset};
+    use crate::{End, Hash, Limits, List, Set, Zset};
 
     fn of(value: impl Into<Value>) -> String {
         let mut digest = Digest::default();

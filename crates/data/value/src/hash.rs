@@ -29,12 +29,12 @@ use std::borrow::Cow;
 use structures::dual::{Dual, DualMut, DualRef, SmallHash};
 use structures::footprint::Footprint;
 use structures::hash::hash;
-use structures::leaf::{self, Row};
+use structures::leaf::{self, Leaf, Row};
 use structures::listpack::{self, Listpack, Pos};
 use structures::pages::{self, Element, Pages, Place};
 use structures::record::{FieldNames, Items};
 
-use self::storage::{As, AsMut, place_in};
+use self::storage::{As, AsMut};
 use crate::random::below;
 use crate::{Item, Limits, small};
 
@@ -219,7 +219,7 @@ impl Hash {
                 AsMut::Pages(pages) => return pages.edit(field, write),
                 // A single page is far from full; see `outgrow_page`.
                 AsMut::Leaf(leaf) if leaf.flag() || small::has_room(leaf, field.len() + value.len()) => {
-                    let (footprint, met) = (leaf.footprint(), write(&mut place_in(leaf, field)));
+                    let (footprint, met) = (leaf.footprint(), write(&mut Place::<2>::new(leaf, field)));
                     self.unpack_if_larger(footprint);
                     break met;
                 }
@@ -254,7 +254,7 @@ impl Hash {
             AsMut::Listpack(pack) => Self::find_packed(pack, field).map(|pos| pack.remove_from(pos, 2)).is_some(),
             AsMut::Record(record) => record.remove(field),
             AsMut::Leaf(leaf) => {
-                let (footprint, was_there) = (leaf.footprint(), place_in(leaf, field).remove());
+                let (footprint, was_there) = (leaf.footprint(), Place::<2>::new(leaf, field).remove());
                 self.unpack_if_larger(footprint);
                 was_there
             }

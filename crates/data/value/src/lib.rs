@@ -44,6 +44,7 @@ pub mod fingerprint;
 pub mod hash;
 mod limits;
 pub mod list;
+mod prefetch;
 mod random;
 mod raw;
 pub mod set;
@@ -69,6 +70,7 @@ pub use self::extension::{DataType, Extension, ValueType};
 pub use self::hash::{Alive, FieldView, Hash, Met};
 pub use self::limits::Limits;
 pub use self::list::{End, List};
+pub use self::prefetch::Prefetch;
 pub use self::raw::{RawString, SHARED_MIN};
 pub use self::set::{AliveSet, Set};
 pub use self::snapshot::Element;
@@ -295,10 +297,14 @@ pub fn string_encoding(key_len: usize, expires: bool, string: StringRef<'_>, cha
 }
 
 /// Whether no two of the items are equal. O(n log n).
-fn all_differ<'a>(items: impl Iterator<Item = Item<'a>>) -> bool {
-    let mut all: Vec<_> = items.map(|item| (item.with_bytes(structures::hash::hash), item)).collect();
-    all.sort_unstable();
-    all.windows(2).all(|pair| pair[0] != pair[1])
+fn all_differ<'a>(items: impl Iterator<Item = Item<'a>> + Clone) -> bool {
+    fn sorted_differ<T: Ord>(mut all: Vec<T>) -> bool {
+        all.sort_unstable();
+        all.is_sorted_by(|a, b| a < b)
+    }
+    let mut hashes = Vec::with_capacity(32);
+    items.clone().for_each(|item| hashes.push(item.with_bytes(structures::hash::hash)));
+    sorted_differ(hashes) || sorted_differ(items.collect())
 }
 
 /// Whether a listpack stays below its greatest size with `bytes` more.

@@ -8,6 +8,7 @@
 //! A set also becomes a `hashtable` when a member gets an expiry time. Commands read it through [`Set::alive`].
 //!
 //! Nothing converts back, but for [`Set::compact`]. With IDs among its members, a `listpack` is stored as a leaf (see `small`).
+//! A `hashtable` of a few members is a single page (see `big`).
 //!
 //! Costs: pages O(log n) with a base of 64; the compact encodings O(n) within their limits, a look-up in an intset O(log n).
 
@@ -27,8 +28,9 @@ use structures::number;
 use structures::pages::{self, Element, Pages, Place};
 use structures::record::Arrival;
 
+use crate::big::PAGE_ELEMENTS;
 use crate::random::below;
-use crate::{Expiring, Item, Limits, small};
+use crate::{Item, Limits, small};
 
 /// A set of members; see the module's page.
 #[derive(Clone)]
@@ -108,7 +110,7 @@ impl Set {
     }
 
     #[inline(always)]
-    fn view(&self) -> As<'_> {
+    fn storage(&self) -> As<'_> {
         match self.repr.get() {
             DualRef::Big(pages) => As::Pages(pages),
             DualRef::Small(small) => match small.get() {
@@ -120,7 +122,7 @@ impl Set {
     }
 
     #[inline(always)]
-    fn view_mut(&mut self) -> AsMut<'_> {
+    fn storage_mut(&mut self) -> AsMut<'_> {
         match self.repr.get_mut() {
             DualMut::Big(pages) => AsMut::Pages(pages),
             DualMut::Small(small) => match small.get_mut() {
@@ -133,7 +135,7 @@ impl Set {
 
     /// The count of members.
     pub fn len(&self) -> usize {
-        match self.view() {
+        match self.storage() {
             As::Ints(ints) => ints.len(),
             As::Packed(pack) => pack.len(),
             As::Leaf(leaf) => leaf.len(),
@@ -148,10 +150,11 @@ impl Set {
 
     /// `intset`, `listpack` or `hashtable`.
     pub fn encoding(&self) -> &'static str {
-        match self.view() {
+        match self.storage() {
             As::Ints(_) => "intset",
-            As::Packed(_) | As::Leaf(_) => "listpack",
-            As::Pages(_) => "hashtable",
+            As::Packed(_) => "listpack",
+            As::Leaf(leaf) if !leaf.flag() => "listpack",
+            As::Leaf(_) | As::Pages(_) => "hashtable",
         }
     }
 
@@ -171,27 +174,40 @@ impl Set {
             return;
         }
         if self.most(limits).is_some_and(|most| count > most) {
-            self.become_table();
+            self.become_pages();
         }
     }
 
     /// How many members its encoding may have, if it has a limit.
     fn most(&self, limits: &Limits) -> Option<usize> {
-        match self.view() {
+        match self.storage() {
             As::Ints(_) => Some(limits.set_intset_entries),
-            As::Packed(_) | As::Leaf(_) => Some(limits.set_listpack_entries),
+            As::Packed(_) => Some(limits.set_listpack_entries),
+            As::Leaf(leaf) => (!leaf.flag()).then_some(limits.set_listpack_entries),
             As::Pages(_) => None,
         }
     }
 
-    fn become_table(&mut self) {
-        self.repr = pages_of(self.iter());
+    /// Changes the encoding to `hashtable`: a single page or pages.
+    fn become_pages(&mut self) {
+        match self.storage() {
+            As::Leaf(_) | As::Pages(_) => {}
+            _ if self.len() > PAGE_ELEMENTS => self.repr = pages_of(self.iter()),
+            _ => {
+                let leaf = pages::leaf_of(self.iter().map(|member| [member]), false).expect("they are few");
+                self.repr = Repr::small(leaf.into());
+            }
+        }
+        if let AsMut::Leaf(leaf) = self.storage_mut() {
+            leaf.set_flag(true);
+            self.outgrow_page();
+        }
     }
 
     /// Makes the set an intset if all its members are integers without a TTL and the limit allows it. For the results of SINTERSTORE, which
     /// are collected before it is known what they are. O(n).
     pub fn compact(&mut self, limits: &Limits) {
-        if matches!(self.view(), As::Ints(_)) || self.len() > limits.intset_entries() || self.expiring() > 0 {
+        if matches!(self.storage(), As::Ints(_)) || self.len() > limits.intset_entries() || self.expiring() > 0 {
             return;
         }
         let ints: Option<Vec<i64>> = self.iter().map(|member| member.int()).collect();
@@ -204,13 +220,13 @@ impl Set {
     /// Brings a set that was read from a file into an encoding within the limits.
     pub fn settle(&mut self, limits: &Limits) {
         if self.most(limits).is_some_and(|most| self.len() > most) {
-            self.become_table();
+            self.become_pages();
         }
         self.pack_ids(Arrival::Loaded);
     }
 
     fn pack_ids(&mut self, arrival: Arrival) {
-        if let As::Packed(pack) = self.view()
+        if let As::Packed(pack) = self.storage()
             && let Some(leaf) = small::leaf::<1>(pack, arrival)
         {
             self.repr = Repr::small(leaf.into());
@@ -219,7 +235,7 @@ impl Set {
 
     /// After a change of a leaf that had this `footprint`.
     fn unpack_if_larger(&mut self, footprint: usize) {
-        if matches!(self.view(), As::Leaf(leaf) if small::is_time_to_unpack(leaf, footprint)) {
+        if matches!(self.storage(), As::Leaf(leaf) if small::is_time_to_unpack(leaf, footprint)) {
             self.repr = Repr::small(small::listpack(self.iter()).into());
         }
     }
@@ -228,7 +244,7 @@ impl Set {
 
     /// Whether `member` is in the set.
     pub fn contains(&self, member: &[u8]) -> bool {
-        match self.view() {
+        match self.storage() {
             As::Ints(ints) => number::parse_i64(member).is_some_and(|value| ints.contains(value)),
             As::Packed(pack) => pack.first().and_then(|first| pack.find(first, member, 0)).is_some(),
             As::Leaf(leaf) => Element::<1>::find(leaf, member).is_some(),
@@ -239,35 +255,28 @@ impl Set {
     /// Whether a member is in the set, whose hash is known.
     #[inline]
     pub fn contains_hashed(&self, hash: u64, member: &[u8]) -> bool {
-        match self.view() {
+        match self.storage() {
             As::Pages(pages) => pages.contains(hash, member),
             _ => self.contains(member),
-        }
-    }
-
-    /// Asks for the memory in which members with these hashes will be looked for.
-    pub fn fetch(&self, hashes: &[u64]) {
-        if let As::Pages(pages) = self.view() {
-            hashes.iter().for_each(|hash| pages.prefetch(*hash));
         }
     }
 
     /// Adds `member`; answers whether it was new.
     pub fn add(&mut self, member: &[u8], limits: &Limits) -> bool {
         // What `prepare` has chosen for more members than one stays.
-        if self.is_empty() && matches!(self.view(), As::Ints(_)) {
+        if self.is_empty() && matches!(self.storage(), As::Ints(_)) {
             self.prepare(member, 1, limits);
         }
         let insert =
             |place: &mut Place<'_, 1>| place.expire().is_none().then(|| place.set(element(member.into()))).is_some();
         let fits = |len: usize| len < limits.set_listpack_entries && member.len() <= limits.set_listpack_value;
         loop {
-            match self.view_mut() {
+            match self.storage_mut() {
                 AsMut::Pages(pages) => return pages.edit(member, insert),
                 AsMut::Ints(ints) if let Some(value) = number::parse_i64(member) => {
                     let new = ints.insert(value);
                     if ints.len() > limits.intset_entries() {
-                        self.become_table();
+                        self.become_pages();
                     }
                     return new;
                 }
@@ -276,12 +285,13 @@ impl Set {
                     if fits(ints.len()) && longest(ints.min()).max(longest(ints.max())) <= limits.set_listpack_value {
                         self.repr = Repr::small(small::listpack(self.iter()).into());
                     } else {
-                        self.become_table();
+                        self.become_pages();
                     }
                 }
-                AsMut::Leaf(leaf) if fits(leaf.len()) && small::has_room(leaf, member.len()) => {
-                    let (footprint, is_new) = (leaf.footprint(), insert(&mut Place::new(leaf, member, false)));
+                AsMut::Leaf(leaf) if leaf.flag() || fits(leaf.len()) && small::has_room(leaf, member.len()) => {
+                    let (footprint, is_new) = (leaf.footprint(), insert(&mut Place::new(leaf, member)));
                     self.unpack_if_larger(footprint);
+                    self.outgrow_page();
                     return is_new;
                 }
                 AsMut::Leaf(leaf) if fits(leaf.len()) => self.repr = Repr::small(small::listpack(self.iter()).into()),
@@ -297,7 +307,7 @@ impl Set {
                 }
                 _ => match self.contains(member) {
                     true => return false,
-                    false => self.become_table(),
+                    false => self.become_pages(),
                 },
             }
         }
@@ -305,7 +315,7 @@ impl Set {
 
     /// Removes `member`; answers whether it was there.
     pub fn remove(&mut self, member: &[u8]) -> bool {
-        match self.view_mut() {
+        match self.storage_mut() {
             AsMut::Ints(ints) => number::parse_i64(member).is_some_and(|value| ints.remove(value)),
             AsMut::Packed(pack) => match pack.first().and_then(|first| pack.find(first, member, 0)) {
                 Some(pos) => {
@@ -315,7 +325,7 @@ impl Set {
                 None => false,
             },
             AsMut::Leaf(leaf) => {
-                let (footprint, was_there) = (leaf.footprint(), Place::<1>::new(leaf, member, false).remove());
+                let (footprint, was_there) = (leaf.footprint(), Place::<1>::new(leaf, member).remove());
                 self.unpack_if_larger(footprint);
                 was_there
             }
@@ -328,7 +338,7 @@ impl Set {
     /// The members: of an intset in ascending order, of a listpack in order of insertion.
     pub fn iter(&self) -> Members<'_> {
         Members {
-            walk: match self.view() {
+            walk: match self.storage() {
                 As::Ints(ints) => Walk::Ints(ints, 0),
                 As::Packed(pack) => Walk::Packed(pack.iter()),
                 As::Leaf(leaf) => Walk::Leaf(leaf.iter()),
@@ -340,8 +350,8 @@ impl Set {
     /// Shows each member with its expiry time.
     #[inline]
     pub fn for_each<'a>(&'a self, mut f: impl FnMut(Item<'a>, Option<i64>)) {
-        match self.pages().filter(|pages| pages.expiring() > 0) {
-            Some(pages) => pages.iter().map(Element::<1>::of).for_each(|it| f(it.items[0], it.expire)),
+        match self.timed_rows() {
+            Some(rows) => rows.map(Element::<1>::of).for_each(|it| f(it.items[0], it.expire)),
             None => self.iter().for_each(|member| f(member, None)),
         }
     }
@@ -351,7 +361,7 @@ impl Set {
         if self.is_empty() {
             return None;
         }
-        match self.view() {
+        match self.storage() {
             As::Ints(ints) => ints.get(below(rng, ints.len())).map(Item::Int),
             As::Packed(pack) => pack.index(below(rng, pack.len()) as isize),
             As::Leaf(leaf) => Some(leaf.row(below(rng, leaf.len())).key()),
@@ -363,14 +373,14 @@ impl Set {
 
     /// The intset, if that is its encoding.
     pub fn intset(&self) -> Option<&Intset> {
-        if let As::Ints(ints) = self.view() { Some(ints) } else { None }
+        if let As::Ints(ints) = self.storage() { Some(ints) } else { None }
     }
 
     /// The listpack, if that is its encoding. It may have to be built.
     pub fn listpack(&self) -> Option<Cow<'_, Listpack>> {
-        match self.view() {
+        match self.storage() {
             As::Packed(pack) => Some(Cow::Borrowed(pack)),
-            As::Leaf(_) => Some(Cow::Owned(small::listpack(self.iter()))),
+            As::Leaf(leaf) => (!leaf.flag()).then(|| Cow::Owned(small::listpack(self.iter()))),
             As::Ints(_) | As::Pages(_) => None,
         }
     }
@@ -378,7 +388,7 @@ impl Set {
     /// The bytes allocated. O(1).
     #[inline]
     pub fn memory(&self) -> usize {
-        match self.view() {
+        match self.storage() {
             As::Ints(ints) => ints.memory(),
             As::Packed(pack) => pack.memory(),
             As::Leaf(leaf) => leaf.footprint(),
@@ -434,11 +444,12 @@ impl<'a> Iterator for Members<'a> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
+    use std::collections::{BTreeMap, BTreeSet};
 
     use proptest::prelude::*;
 
     use super::*;
+    use crate::Expiring;
     use crate::random::test_rng;
 
     fn members(set: &Set) -> BTreeSet<Vec<u8>> {
@@ -497,10 +508,10 @@ mod tests {
         let limits = Limits { set_listpack_value: usize::MAX, ..Limits::default() };
         let ids = Vec::from_iter((0..8).map(|n| format!("customer:90000{n}")));
         let mut set = set_of(&Vec::from_iter(ids.iter().map(String::as_str)), &limits);
-        assert!(matches!(set.view(), As::Leaf(_)));
+        assert!(matches!(set.storage(), As::Leaf(_)));
         set.add(&vec![b'x'; 200_000], &limits);
         set.settle(&limits);
-        assert!(matches!(set.view(), As::Packed(pack) if pack.len() == 9));
+        assert!(matches!(set.storage(), As::Packed(pack) if pack.len() == 9));
     }
 
     fn member() -> impl Strategy<Value = Vec<u8>> {
@@ -515,6 +526,40 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..Default::default() })]
+
+        #[test]
+        fn hides_and_removes_the_members_that_are_due(
+            steps in proptest::collection::vec((0u8..16, member(), -20i64..100), 0..250),
+            seed: u64,
+        ) {
+            let (mut set, mut model, mut rng) = (Set::new(), BTreeMap::new(), test_rng(seed));
+            for (step, member, time) in steps {
+                let is_alive = |expire: &Option<i64>| expire.is_none_or(|at| at >= time);
+                match step {
+                    0 => prop_assert_eq!(set.remove(&member), model.remove(&member).is_some()),
+                    1 => {
+                        let due = BTreeSet::from_iter(model.extract_if(.., |_, it| !is_alive(it)).map(|(name, _)| name));
+                        prop_assert_eq!(BTreeSet::from_iter(set.remove_expired(time, usize::MAX)), due);
+                    }
+                    _ => {
+                        let expire = (step < 6).then_some(time + 30);
+                        prop_assert_eq!(set.add(&member, &Limits::default()), model.insert(member.clone(), expire).is_none());
+                        prop_assert!(set.set_expire(&member, expire));
+                        prop_assert!(expire.is_none() || set.encoding() == "hashtable" && set.listpack().is_none());
+                    }
+                }
+                let (alive, mut stored, mut scanned) = (set.alive(time), BTreeMap::new(), BTreeSet::new());
+                let expected = BTreeSet::from_iter(model.iter().filter(|(_, it)| is_alive(it)).map(|(name, _)| name.clone()));
+                set.for_each(|member, expire| _ = stored.insert(member.to_vec(), expire));
+                alive.scan(0, usize::MAX, |member| _ = scanned.insert(member.to_vec()));
+                prop_assert!(stored == model && scanned == expected);
+                prop_assert_eq!(&BTreeSet::from_iter(alive.iter().map(|member| member.to_vec())), &expected);
+                prop_assert_eq!((alive.len(), alive.contains(&member)), (expected.len(), expected.contains(&member)));
+                prop_assert_eq!(set.expiring(), model.values().flatten().count());
+                let drawn = alive.random(&mut rng).map(|member| member.to_vec());
+                prop_assert!(drawn.map_or(expected.is_empty(), |member| expected.contains(&member)));
+            }
+        }
 
         #[test]
         fn behaves_as_a_set(

@@ -34,7 +34,7 @@ impl Value {
         match self {
             Self::Set(set) => set.pages().is_some(),
             Self::Hash(hash) => hash.pages().is_some(),
-            Self::Zset(zset) => zset.is_skiplist(),
+            Self::Zset(zset) => zset.is_table(),
             _ => false,
         }
     }
@@ -106,7 +106,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::{Expiring, Hash, Limits, Set, Zset};
+    use crate::{Hash, Limits, Set, Zset};
 
     /// Name, and value or score as text.
     type State = BTreeMap<Vec<u8>, Vec<u8>>;

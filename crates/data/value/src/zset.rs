@@ -2,7 +2,7 @@
 //!
 //! The encodings have Redis' names and limits. A `listpack` becomes a `skiplist` when a member is added beyond
 //! `zset-max-listpack-entries`, or one longer than `zset-max-listpack-value`; [`Zset::compact`] goes the other way. If the limits
-//! allow more than a [`SmallSortedSet`] holds, a tree still counts as a `listpack`.
+//! allow more than a [`SmallSortedSet`] holds, a tree still counts as a `listpack`. A `skiplist` of a few long members is one leaf.
 //!
 //! As in Redis, a `listpack` stores -0 as 0.
 //!
@@ -30,7 +30,7 @@ use structures::sorted_set::{SmallSortedSet, SortedSet, listpack_of, parse_score
 
 use self::tree::Tree;
 use crate::random::{Selection, below};
-use crate::{Item, LexBound, Limits, ScoreBound};
+use crate::{Item, LexBound, Limits, Prefetch, ScoreBound};
 
 /// A set of members with scores; see the module's page.
 #[derive(Clone)]
@@ -80,6 +80,21 @@ impl Zset {
         Self::of_tree(SortedSet::from_ordered(elements), Some(longest))
     }
 
+    /// A `skiplist` in one leaf, if its elements are few. They are in order.
+    fn single_leaf<'a>(
+        elements: impl ExactSizeIterator<Item = (Item<'a>, f64)> + Clone,
+        limits: &Limits,
+    ) -> Option<Self> {
+        let small = (elements.len() < limits.zset_listpack_entries).then(|| SmallSortedSet::flagged(elements))??;
+        Some(Self { repr: Dual::small(small) })
+    }
+
+    /// A `skiplist` of elements that are in order.
+    fn skiplist<'a>(elements: impl ExactSizeIterator<Item = (Item<'a>, f64)> + Clone, limits: &Limits) -> Self {
+        Self::single_leaf(elements.clone(), limits)
+            .unwrap_or_else(|| Self::of_tree(SortedSet::from_ordered(elements), None))
+    }
+
     /// The sorted set of a listpack that was read from a file, if it has pairs of different members and scores in order. O(n).
     pub fn from_listpack(pack: &Listpack, limits: &Limits) -> Option<Self> {
         let (mut items, mut elements) = (pack.iter(), Vec::<(Item<'_>, f64)>::with_capacity(pack.len() / 2));
@@ -92,9 +107,7 @@ impl Zset {
             longest = longest.max(member.len());
             elements.push((member, score));
         }
-        let mut hashes: Vec<u64> = elements.iter().map(|(member, _)| member.with_bytes(hash::hash)).collect();
-        hashes.sort_unstable();
-        if !hashes.is_sorted_by(|a, b| a < b) && !crate::all_differ(pack.iter().step_by(2)) {
+        if !crate::all_differ(elements.iter().map(|(member, _)| *member)) {
             return None;
         }
         Some(if fits(elements.len(), longest, limits) {
@@ -103,7 +116,7 @@ impl Zset {
                 None => Self::listed_tree(elements.iter().copied()),
             }
         } else {
-            Self::of_tree(SortedSet::from_ordered(elements.into_iter()), None)
+            Self::skiplist(elements.iter().copied(), limits)
         })
     }
 
@@ -111,7 +124,7 @@ impl Zset {
     pub fn from_loader(loader: &mut Loader, limits: &Limits) -> Zset {
         let mut zset = Self::of_tree(loader.finish(), None);
         zset.compact(limits);
-        zset
+        zset.is_skiplist().then(|| Self::single_leaf(zset.iter(), limits)).flatten().unwrap_or(zset)
     }
 
     /// A set of these members, which differ and stand in order, in the encoding that the limits give it.
@@ -131,7 +144,7 @@ impl Zset {
                 None => Self::listed_tree(elements),
             }
         } else {
-            Self::of_tree(SortedSet::from_ordered(elements), None)
+            Self::skiplist(elements, limits)
         }
     }
 
@@ -152,6 +165,12 @@ impl Zset {
     /// Whether its encoding is `skiplist`.
     #[inline]
     pub fn is_skiplist(&self) -> bool {
+        self.is_table() || matches!(self.repr.get(), DualRef::Small(small) if small.is_flagged())
+    }
+
+    /// Whether it has a [tree](Zset::tree) that snapshots walk.
+    #[inline]
+    pub(crate) fn is_table(&self) -> bool {
         matches!(self.repr.get(), DualRef::Big(Tree { listed: None, .. }))
     }
 
@@ -166,15 +185,20 @@ impl Zset {
     /// does.
     #[inline]
     pub fn prepare(&mut self, count: usize, longest: usize, limits: &Limits) {
-        if count > limits.zset_listpack_entries || longest > limits.zset_listpack_value {
+        if count > limits.zset_listpack_entries {
             self.make_tree().listed = None;
+        } else if longest > limits.zset_listpack_value && !self.is_skiplist() {
+            *self = Self::skiplist(self.iter(), limits);
         }
     }
 
-    /// Makes a small set a tree, which is still a `listpack`.
+    /// Makes a small set a tree with the same encoding.
     fn make_tree(&mut self) -> &mut Tree {
-        if let DualRef::Small(_) = self.repr.get() {
-            *self = Self::listed_tree(self.iter());
+        if let DualRef::Small(small) = self.repr.get() {
+            *self = match small.is_flagged() {
+                true => Self::of_tree(SortedSet::from_ordered(self.iter()), None),
+                false => Self::listed_tree(self.iter()),
+            };
         }
         match self.repr.get_mut() {
             DualMut::Big(tree) => tree,
@@ -208,13 +232,6 @@ impl Zset {
         }
     }
 
-    /// Asks for the memory in which members with these hashes will be looked for.
-    pub fn fetch(&self, hashes: &[u64]) {
-        if let DualRef::Big(tree) = self.repr.get() {
-            tree.set.prefetch_all(hashes);
-        }
-    }
-
     /// Requests the start of a small set for the CPU cache.
     pub(crate) fn prefetch(&self) {
         if let DualRef::Small(small) = self.repr.get() {
@@ -238,9 +255,14 @@ impl Zset {
             DualMut::Big(tree) if tree.listed.is_none() => tree.update(member, choose),
             DualMut::Small(small)
                 if small.has_room(member.len())
-                    && (fits(small.len() + 1, member.len(), limits) || small.rank(member).is_some()) =>
+                    && (small.is_flagged()
+                        || fits(small.len() + 1, member.len(), limits)
+                        || small.rank(member).is_some()) =>
             {
-                small.update(member, |present| choose(present).map(unsigned_zero))
+                let is_skiplist = small.is_flagged();
+                small.update(member, |present| {
+                    choose(present).map(|it| if is_skiplist { it } else { unsigned_zero(it) })
+                })
             }
             _ => {
                 let present = self.score(member);
@@ -249,7 +271,7 @@ impl Zset {
         }
     }
 
-    /// Gives a score to a member of a `listpack` that outgrows a limit, or is too large for a small set.
+    /// Gives a score to a member of a `listpack` that outgrows a limit, or of a set that is too large for one block.
     fn set_in_tree(&mut self, member: &[u8], is_new: bool, score: f64, limits: &Limits) -> Change {
         let tree = self.make_tree();
         if is_new {
@@ -392,7 +414,7 @@ impl Zset {
     /// The listpack that Redis would store, unless the set is a `skiplist`. It may have to be built.
     pub fn listpack(&self) -> Option<Cow<'_, Listpack>> {
         match self.repr.get() {
-            DualRef::Small(small) => Some(small.listpack()),
+            DualRef::Small(small) => (!small.is_flagged()).then(|| small.listpack()),
             DualRef::Big(tree) => tree.listed.is_some().then(|| Cow::Owned(listpack_of(self.iter()))),
         }
     }
@@ -435,6 +457,19 @@ impl Zset {
         match self.repr.get_mut() {
             DualMut::Small(small) => small.defrag(defrag),
             DualMut::Big(tree) => tree.set.defrag(defrag),
+        }
+    }
+}
+
+impl Prefetch for Zset {
+    #[inline]
+    fn exceeds(&self, bytes: usize) -> bool {
+        matches!(self.repr.get(), DualRef::Big(tree) if tree.set.footprint() > bytes)
+    }
+
+    fn fetch(&self, hashes: &[u64]) {
+        if let DualRef::Big(tree) = self.repr.get() {
+            tree.set.prefetch_all(hashes);
         }
     }
 }

@@ -5,9 +5,10 @@ use std::ops::Range;
 use smallvec::SmallVec;
 
 use super::numbers::{Column, Span};
+use super::search::row_size;
 use super::storage::{self, SIZE, Storage};
-use super::templates::{self, Templates};
-use super::{FLAGS, HAS_LONG, HEADER, Leaf, MARK, MAX_ROWS, MODES, ROWS, Row, VERBATIM, row_length};
+use super::templates::{self, ALONE, Templates};
+use super::{FLAGS, HAS_LONG, HAS_WIDE, HEADER, Leaf, MARK, MAX_ROWS, MODES, ROWS, Row, VERBATIM, row_length};
 use crate::codec::{self, LAST_SHARED, OUTSIDE, OUTSIDE_SIZE, Parts, SHARED};
 use crate::footprint::Footprint;
 use crate::item::Item;
@@ -69,13 +70,23 @@ impl Builder {
     /// Whether any row can be added.
     #[inline]
     pub fn has_room(&self) -> bool {
-        // The size is slow to compute, and so few rows cannot fill a leaf.
-        self.len() < 200 || super::has_room(self.size(), self.len())
+        // The size is slow to compute, and so few bytes cannot fill a leaf.
+        self.len() < 1000 && self.bodies.len() < 32 << 10 || super::has_room(self.size(), self.len())
     }
 
     /// Adds a row at the end.
     pub fn push(&mut self, tag: u8, number: u64, items: &[Item<'_>]) {
-        let (start, verbatim, mut taken) = (self.bodies.len(), self.modes & VERBATIM != 0, OUTSIDE_SIZE);
+        self.push_row(tag, number, items, OUTSIDE_SIZE);
+    }
+
+    /// See [`Leaf::insert_alone`].
+    #[inline]
+    pub fn push_alone(&mut self, tag: u8, number: u64, item: Item<'_>) {
+        self.push_row(tag, number, &[item], ALONE);
+    }
+
+    fn push_row(&mut self, tag: u8, number: u64, items: &[Item<'_>], mut taken: usize) {
+        let (start, verbatim) = (self.bodies.len(), self.modes & VERBATIM != 0);
         for &item in items {
             let refused = |parts: &Parts<'_>| self.refused.push(parts.template_hash());
             let allocated = Templates(&[]).pack(item, taken, verbatim, &mut self.templates, &mut self.bodies, refused);
@@ -86,21 +97,21 @@ impl Builder {
 
     #[inline(always)]
     fn end_row(&mut self, tag: u8, number: u64, start: usize) {
+        self.lengths.push(row_length(&self.bodies[start..]));
         self.tags.push(tag);
-        self.lengths.push(row_length(self.bodies.len() - start));
         self.numbers.push(number);
         self.span = self.span.with(number);
     }
 
     /// Reverses the order of the rows.
     pub fn reverse(&mut self) {
-        let (old, mut rest) = (self.bodies.clone(), &mut self.bodies[..]);
-        let mut end = old.len();
-        self.lengths.reverse();
-        for len in self.lengths.iter().map(|&len| usize::from(len)) {
-            rest.split_off_mut(..len).expect("the lengths are those of the rows").copy_from_slice(&old[end - len..end]);
-            end -= len;
+        let (old, mut start) = (self.bodies.clone(), 0);
+        for &length in &self.lengths {
+            let end = start + row_size(length, &old[start..]);
+            self.bodies[old.len() - end..old.len() - start].copy_from_slice(&old[start..end]);
+            start = end;
         }
+        self.lengths.reverse();
         self.tags.reverse();
         self.numbers.reverse();
     }
@@ -148,7 +159,7 @@ impl Builder {
         let (column, mut numbers) = (Column::fit(self.span), SmallVec::<u8, 528>::new());
         column.write(&self.numbers, &mut numbers);
         let [low, high] = (self.len() as u16).to_le_bytes();
-        let high = high | self.modes;
+        let high = high | self.modes | if self.lengths.contains(&0) { HAS_WIDE } else { 0 };
         let mut header = [self.templates.len() as u8, MARK, low, high, 0, 0];
         column.describe(&mut header);
         header[FLAGS] |= if long > 0 { HAS_LONG } else { 0 };
@@ -186,7 +197,7 @@ impl Builder {
         let (start, mut items) = (self.bodies.len(), row.items());
         while let (packed @ [head, ..], Some(item)) = (items.rest(), items.next()) {
             if (SHARED..=LAST_SHARED).contains(head) {
-                Templates(&[]).pack(item, 0, false, &mut self.templates, &mut self.bodies, |_| ());
+                Templates(&[]).pack(item, ALONE, false, &mut self.templates, &mut self.bodies, |_| ());
             } else {
                 self.bodies.extend_from_slice_copy(&packed[..packed.len() - items.rest().len()]);
             }

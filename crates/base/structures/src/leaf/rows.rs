@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::Leaf;
+use super::search::{row_size, sum_wide};
 use super::templates::Templates;
 use crate::codec::{self, LAST_SHARED, OUTSIDE, OUTSIDE_SIZE, Packed, SHARED};
 use crate::item::Item;
@@ -32,6 +33,13 @@ impl<'a> Row<'a> {
     #[inline(always)]
     pub fn items(&self) -> Items<'a> {
         Items { templates: self.templates, rest: self.body }
+    }
+
+    /// The integer after the first `items`, if the row has one.
+    #[inline(always)]
+    pub fn integer_after(&self, items: usize) -> Option<i64> {
+        let rest = (0..items).fold(self.body, |rest, _| codec::skip(rest));
+        (!rest.is_empty()).then(|| codec::id::integer(codec::split_id(rest).0))?
     }
 
     /// Its index in the leaf.
@@ -68,17 +76,12 @@ impl<'a> Items<'a> {
     }
 
     #[inline(always)]
-    fn pass(&mut self) -> Option<()> {
-        (!self.rest.is_empty()).then(|| self.rest = codec::skip(self.rest))
-    }
-
-    #[inline(always)]
     fn take_first(&mut self) -> Item<'a> {
         let item;
         (item, self.rest) = match self.rest[0] {
             head @ SHARED..=LAST_SHARED => {
-                let template =
-                    { self.templates }.nth((head - SHARED).into()).expect("a template stays while it is used");
+                let later = (SHARED..head).fold(self.templates.0, |rest, _| codec::split_template(rest).1);
+                let template = codec::split_template(later).0;
                 let (id, rest) = codec::split_id(&self.rest[1..]);
                 (Item::Packed(Packed::new(template, id)), rest)
             }
@@ -96,17 +99,6 @@ impl<'a> Iterator for Items<'a> {
     #[inline]
     fn next(&mut self) -> Option<Item<'a>> {
         (!self.rest.is_empty()).then(|| self.take_first())
-    }
-
-    #[inline]
-    fn nth(&mut self, n: usize) -> Option<Item<'a>> {
-        (0..n).try_for_each(|_| self.pass())?;
-        self.next()
-    }
-
-    #[inline]
-    fn count(mut self) -> usize {
-        std::iter::from_fn(|| self.pass()).count()
     }
 }
 
@@ -136,7 +128,7 @@ impl<'a> Iterator for Rows<'a> {
 
     #[inline(always)]
     fn next(&mut self) -> Option<Row<'a>> {
-        let body = self.bodies.split_off(..usize::from(*self.lengths.split_off_first()?))?;
+        let body = self.bodies.split_off(..row_size(*self.lengths.split_off_first()?, self.bodies))?;
         self.index += 1;
         Some(Row { leaf: self.leaf, index: self.index - 1, templates: self.templates, body })
     }
@@ -150,7 +142,10 @@ impl<'a> Iterator for Rows<'a> {
 impl DoubleEndedIterator for Rows<'_> {
     #[inline(always)]
     fn next_back(&mut self) -> Option<Self::Item> {
-        let start = self.bodies.len() - usize::from(*self.lengths.split_off_last()?);
+        let start = match *self.lengths.split_off_last()? {
+            0 => sum_wide(self.lengths, self.bodies),
+            length => self.bodies.len() - usize::from(length),
+        };
         let body = self.bodies.split_off(start..)?;
         Some(Row { leaf: self.leaf, index: self.index + self.lengths.len(), templates: self.templates, body })
     }

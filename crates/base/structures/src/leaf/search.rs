@@ -1,6 +1,7 @@
 //! Finding a row by its tag, and its items by the lengths before them. On x86-64 both read 64 rows at once.
 
 use super::{HEADER, Leaf};
+use crate::codec;
 
 impl Leaf {
     /// The indexes of the rows with this tag.
@@ -11,13 +12,19 @@ impl Leaf {
         std::iter::from_fn(move || {
             while found == 0 {
                 first += 64;
-                found = matches(bytes.get(first..).filter(|_| first < rows)?, rows - first, tag);
+                found = matches_later(bytes.get(first..).filter(|_| first < rows)?, rows - first, tag);
             }
             let index = first + found.trailing_zeros() as usize;
             found &= found - 1;
             (index < rows).then_some(index)
         })
     }
+}
+
+/// Few leaves have over 64 rows, so this stays out of the callers' loops.
+#[cold]
+fn matches_later(bytes: &[u8], rows: usize, tag: u8) -> u64 {
+    matches(bytes, rows, tag)
 }
 
 /// A bit for each of the first 64 bytes that is `tag`. The bits from `rows` on mean nothing.
@@ -27,6 +34,14 @@ fn matches(bytes: &[u8], rows: usize, tag: u8) -> u64 {
     if let Some(tags) = bytes.first_chunk::<64>() {
         // SAFETY: every x86-64 processor has SSE2.
         return unsafe { sse2::matches(tags, tag) };
+    }
+    matches_anywhere(bytes, rows, tag)
+}
+
+#[inline(never)]
+fn matches_anywhere(bytes: &[u8], rows: usize, tag: u8) -> u64 {
+    if rows <= 16 {
+        return bytes[..rows].iter().rfold(0, |found, own| found << 1 | u64::from(*own == tag));
     }
     memchr::memchr_iter(tag, &bytes[..rows.min(64)]).fold(0, |found, at| found | 1 << at)
 }
@@ -39,12 +54,34 @@ pub(super) fn sum(bytes: &[u8], count: usize) -> usize {
         // SAFETY: every x86-64 processor has SSE2.
         return unsafe { sse2::sum(lengths, count) };
     }
+    sum_anywhere(bytes, count)
+}
+
+#[inline(never)]
+fn sum_anywhere(bytes: &[u8], count: usize) -> usize {
     const EVEN: u64 = 0x00ff_00ff_00ff_00ff;
     let (words, rest) = bytes[..count].as_chunks();
     let pairs = words.iter().map(|word| u64::from_le_bytes(*word)).map(|word| (word & EVEN) + (word >> 8 & EVEN));
     // The items of a leaf take less than 64 kB, so no lane overflows.
     let lanes = pairs.sum::<u64>() + rest.iter().map(|len| u64::from(*len)).sum::<u64>();
     (lanes.wrapping_mul(0x0001_0001_0001_0001) >> 48) as usize
+}
+
+/// The size of a row with this length. `bodies` begins with its items if it is wide.
+#[inline(always)]
+pub(super) fn row_size(length: u8, bodies: &[u8]) -> usize {
+    if length == 0 { item_size(bodies) } else { length.into() }
+}
+
+#[cold]
+fn item_size(bodies: &[u8]) -> usize {
+    bodies.len() - codec::skip(bodies).len()
+}
+
+/// The size of the first rows of `bodies`, which have these lengths and may be wide.
+#[cold]
+pub(super) fn sum_wide(lengths: &[u8], bodies: &[u8]) -> usize {
+    lengths.iter().fold(0, |size, &length| size + row_size(length, &bodies[size..]))
 }
 
 #[cfg(target_arch = "x86_64")]

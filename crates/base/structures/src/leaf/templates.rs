@@ -15,6 +15,12 @@ const MOST: usize = (LAST_SHARED - SHARED) as usize + 1;
 /// The most bytes of an integer. Each row keeps room for one at its end.
 const INTEGER_SIZE: usize = 9;
 
+/// What the other item of a row takes if there will be none.
+pub(super) const ALONE: usize = 0;
+
+/// The longest text of a wide row. A change of a leaf moves a dozen of them.
+const MOST_WIDE: usize = 640;
+
 /// Templates, one after the other.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) struct Templates<'a>(pub &'a [u8]);
@@ -95,7 +101,8 @@ pub(super) fn most_bytes(item: Item<'_>, is_long: bool) -> usize {
 /// Whether an item gets its own allocation. If that wastes little, it is smaller than the item's share of a leaf's size class.
 #[inline(always)]
 fn is_long(item: Item<'_>, taken: usize) -> bool {
-    taken + most_bytes(item, false) > usize::from(u8::MAX) - INTEGER_SIZE && !matches!(item, Item::Int(_))
+    let room = if taken == ALONE { MOST_WIDE + 3 } else { usize::from(u8::MAX) - INTEGER_SIZE };
+    taken + most_bytes(item, false) > room && !matches!(item, Item::Int(_))
         || matches!(item, Item::Bytes(text) if text.len() > MAX_TEXT && size_class(text.len()) <= text.len() * 17 / 16)
 }
 

@@ -56,7 +56,7 @@ proptest! {
                     assert!(leaf.footprint() <= before);
                 }
                 2 => {
-                    let keep = at % 2;
+                    let keep = if model[index].2[0].len() > 230 { 0 } else { at % 2 };
                     leaf.replace_from(index, keep, &items(&row)[keep..]);
                     model[index].2.splice(keep.., row.2.drain(keep..));
                 }
@@ -86,9 +86,20 @@ proptest! {
                 }
                 6 => {
                     let mut builder = Builder::new();
-                    model.iter().for_each(|row| builder.push(row.0, row.1, &items(row)));
+                    for row in model.iter().rev() {
+                        match items(row)[..] {
+                            [item] if at % 2 == 0 => builder.push_alone(row.0, row.1, item),
+                            _ => builder.push(row.0, row.1, &items(row)),
+                        }
+                    }
+                    builder.reverse();
                     leaf = builder.finish();
                     builder.push(row.0, row.1, &items(&row));
+                }
+                7 | 8 => {
+                    row.2 = vec![vec![row.0; 225 + at % 500]];
+                    leaf.insert_alone(index, row.0, row.1, items(&row)[0]);
+                    model.insert(index, row);
                 }
                 _ => {
                     let index = at % (model.len() + 1);
@@ -177,6 +188,12 @@ fn a_row_that_is_too_long_frees_nothing_twice() {
     let mut leaf = Leaf::new();
     leaf.insert(0, 0, 0, &[Item::Bytes(&[b'x'; 300])]);
     leaf.replace(0, &[Item::Bytes(&[b'x'; 120]); 3]);
+}
+
+#[test]
+#[should_panic = "a row has a name"]
+fn an_empty_row_is_not_taken_for_a_wide_one() {
+    Leaf::new().insert(0, 0, 0, &[]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Making pages from elements that are all known, without splitting any. The elements have no expiries, and their names differ.
 
 use super::place::tag;
-use super::trie::{Content, DIGIT_BITS, Load, Node, Page, Slot, Tally, digit, node_bytes};
+use super::trie::{Content, DIGIT_BITS, Load, Node, ONLY_PAGE_ROWS, Page, Slot, Tally, digit, node_bytes};
 use super::{Pages, hash_of};
 use crate::footprint::Footprint;
 use crate::item::Item;
@@ -33,6 +33,9 @@ impl<const N: usize> Pages<N> {
     /// The pages of these elements. O(n), and 40 bytes or more for each meanwhile.
     pub fn from_distinct<'a>(elements: impl Iterator<Item = [Item<'a>; N]>, is_verbatim: bool) -> Self {
         let mut elements = Vec::from_iter(elements.map(|items| (hash_of(items[0]), items)));
+        if elements.len() <= ONLY_PAGE_ROWS {
+            return leaf_of_hashed(elements.into_iter(), is_verbatim).expect("they are few").into();
+        }
         let mut build = Build { is_verbatim, memory: 0 };
         let root = build.slot(&mut elements, 0);
         Self::with_root(root, 0, build.memory)

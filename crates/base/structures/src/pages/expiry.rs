@@ -50,7 +50,7 @@ impl Slot {
     fn count_due<const N: usize>(&self, now: i64) -> usize {
         match &self.content {
             _ if self.tally.earliest >= now => 0,
-            Content::Page(page) => page.leaf.iter().filter_map(expire_of::<N>).filter(|at| *at < now).count(),
+            Content::Page(page) => Element::<N>::expiries(&page.leaf).filter(|at| *at < now).count(),
             Content::Node(node) => node.slots.iter().map(|slot| slot.count_due::<N>(now)).sum(),
         }
     }

@@ -15,6 +15,19 @@ pub struct Element<'a, const N: usize> {
     pub expire: Option<i64>,
 }
 
+/// An expiry is stored as its distance from this time, which takes five bytes from 2004 to 2074.
+const EPOCH: i64 = 1 << 41;
+
+#[inline]
+fn item_of(expire: i64) -> Item<'static> {
+    Item::Int(expire.wrapping_sub(EPOCH))
+}
+
+#[inline]
+fn time_of(distance: i64) -> i64 {
+    distance.wrapping_add(EPOCH)
+}
+
 /// Pages are chosen by the top bits of a hash.
 #[inline]
 pub(super) fn tag(hash: u64) -> u8 {
@@ -29,7 +42,7 @@ impl<'a, const N: usize> Element<'a, N> {
         for item in &mut items {
             *item = rest.next().expect("a row has all items");
         }
-        Element { items, expire: rest.next().and_then(|item| item.int()) }
+        Element { items, expire: rest.next().and_then(|item| item.int()).map(time_of) }
     }
 
     /// The element with this name in a single leaf.
@@ -38,15 +51,15 @@ impl<'a, const N: usize> Element<'a, N> {
         leaf.find(tag(hash(name)), name).map(|(_, row)| Self::of(row))
     }
 
-    /// How many elements of a leaf expire, and the earliest expiry or `i64::MAX`.
-    pub fn expiries(leaf: &Leaf) -> (usize, i64) {
-        leaf.iter().filter_map(expire_of::<N>).fold((0, i64::MAX), |(count, first), at| (count + 1, first.min(at)))
+    /// The expiries of a leaf's elements.
+    pub fn expiries(leaf: &Leaf) -> impl Iterator<Item = i64> {
+        leaf.iter().filter_map(|row| expire_of::<N>(row))
     }
 }
 
-#[inline]
+#[inline(always)]
 pub(super) fn expire_of<const N: usize>(row: Row<'_>) -> Option<i64> {
-    row.items().nth(N)?.int()
+    row.integer_after(N).map(time_of)
 }
 
 /// The row that an element has in a leaf, or would get. The leaf [has room](Leaf::has_room) for any change but a removal.
@@ -58,9 +71,10 @@ pub struct Place<'a, const N: usize> {
 }
 
 impl<'a, const N: usize> Place<'a, N> {
-    /// The place of a name in a single leaf. Unless `may_expire`, no row has an expiry.
+    /// The place of a name in a single leaf, which has no expiries unless it is [marked](Leaf::mark).
     #[inline]
-    pub fn new(leaf: &'a mut Leaf, name: &[u8], may_expire: bool) -> Self {
+    pub fn new(leaf: &'a mut Leaf, name: &[u8]) -> Self {
+        let may_expire = leaf.is_marked();
         Self::with_hash(leaf, hash(name), name, may_expire)
     }
 
@@ -89,7 +103,7 @@ impl<'a, const N: usize> Place<'a, N> {
         let items = match element.expire {
             None => &element.items[..],
             Some(at) => {
-                with_expiry = [Item::Int(at); 3];
+                with_expiry = [item_of(at); 3];
                 with_expiry[..N].copy_from_slice(&element.items);
                 &with_expiry[..=N]
             }
@@ -106,7 +120,7 @@ impl<'a, const N: usize> Place<'a, N> {
     pub fn set_expire(&mut self, expire: Option<i64>) -> bool {
         let Some((index, own)) = &mut self.row else { return false };
         if std::mem::replace(own, expire) != expire {
-            self.leaf.replace_from(*index, N, expire.map(Item::Int).as_slice());
+            self.leaf.replace_from(*index, N, expire.map(item_of).as_slice());
         }
         true
     }

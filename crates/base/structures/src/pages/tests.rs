@@ -51,7 +51,7 @@ fn members<'a>(names: impl IntoIterator<Item = &'a Vec<u8>>) -> Pages<1> {
 fn check_slot<const N: usize>(slot: &Slot) -> usize {
     match &slot.content {
         Content::Page(Page { leaf, .. }) => {
-            assert!(slot.tally.len == leaf.len() && slot.tally.earliest <= Element::<N>::expiries(leaf).1);
+            assert!(slot.tally.len == leaf.len() && slot.tally.earliest <= earliest::<N>(slot));
             leaf.footprint()
         }
         Content::Node(node) => {
@@ -65,7 +65,7 @@ fn check_slot<const N: usize>(slot: &Slot) -> usize {
 
 fn earliest<const N: usize>(slot: &Slot) -> i64 {
     match &slot.content {
-        Content::Page(page) => Element::<N>::expiries(&page.leaf).1,
+        Content::Page(page) => Element::<N>::expiries(&page.leaf).min().unwrap_or(i64::MAX),
         Content::Node(node) => node.slots.iter().map(earliest::<N>).min().unwrap(),
     }
 }

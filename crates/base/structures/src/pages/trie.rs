@@ -19,6 +19,10 @@ const MOST_BYTES: usize = 2560;
 const MOST_FOOTPRINT: usize = 32 * 1024;
 const FEW_ROWS: usize = 8;
 
+/// A node and the size classes of its pages would add much to so few elements, so the only page splits later.
+pub(super) const ONLY_PAGE_ROWS: usize = 128;
+const ONLY_PAGE_FOOTPRINT: usize = 12 * 1024;
+
 /// In 128ths of the limits: a page that has shrunk to the first looks for a neighbour with which it stays within the second.
 const LOW: usize = 30;
 const MERGED: usize = 60;
@@ -81,6 +85,11 @@ impl Load {
     #[inline]
     pub fn is_too_high(self, hash: u64) -> bool {
         self.exceeds(64 + digit(hash) as usize)
+    }
+
+    #[inline]
+    pub fn suits_only_page(self) -> bool {
+        self.rows <= ONLY_PAGE_ROWS && self.footprint <= ONLY_PAGE_FOOTPRINT
     }
 
     #[inline]
@@ -166,7 +175,7 @@ impl Slot {
         loop {
             match &slot.content {
                 Content::Page(page) => {
-                    page.leaf.prefetch_page();
+                    page.leaf.prefetch();
                     return &page.leaf;
                 }
                 Content::Node(node) => (slot, bits) = (&node.slots[node.index(bits)], bits << DIGIT_BITS),
@@ -181,7 +190,7 @@ impl Slot {
         loop {
             match &mut slot.content {
                 Content::Page(page) => {
-                    page.leaf.prefetch_page();
+                    page.leaf.prefetch();
                     return page;
                 }
                 Content::Node(node) => {

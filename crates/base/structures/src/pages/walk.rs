@@ -10,8 +10,8 @@ impl<const N: usize> Pages<N> {
     /// The rows of all elements.
     pub fn iter(&self) -> Iter<'_> {
         let (leaf, range) = self.root.range(0);
-        let mut iter = Iter { root: &self.root, rows: leaf.iter(), next: None };
-        iter.look_after(*range.end());
+        let mut iter = Iter::from(leaf);
+        iter.look_after(&self.root, *range.end());
         iter
     }
 
@@ -71,26 +71,31 @@ impl<const N: usize> Pages<N> {
     }
 }
 
-/// The rows of [`Pages`].
+/// The rows of [`Pages`], or of a single page.
 pub struct Iter<'a> {
-    root: &'a Slot,
     rows: Rows<'a>,
-    /// The next page, and its last hash.
-    next: Option<(&'a Leaf, u64)>,
+    /// The root, the next page, and its last hash.
+    next: Option<(&'a Slot, &'a Leaf, u64)>,
 }
 
-impl Iter<'_> {
+impl<'a> From<&'a Leaf> for Iter<'a> {
+    fn from(page: &'a Leaf) -> Self {
+        Iter { rows: page.iter(), next: None }
+    }
+}
+
+impl<'a> Iter<'a> {
     /// Finds the page after this hash, and requests it for the CPU cache.
-    fn look_after(&mut self, last: u64) {
-        self.next = last.checked_add(1).map(|first| self.root.range(first)).map(|(leaf, range)| (leaf, *range.end()));
-        self.next.inspect(|(leaf, _)| leaf.prefetch());
+    fn look_after(&mut self, root: &'a Slot, last: u64) {
+        self.next = last.checked_add(1).map(|first| root.range(first)).map(|(leaf, range)| (root, leaf, *range.end()));
+        self.next.inspect(|(_, leaf, _)| leaf.prefetch());
     }
 
     #[inline(never)]
     fn turn_page(&mut self) -> Option<()> {
-        let (leaf, last) = self.next?;
+        let (root, leaf, last) = self.next?;
         self.rows = leaf.iter();
-        self.look_after(last);
+        self.look_after(root, last);
         Some(())
     }
 }

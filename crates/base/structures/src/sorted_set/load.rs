@@ -51,7 +51,7 @@ impl Run {
 
     #[inline]
     fn add(&mut self, hash: u32, member: Item<'_>, score: f64) {
-        self.rows.push(hash as u8, key_of(score), &[member]);
+        self.rows.push_alone(hash as u8, key_of(score), member);
         self.hashes.push(hash);
         self.text_bytes += member.len();
         self.same = if score == self.score { self.same + 1 } else { 1 };

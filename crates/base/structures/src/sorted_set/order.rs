@@ -67,6 +67,11 @@ impl<'a> Cut<'a> {
         if self.after { member <= self.member } else { member < self.member }
     }
 
+    /// How many of `len` members come before its own, by a binary search that ignores scores.
+    pub(super) fn count_members<'m>(&self, len: usize, member: impl Fn(usize) -> Item<'m>) -> usize {
+        partition_point(0..len, |rank| member(rank).with_bytes(|text| self.follows_member(text)))
+    }
+
     /// Whether an element comes before it.
     #[inline]
     pub(super) fn follows(&self, member: Item<'_>, score: f64) -> bool {
@@ -84,10 +89,7 @@ impl<'a> Cut<'a> {
 
 /// The first of `range` for which `before` is false.
 #[inline]
-pub(super) fn partition_point(
-    Range { mut start, mut end }: Range<usize>,
-    mut before: impl FnMut(usize) -> bool,
-) -> usize {
+fn partition_point(Range { mut start, mut end }: Range<usize>, mut before: impl FnMut(usize) -> bool) -> usize {
     while start < end {
         let middle = start.midpoint(end);
         if before(middle) { start = middle + 1 } else { end = middle }

@@ -1,7 +1,8 @@
 //! A small sorted set in one block: a listpack, or the rows of a leaf if that is smaller.
 //!
 //! A leaf is tried when a set is made or loaded, and when the length of a listpack has doubled. It becomes a listpack again when
-//! a change has made the listpack the smaller one.
+//! a change has made the listpack the smaller one. A *flagged* set is always a leaf, and stands for a [`SortedSet`](super::SortedSet)
+//! of so few members that its tree and index would cost too much.
 
 use std::borrow::Cow;
 use std::ops::{Bound, Range};
@@ -9,7 +10,7 @@ use std::ops::{Bound, Range};
 use super::index::short_hash;
 use super::order::{self, Cut, key_of, score_of};
 use super::pairs::{self, Pairs};
-use super::{Change, Elements};
+use super::{Change, Elements, ROWS};
 use crate::codec::is_id;
 use crate::defrag::Defrag;
 use crate::dual::{SmallZset, SmallZsetMut as AsMut, SmallZsetRef as As};
@@ -21,6 +22,9 @@ use crate::listpack::{self, Listpack};
 
 /// A listpack of this size is full, as a leaf is. That bounds the cost of an operation, whatever the configured limits.
 const FULL_LISTPACK: usize = 64 << 10;
+
+/// A flagged set has at most so many bytes, and the rows of one leaf of a tree.
+const FLAGGED_BYTES: usize = 8 << 10;
 
 /// A sorted set of up to about 64 kB, in one word. Its methods are those of [`SortedSet`](super::SortedSet), and are O(n).
 #[derive(Clone)]
@@ -50,7 +54,7 @@ fn find_row(leaf: &Leaf, tag: u8, member: &[u8]) -> Option<(usize, f64)> {
 fn leaf_of<'a>(elements: impl Iterator<Item = (Item<'a>, f64)>) -> Option<Leaf> {
     let mut builder = Builder::new();
     for (member, score) in elements {
-        builder.has_room().then(|| builder.push(member.with_bytes(tag), key_of(score), &[member]))?;
+        builder.has_room().then(|| builder.push_alone(member.with_bytes(tag), key_of(score), member))?;
     }
     Some(builder.finish())
 }
@@ -76,6 +80,20 @@ impl SmallSortedSet {
         }
     }
 
+    /// A flagged set of these members, which differ and are in order; `None` if they are not few.
+    pub fn flagged<'a>(members: impl ExactSizeIterator<Item = (Item<'a>, f64)> + Clone) -> Option<Self> {
+        let bytes = || members.clone().map(|(member, _)| member.len()).sum::<usize>();
+        let mut leaf = (members.len() <= ROWS && bytes() <= FLAGGED_BYTES).then(|| leaf_of(members))??;
+        leaf.set_flag(true);
+        Some(Self(leaf.into()))
+    }
+
+    /// Whether it is [flagged](SmallSortedSet::flagged).
+    #[inline]
+    pub fn is_flagged(&self) -> bool {
+        matches!(self.0.get(), As::Leaf(leaf) if leaf.flag())
+    }
+
     /// The number of members.
     #[inline]
     pub fn len(&self) -> usize {
@@ -96,6 +114,7 @@ impl SmallSortedSet {
     pub fn has_room(&self, len: usize) -> bool {
         match self.0.get() {
             As::Listpack(pack) => pack.byte_len() + len < FULL_LISTPACK,
+            As::Leaf(leaf) if leaf.flag() => leaf.len() < ROWS && leaf.footprint() + len <= FLAGGED_BYTES,
             // Long members are outside the leaf, and must still fit a listpack.
             As::Leaf(leaf) => leaf.has_room() && leaf.footprint() + len <= listpack::MAX_BYTES / 2,
         }
@@ -145,7 +164,7 @@ impl SmallSortedSet {
                 let row = Cut::element(score, member, true).position(leaf);
                 match from {
                     Some(from) => leaf.move_row(from, row - usize::from(row > from), key_of(score)),
-                    None => leaf.insert(row, tag, key_of(score), &[Item::Bytes(member)]),
+                    None => leaf.insert_alone(row, tag, key_of(score), Item::Bytes(member)),
                 }
                 let is_shorter = |old| pairs::score_size(score) < pairs::score_size(old);
                 if leaf.footprint() != footprint || old.is_some_and(is_shorter) {
@@ -190,7 +209,10 @@ impl SmallSortedSet {
     fn unpack_if_larger(&mut self) {
         let As::Leaf(leaf) = self.0.get() else { return };
         // The lower bound formats no score, and usually decides.
-        if listpack_takes_less(leaf, pairs::min_score_size) && listpack_takes_less(leaf, pairs::score_size) {
+        if !leaf.flag()
+            && listpack_takes_less(leaf, pairs::min_score_size)
+            && listpack_takes_less(leaf, pairs::score_size)
+        {
             self.unpack();
         }
     }
@@ -220,11 +242,15 @@ impl SmallSortedSet {
         order::ranks_by_score(self.len(), min, max, |cut| self.count_before(cut))
     }
 
-    /// The ranks of the members between two bounds, if it has members and all have the same score.
+    /// The ranks of the members between two bounds, if it has members, and is flagged or all have the same score.
     pub fn ranks_by_lex(&self, min: Bound<&[u8]>, max: Bound<&[u8]>) -> Option<Range<usize>> {
         let (lowest, highest) = (self.iter().next()?.1, self.iter().next_back()?.1);
-        let count = |member, after| self.count_before(&Cut::element(lowest, member, after));
-        (lowest == highest).then(|| order::ranks(self.len(), min, max, count))
+        let count = |member, after| match (self.0.get(), Cut::element(lowest, member, after)) {
+            // With different scores, the result must be that of a tree, which a replica may have.
+            (As::Leaf(leaf), cut) if leaf.flag() => cut.count_members(leaf.len(), |rank| leaf.row(rank).key()),
+            (_, cut) => self.count_before(&cut),
+        };
+        (lowest == highest || self.is_flagged()).then(|| order::ranks(self.len(), min, max, count))
     }
 
     /// The elements of these ranks, as far as they exist, from either end.

@@ -3,7 +3,7 @@
 //! An absent key reads as a hash without fields.
 
 use command::context::{Context, Done};
-use value::{Hash, Item};
+use value::{Hash, Item, Prefetch};
 
 use super::{answer, answer_or_null};
 
@@ -16,11 +16,12 @@ pub(super) fn hget(ctx: &mut Context<'_, '_>) -> Done {
 
 pub(super) fn hmget(ctx: &mut Context<'_, '_>) -> Done {
     let (key, moment) = (ctx.key(1), ctx.space.moment());
-    let hash = ctx.space.read::<Hash>(&key)?.map(|hash| hash.alive(moment));
+    let hash = ctx.space.read::<Hash>(&key)?;
     let fields = ctx.args.from(2);
     ctx.reply.array(fields.len());
-    for field in fields {
-        match hash.and_then(|hash| hash.get(field)) {
+    for (at, field) in fields.iter().enumerate() {
+        hash.inspect(|hash| hash.look_ahead(at..fields.len(), |at| fields.at(at).into()));
+        match hash.and_then(|hash| hash.alive(moment).get(field)) {
             Some(value) => answer(ctx.reply, value),
             None => ctx.reply.null(),
         }

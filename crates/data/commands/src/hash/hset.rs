@@ -6,7 +6,7 @@
 use command::context::{Context, Done};
 use command::effects::class;
 use resp::error;
-use value::Hash;
+use value::{Hash, Prefetch};
 
 use super::fields::{self, Times};
 
@@ -37,8 +37,11 @@ fn set_all(ctx: &mut Context<'_, '_>) -> Result<usize, error::Error> {
     } else {
         hash.prepare(pairs, limits);
         let mut times = Times::of(hash);
-        let created =
-            fields.filter(|[field, value]| times.count(field, hash.set_at(moment, field, value, limits))).count();
+        let mut created = 0;
+        for (at, [field, value]) in fields.enumerate() {
+            hash.look_ahead(at..pairs.len() / 2, |at| pairs.at(2 * at).into());
+            created += usize::from(times.count(field, hash.set_at(moment, field, value, limits)));
+        }
         let left = hash.expiring();
         times.tell(ctx, &key, left);
         created

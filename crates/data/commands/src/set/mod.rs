@@ -13,7 +13,7 @@ use resp::error::Error;
 use resp::reply::Reply;
 use smallvec::SmallVec;
 use structures::hash::hash;
-use value::{AliveSet, Expiring, Item, Set, Value};
+use value::{AliveSet, Expiring, Item, Prefetch, Set, Value};
 
 mod card;
 mod expired;

@@ -5,7 +5,7 @@
 
 use command::context::{Context, Done};
 use command::effects::class;
-use value::Set;
+use value::{Prefetch, Set};
 
 use super::expired;
 
@@ -19,7 +19,8 @@ pub(super) fn sadd(ctx: &mut Context<'_, '_>) -> Done {
     }
     set.prepare(members.at(0), members.len(), limits);
     let mut added = 0;
-    for member in members {
+    for (at, member) in members.iter().enumerate() {
+        set.look_ahead(at..members.len(), |at| members.at(at).into());
         added += u64::from(set.add(member, limits));
     }
     if added > 0 {

@@ -1,7 +1,7 @@
 //! SISMEMBER, SMISMEMBER: whether members are in a set. With `XX`, `SISMEMBER` answers -1 for a missing key.
 
 use command::context::{Context, Done};
-use value::Set;
+use value::{Prefetch, Set};
 
 use crate::options::trailing;
 
@@ -18,7 +18,8 @@ pub(super) fn smismember(ctx: &mut Context<'_, '_>) -> Done {
     let members = ctx.args.from(2);
     let set = ctx.space.read::<Set>(&key)?.map(|set| set.alive(moment));
     ctx.reply.array(members.len());
-    for member in members {
+    for (at, member) in members.iter().enumerate() {
+        set.inspect(|set| set.stored.look_ahead(at..members.len(), |at| members.at(at).into()));
         ctx.reply.integer(i64::from(set.is_some_and(|set| set.contains(member))));
     }
     Ok(())

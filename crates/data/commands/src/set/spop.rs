@@ -8,7 +8,7 @@ use command::effects::class;
 use resp::error;
 use smallvec::SmallVec;
 use structures::number;
-use value::{Expiring, Set};
+use value::Set;
 
 use super::expired::BATCH;
 use super::{Removal, answer, answer_all};

@@ -1,7 +1,7 @@
 //! SREM: members out of a set.
 
 use command::context::{Context, Done};
-use value::{Expiring, Set};
+use value::Set;
 
 use super::{Removal, expired};
 

@@ -22,7 +22,7 @@ use keyspace::Space;
 use resp::error::{self, Error};
 use smallvec::SmallVec;
 use structures::hash::{State, hash};
-use value::{AliveSet, Item, ItemText, Set, Zset};
+use value::{AliveSet, Item, ItemText, Prefetch, Set, Zset};
 
 use crate::set::TOGETHER;
 

@@ -15,7 +15,7 @@ use resp::args::Args;
 use resp::error::{self, Error};
 use smallvec::SmallVec;
 use structures::number;
-use value::{Change, Limits, Zset};
+use value::{Change, Limits, Prefetch, Zset};
 
 use crate::options::is;
 
@@ -135,6 +135,7 @@ fn add(ctx: &mut Context<'_, '_>, increment: bool) -> Done {
     let mut result = None;
     zset.prepare(scores.len(), longest, limits);
     for (i, &given) in scores.iter().enumerate() {
+        zset.look_ahead(i..scores.len(), |i| pairs.at(2 * i + 1).into());
         let member = pairs.at(2 * i + 1);
         let mut chosen = Ok(None);
         tally.note(zset.update(member, limits, |present| {

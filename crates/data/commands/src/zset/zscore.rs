@@ -1,7 +1,7 @@
 //! ZCARD, ZSCORE, ZMSCORE: how many members there are, and the scores of some.
 
 use command::context::{Context, Done};
-use value::Zset;
+use value::{Prefetch, Zset};
 
 pub(super) fn zcard(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(1);
@@ -24,7 +24,8 @@ pub(super) fn zmscore(ctx: &mut Context<'_, '_>) -> Done {
     let zset = ctx.space.read::<Zset>(&key)?;
     let members = ctx.args.from(2);
     ctx.reply.array(members.len());
-    for member in members {
+    for (at, member) in members.iter().enumerate() {
+        zset.inspect(|zset| zset.look_ahead(at..members.len(), |at| members.at(at).into()));
         match zset.and_then(|zset| zset.score(member)) {
             Some(score) => ctx.reply.double(score),
             None => ctx.reply.null(),

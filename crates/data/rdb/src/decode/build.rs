@@ -17,7 +17,7 @@ use structures::listpack::{self, Listpack};
 use structures::number;
 use structures::quicklist::Quicklist;
 use structures::sorted_set::Loader;
-use value::{Array, End, Hash, Item, Limits, List, Met, Set, Value, Zset};
+use value::{Array, End, Hash, Item, Limits, List, Met, Prefetch, Set, Value, Zset};
 
 pub(super) use self::fields::field as module_field;
 use crate::old::{Corrupt, ziplist, zipmap};
@@ -231,8 +231,9 @@ impl Build {
             _ => {}
         }
         let mut scratch = (Vec::new(), Vec::new());
-        for _ in 0..most {
+        for index in 0..most {
             let start = reader.at();
+            self.look_ahead(reader, index);
             match self.element(reader, limits, &mut scratch) {
                 Ok(true) => {}
                 Ok(false) => return Ok(Some(self.done(limits))),
@@ -243,6 +244,25 @@ impl Build {
             }
         }
         Ok(None)
+    }
+
+    /// Requests the memory for the next elements of a large set or hash. `index` counts the calls.
+    #[inline]
+    fn look_ahead(&self, reader: &Reader<'_>, index: usize) {
+        let (left, mut ahead) = (|left: u64| index..index.saturating_add(left as usize), reader.clone());
+        // What is cut off, damaged or compressed gets a useless hint.
+        let item = |text| match text {
+            Ok(Text::Plain(bytes)) => Item::Bytes(bytes),
+            Ok(Text::Int(value)) => Item::Int(value.into()),
+            _ => Item::Int(0),
+        };
+        match self {
+            Self::Set { left: count, set, earliest: None } => set.look_ahead(left(*count), |_| item(ahead.text())),
+            Self::Hash { left: count, hash, expiry: FieldExpiry::None } => {
+                hash.look_ahead(left(*count), |_| item(ahead.text().and_then(|name| ahead.text().map(|_| name))));
+            }
+            _ => {}
+        }
     }
 
     /// Reads one element; false when there are no more.

@@ -5,18 +5,12 @@ use structures::dual::{DualMut, DualRef, SmallHashMut, SmallHashRef};
 use structures::footprint::Footprint;
 use structures::leaf::Leaf;
 use structures::listpack::Listpack;
-use structures::pages::{Pages, Place, leaf_of};
+use structures::pages::{Pages, leaf_of};
 use structures::record::{Arrival, MOST_NAMES, NameTable, Record};
 
 use super::{Hash, Repr};
+use crate::big::PAGE_ELEMENTS;
 use crate::{Item, Limits, small};
-
-/// A single page has room for any hash that can become a record: [`MOST_NAMES`] fields, and so many bytes.
-const PAGE_FOOTPRINT: usize = 8 * 1024;
-
-/// A single page has no count of its expiries, so only one with up to so many fields may have any, and it is marked.
-/// With more fields, the box of [`Pages`] takes less than their rows save over a listpack.
-const EXPIRING_PAGE_FIELDS: usize = 24;
 
 pub(super) enum As<'a> {
     Listpack(&'a Listpack),
@@ -30,16 +24,6 @@ pub(super) enum AsMut<'a> {
     Record(&'a mut Record),
     Leaf(&'a mut Leaf),
     Pages(&'a mut Pages<2>),
-}
-
-#[inline]
-pub(super) fn may_expire(leaf: &Leaf) -> bool {
-    leaf.is_marked()
-}
-
-#[inline]
-pub(super) fn place_in<'a>(leaf: &'a mut Leaf, field: &[u8]) -> Place<'a, 2> {
-    Place::new(leaf, field, may_expire(leaf))
 }
 
 /// The leaf with the fields of a record, if it is smaller. A leaf stores a template once, and a record with each value.
@@ -209,7 +193,7 @@ impl Hash {
     /// Moves the fields of a listpack or a record to a single page, or to several if they need them.
     pub(super) fn become_page(&mut self, is_verbatim: bool) {
         let fields = self.iter().map(|view| [view.field, view.value]);
-        if self.len() <= MOST_NAMES {
+        if self.len() <= PAGE_ELEMENTS {
             self.repr = Repr::small(leaf_of(fields, is_verbatim).expect("they are few").into());
             self.pass_limits();
         } else {
@@ -233,44 +217,9 @@ impl Hash {
         }
     }
 
-    /// Converts a single page that has just changed to pages, if it is beyond its limits.
-    #[inline]
-    pub(super) fn outgrow_page(&mut self) {
-        if let As::Leaf(page) = self.storage()
-            && page.flag()
-            && (page.len() > MOST_NAMES
-                || page.footprint() > PAGE_FOOTPRINT
-                || may_expire(page) && page.len() > EXPIRING_PAGE_FIELDS)
-        {
-            self.split_page();
-        }
-    }
-
-    fn split_page(&mut self) {
-        if let AsMut::Leaf(page) = self.storage_mut() {
-            self.repr = Repr::big(Box::new(std::mem::take(page).into()));
-        }
-    }
-
-    /// Whether its storage can hold expiries.
-    pub(super) fn admits_expiries(&self) -> bool {
-        match self.storage() {
-            As::Leaf(leaf) => may_expire(leaf),
-            storage => matches!(storage, As::Pages(_)),
-        }
-    }
-
-    /// Converts to such a storage.
-    pub(super) fn admit_expiries(&mut self) {
-        match self.storage() {
-            _ if self.admits_expiries() => return,
-            As::Record(_) => self.become_page(false),
-            _ => self.pass_limits(),
-        }
-        match self.storage_mut() {
-            AsMut::Leaf(page) if page.len() <= EXPIRING_PAGE_FIELDS => page.mark(),
-            _ => self.split_page(),
-        }
+    /// Converts to a single page or to pages, unless it is that already.
+    pub(super) fn become_pages(&mut self) {
+        if let As::Record(_) = self.storage() { self.become_page(false) } else { self.pass_limits() }
     }
 
     /// Whether [`Hash::pack`] could do anything.

@@ -78,7 +78,7 @@ fn small_hashes_stay_in_one_block() {
 
     let mut cart = written(&[("sku:100001", "1"), ("sku:100002", "2"), ("sku:100003", "3")], &table);
     assert_eq!((cart.encoding(), cart.memory()), ("listpack", 40));
-    cart.set_expire(b"sku:100002", Some(1 << 41));
+    cart.set_expire(b"sku:100002", Some(1_900_000_000_000));
     assert_eq!((cart.encoding(), cart.memory()), ("hashtable", 48));
 }
 

@@ -1,10 +1,10 @@
-//! The expiry times of members, which only pages hold, and a set as commands see it.
+//! The expiry times of members, which only pages or a single page hold, and a set as commands see it.
 
 use structures::hash::hash;
 use structures::leaf::Row;
-use structures::pages::{self, Element, Pages};
+use structures::pages::{self, Element};
 
-use super::{Members, Set, Walk};
+use super::{As, Members, Set, Walk};
 use crate::random::{Selection, below, draw_distinct, draw_repeated};
 use crate::{ElementKind, Expiring, Item};
 
@@ -13,32 +13,28 @@ impl Expiring for Set {
 
     #[inline]
     fn expiring(&self) -> usize {
-        self.pages().map_or(0, Pages::expiring)
+        Set::expiring(self)
     }
 
     fn expire_at(&self, moment: i64, member: &[u8]) -> Option<Option<i64>> {
-        let Some(pages) = self.pages() else { return self.contains(member).then_some(None) };
-        pages.find(hash(member), member).map(|it| it.expire).filter(|expire| expire.is_none_or(|at| at >= moment))
+        let element = match self.storage() {
+            As::Pages(pages) => pages.find(hash(member), member)?,
+            As::Leaf(leaf) => Element::find(leaf, member)?,
+            _ => return self.contains(member).then_some(None),
+        };
+        element.expire.is_none_or(|at| at >= moment).then_some(element.expire)
     }
 
     fn set_expire(&mut self, member: &[u8], expire: Option<i64>) -> bool {
-        if expire.is_some() && self.pages().is_none() && self.contains(member) {
-            self.become_table();
-        }
-        match self.pages_mut() {
-            Some(pages) => pages.edit(member, |place| place.set_expire(expire)),
-            None => self.contains(member),
-        }
+        Set::set_expire(self, member, expire)
     }
 
     fn remove(&mut self, member: &[u8]) -> bool {
         Set::remove(self, member)
     }
 
-    fn find_due(&mut self, now: i64, draw: u64, most: usize, mut found: impl FnMut(Item<'_>, Option<i64>) -> bool) {
-        if let Some(pages) = self.pages_mut() {
-            pages.find_due(now, draw, most, |element| found(element.items[0], element.expire));
-        }
+    fn find_due(&mut self, now: i64, draw: u64, most: usize, found: impl FnMut(Item<'_>, Option<i64>) -> bool) {
+        self.show_due(now, draw, most, found);
     }
 }
 
@@ -51,10 +47,12 @@ pub struct AliveSet<'a> {
 }
 
 impl Set {
-    /// See [`Value::earliest_expire`](crate::Value::earliest_expire).
-    #[inline]
-    pub fn earliest_expire(&self) -> Option<i64> {
-        self.pages()?.earliest_expire()
+    /// Its rows, if any may have an expiry.
+    pub(super) fn timed_rows(&self) -> Option<pages::Iter<'_>> {
+        match self.pages() {
+            Some(pages) => (pages.expiring() > 0).then(|| pages.iter()),
+            None => self.marked_page().map(pages::Iter::from),
+        }
     }
 
     /// The set without the members whose time came before `moment`; `i64::MIN` shows all.
@@ -75,21 +73,16 @@ pub(super) fn next_alive<'a>(rows: &mut pages::Iter<'a>, moment: i64) -> Option<
 }
 
 impl<'a> AliveSet<'a> {
-    #[inline]
-    fn due_pages(self) -> Option<&'a Pages<1>> {
-        self.stored.pages().filter(|pages| pages.earliest_expire().is_some_and(|at| at < self.moment))
-    }
-
-    /// Whether a stored member may be due. O(1).
+    /// Whether a stored member may be due. It reads at most a single page.
     #[inline]
     pub fn may_hide(self) -> bool {
-        self.due_pages().is_some()
+        self.stored.earliest_expire().is_some_and(|at| at < self.moment)
     }
 
     /// The number of members. It reads the pages in which one may be due.
     #[inline]
     pub fn len(self) -> usize {
-        self.due_pages().map_or_else(|| self.stored.len(), |pages| pages.len() - pages.count_due(self.moment))
+        self.stored.len() - self.stored.count_due(self.moment)
     }
 
     /// Whether there are no members.
@@ -100,7 +93,8 @@ impl<'a> AliveSet<'a> {
     /// Whether it has this member.
     #[inline]
     pub fn contains(self, member: &[u8]) -> bool {
-        if self.may_hide() { self.expire(member).is_some() } else { self.stored.contains(member) }
+        let may_hide = self.stored.marked_page().is_some() || self.may_hide();
+        if may_hide { self.expire(member).is_some() } else { self.stored.contains(member) }
     }
 
     /// The expiry time of a member, if it has the member.
@@ -111,8 +105,8 @@ impl<'a> AliveSet<'a> {
     /// See [`Set::iter`].
     #[inline]
     pub fn iter(self) -> Members<'a> {
-        match self.due_pages() {
-            Some(pages) => Members { walk: Walk::Alive(pages.iter(), self.moment) },
+        match self.may_hide().then(|| self.stored.timed_rows()).flatten() {
+            Some(rows) => Members { walk: Walk::Alive(rows, self.moment) },
             None => self.stored.iter(),
         }
     }
@@ -126,7 +120,7 @@ impl<'a> AliveSet<'a> {
             }
             Some(pages) => pages.scan(cursor, count, |row| f(row.key())),
             None => {
-                self.stored.iter().for_each(f);
+                self.iter().for_each(f);
                 0
             }
         }
@@ -145,11 +139,14 @@ impl<'a> AliveSet<'a> {
 
     /// Shows `count` random members to `f`, perhaps several times, until it returns false.
     pub fn draw(self, count: usize, rng: &mut dyn FnMut() -> u64, mut f: impl FnMut(Item<'a>) -> bool) {
-        let Some(pages) = self.due_pages() else {
+        if !self.may_hide() {
             (0..count).all(|_| self.stored.random(rng).is_some_and(&mut f));
             return;
+        }
+        let attempt = |rng: &mut dyn FnMut() -> u64| match self.stored.pages() {
+            Some(pages) => if_alive(pages.row(below(rng, pages.len())), self.moment),
+            None => self.stored.random(rng).filter(|member| member.with_bytes(|member| self.contains(member))),
         };
-        let attempt = |rng: &mut dyn FnMut() -> u64| if_alive(pages.row(below(rng, pages.len())), self.moment);
         draw_repeated(count, rng, attempt, || self.iter().collect(), f);
     }
 

@@ -3,8 +3,10 @@
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use structures::listpack::Listpack;
+use structures::pages::Pages;
 use structures::record::{Arrival, NameTable};
 
+use crate::big::MARKED_PAGE_ELEMENTS;
 use crate::random::test_rng;
 use crate::{Hash, Item, Limits, Set};
 
@@ -68,14 +70,33 @@ fn a_set_or_hash_that_begins_with_ids_takes_no_more_than_its_listpack() {
     }
 }
 
+/// Beyond a single page, the box of the pages counts where the rows have the size class of the listpack.
+fn box_of(index: u64) -> usize {
+    if index < MARKED_PAGE_ELEMENTS as u64 { 0 } else { size_of::<Pages<1>>() }
+}
+
 #[test]
 fn a_hash_with_field_ttls_takes_no_more_than_a_listpack_with_their_times() {
     let (limits, mut hash, mut pack) = (Limits::default(), Hash::new(), Listpack::new());
-    for n in 0..24 {
+    for n in 0..128 {
         let (name, expire) = (text(8, 1000 + n), 1_900_000_000_000 + n as i64);
         hash.set_expiring_at(0, &name, b"value", expire, &limits);
         [Item::Bytes(&name), Item::Bytes(b"value"), Item::Int(expire)].into_iter().for_each(|it| pack.push_back(it));
-        assert!(hash.memory() <= pack.memory() && hash.expiring() == hash.len(), "{n}");
+        assert!(hash.memory() <= pack.memory() + box_of(n) && hash.expiring() == hash.len(), "{n}");
+    }
+}
+
+#[test]
+fn a_set_with_member_ttls_takes_no_more_than_a_listpack_with_their_times() {
+    let (mut set, mut pack) = (Set::new(), Listpack::new());
+    for n in 0..128 {
+        let (member, expire) = (text(8, 1000 + n), 1_900_000_000_000 + n as i64);
+        assert!(set.add(&member, &Limits::default()) && set.set_expire(&member, Some(expire)));
+        [Item::Bytes(&member), Item::Int(expire)].into_iter().for_each(|it| pack.push_back(it));
+        assert!(
+            set.memory() <= pack.memory() + box_of(n) && set.expiring() == set.len() && set.encoding() == "hashtable",
+            "{n}"
+        );
     }
 }
 

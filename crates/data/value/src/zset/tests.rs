@@ -141,6 +141,38 @@ fn a_small_set_takes_no_more_than_its_listpack() {
 }
 
 #[test]
+fn a_skiplist_of_a_few_long_members_is_one_leaf_that_acts_as_a_tree() {
+    let (limits, mut zset, mut tree) = (Limits::default(), Zset::new(), Zset::new());
+    tree.prepare(usize::MAX, 0, &limits);
+    let member = |n: u8| [b'a' + n * 2 % 25, b'a' + n / 25].repeat(40);
+    for n in 0..70 {
+        for zset in [&mut zset, &mut tree] {
+            zset.prepare(1, 80, &limits);
+            zset.insert(&member(n), -f64::from(n % 7), &limits);
+        }
+        let mut loader = Loader::default();
+        zset.iter().rev().for_each(|(member, score)| assert!(loader.add(&member.text(), score)));
+        for zset in [&zset, &Zset::from_loader(&mut loader, &limits), &Zset::from_elements(tree.iter(), &limits)] {
+            assert!(zset.is_skiplist() && zset.listpack().is_none() && zset.is_table() == (n >= 64), "{n}");
+            assert!(n >= 64 || zset.memory() <= size_class(16 + 85 * zset.len()), "{n}");
+            assert_eq!(format!("{zset:?}"), format!("{tree:?}"));
+            let (min, max) = (LexBound::parse(b"[f").unwrap(), LexBound::parse(b"(r").unwrap());
+            assert_eq!(zset.ranks_by_lex(min, max), tree.ranks_by_lex(min, max));
+        }
+    }
+}
+
+#[test]
+fn members_just_above_a_size_class_do_not_take_the_next_one() {
+    for len in [260, 325, 520] {
+        let (limits, mut zset, mut rng) = (Limits::default(), Zset::new(), test_rng(1));
+        (0..1000).for_each(|n| _ = zset.insert(format!("{n:x>len$}").as_bytes(), (rng() % 1_000_000) as f64, &limits));
+        assert!(zset.memory() < 1000 * len * 6 / 5, "{len}: {}", zset.memory());
+        assert!(Zset::from_elements(zset.iter(), &limits).memory() <= zset.memory());
+    }
+}
+
+#[test]
 fn a_rollback_restores_the_sign_of_a_zero() {
     use structures::undo::Record;
     let (mut zset, limits) = (Zset::new(), Limits { zset_listpack_entries: 0, ..Limits::default() });
@@ -157,7 +189,7 @@ fn member() -> impl Strategy<Value = Vec<u8>> {
         4 => "[a-c]{0,2}".prop_map(String::into_bytes),
         3 => (-9i64..20).prop_map(|i| i.to_string().into_bytes()),
         3 => "(user|job):[0-9]{1,3}".prop_map(String::into_bytes),
-        1 => "[a-d]{60,70}".prop_map(String::into_bytes),
+        1 => "[a-d]{60,70}|e{250,300}".prop_map(String::into_bytes),
     ]
 }
 
@@ -199,6 +231,7 @@ proptest! {
                         None => { model.push((member.clone(), score)); Change::Added }
                     };
                     sort(&mut model);
+                    zset.prepare(1, if step < 4 { member.len() } else { 0 }, &limits);
                     prop_assert_eq!(zset.insert(&member, score, &limits), wanted);
                 }
                 6 => {

@@ -1,6 +1,6 @@
 //! Sets whose members have expiry times.
 
-use value::{Expiring, Limits, Set, Value};
+use value::{Limits, Set, Value};
 
 use super::{Done, listpack_of, non_empty};
 use crate::read::Text;
