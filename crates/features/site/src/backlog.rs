@@ -85,6 +85,8 @@ pub(crate) struct Spared {
 impl Spared {
     fn needs(&self, site: &Site, key: &[u8], mut entries: impl Iterator<Item = Cancelled>) -> bool {
         entries.any(|entry| match entry {
+            // No vector covers a deletion mark, so these would take the room of tombstones.
+            Cancelled::Write(dot) if dot.writer == Writer::NONE => false,
             Cancelled::Increments(dot) if self.behind.iter().any(|peer| peer.writer == dot.writer) => true,
             Cancelled::Increments(dot) | Cancelled::Write(dot) => {
                 self.behind.iter().any(|peer| peer.complete <= dot.born) && !site.ledger.lock().vector.covers(key, dot)

@@ -6,10 +6,14 @@
 //!
 //! A command that creates a key only because it is missing, such as `HSET` or `INCR`, states no deadline. Its write does not count
 //! among the deadlines. Nor do the deadlines of a string that a later `SET` has beaten: see [`Root::reconcile`].
+//!
+//! If such a command creates a key again after a delete, the head also gets a *deletion mark*: a cancelled write of no
+//! writer, with the stamp of the deleted creation. A merge cancels what was stated for a key of that age. The mark is an
+//! ordinary write to a site that does not know this rule, which passes it on and receives the outcome.
 
 use crate::crdt::codec::{Codec, Malformed, require};
 use crate::crdt::register::{Content, Register, Write};
-use crate::crdt::{Cancelled, Cell, Cleared, Dot, Stamp, codec};
+use crate::crdt::{Cancelled, Cell, Cleared, Dot, Stamp, Writer, codec};
 
 /// Begins a root that has a key tombstone. Any other begins with its number of writes, and as a number this exceeds
 /// that of all writers.
@@ -146,6 +150,24 @@ impl Head {
         self.0.write(dot, KeyInfo { kind, created: Some(dot.born), deadline: None });
     }
 
+    /// The same if every earlier key of this head was deleted, so that no site can extend it any more.
+    pub fn create_again(&mut self, dot: Dot, kind: Kind) {
+        if let Some(born) = self.0.all().iter().map(Write::created).max().filter(|born| *born < dot.born) {
+            self.create_implicitly(Dot { born, writer: Writer::NONE }, kind);
+        }
+        self.create_implicitly(dot, kind);
+    }
+
+    /// A key that was created again gets no deadline of the deleted one. Without such a key, survivors keep theirs.
+    fn cancel_deleted(&mut self) {
+        let Some(mark) = self.0.all().first().map(|write| write.dot).filter(|dot| dot.writer == Writer::NONE) else {
+            return;
+        };
+        if self.0.live().any(|write| write.created() > mark.born) {
+            self.0.cancel_if(|write| write.created() <= mark.born);
+        }
+    }
+
     /// The deadline of an existing key is set or removed.
     pub fn set_deadline(&mut self, dot: Dot, deadline: Option<i64>) {
         if let Some(leader) = self.leader() {
@@ -192,11 +214,12 @@ impl Root {
         self.cleared.merge(&other.cleared);
     }
 
-    /// Merges, and cancels what belongs to a type or a string that has lost. See also [`Cell::reconcile`].
+    /// Merges, and cancels what belongs to a deleted key, or to a type or a string that has lost. See also [`Cell::reconcile`].
     pub fn reconcile(&mut self, other: &Root, now_ms: i64) {
         self.head.0.merge(&other.head.0);
         self.string.reconcile(&other.string, &self.head, now_ms);
         self.cleared.merge(&other.cleared);
+        self.head.cancel_deleted();
         self.cancel_other_kinds();
         self.cancel_other_deadlines();
     }

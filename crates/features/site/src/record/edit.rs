@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::crdt::{Amount, Cell, Kind, Root, Writer, score_of};
+use crate::crdt::{Amount, Cell, Dot, Kind, Root, Writer, score_of};
 use command::context::Context;
 use keyspace::shadow::ROOT;
 use keyspace::{Key, Space, UnixMillis, View};
@@ -174,6 +174,9 @@ impl Edit<'_> {
             (None, Some(_)) if deadline.is_none() && awaits_value(editor, ctx, kind) => {
                 apply::set_deadline(ctx, &editor.key, editor.root().state.head.deadline());
             }
+            (None, Some(_)) if deadline.is_none() && was_deleted(editor, ctx) => {
+                editor.edit_root().head.create_again(dot, kind);
+            }
             (None, Some(_)) if deadline.is_none() => {
                 editor.edit_root().head.create_implicitly(dot, kind);
             }
@@ -251,14 +254,31 @@ fn zip<'n>(names: &'n [Name<'_>], existed: &'n [bool]) -> impl Iterator<Item = (
 fn awaits_value(editor: &Editor<'_>, ctx: &Context<'_, '_>, kind: Kind) -> bool {
     let Root { head, string, .. } = &editor.root().state;
     let is_extended = |cell: &Cell| cell.expired().is_some_and(|(mark, _)| head.extends(mark));
-    // A string travels with its head.
-    let is_late = |dot| kind != Kind::String && editor.site.ledger.lock().awaits_entries_before(editor.key.bytes, dot);
     head.is_live()
         && head.kind() == Some(kind)
         && head.deadline().is_none_or(|at| at > ctx.now().0)
-        && (head.deadline_history().any(is_late)
+        && (head.deadline_history().any(|dot| is_late(editor, dot))
             || is_extended(string)
             || shadow::cells(ctx.space, &editor.key).any(|(_, cell)| is_extended(&cell.state)))
+}
+
+/// Whether elements that precede this write to the head may still arrive, and no delete of their key is known.
+fn is_late(editor: &Editor<'_>, dot: Dot) -> bool {
+    let Root { head, cleared, .. } = &editor.root().state;
+    // A string travels with its head.
+    head.kind() != Some(Kind::String)
+        && cleared.dots().all(|deleted| deleted.born < head.created())
+        && editor.site.ledger.lock().awaits_entries_before(editor.key.bytes, dot)
+}
+
+/// Whether the key was absent because it was deleted or emptied. One that has only expired, or has yet to arrive, can
+/// still be extended by a peer.
+fn was_deleted(editor: &Editor<'_>, ctx: &Context<'_, '_>) -> bool {
+    let Root { head, string, .. } = &editor.root().state;
+    let has_expired_cell = || shadow::cells(ctx.space, &editor.key).any(|(_, cell)| cell.state.expired().is_some());
+    let has_passed = head.deadline().is_some_and(|at| at <= ctx.now().0);
+    let has_expired = string.expired().is_some() || has_passed && (head.is_live() || has_expired_cell());
+    !has_expired && !head.0.live().any(|write| is_late(editor, write.dot))
 }
 
 fn exists(editor: &Editor<'_>, space: &Space<'_>, element: &[u8]) -> bool {

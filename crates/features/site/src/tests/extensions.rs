@@ -163,6 +163,68 @@ fn a_new_key_does_not_get_the_ttl_of_a_deleted_one() {
     }
 }
 
+/// For each type: creates the key, removes all of it, and creates it again.
+const LIVES: [[&str; 3]; 7] = [
+    ["HSET k f v", "HDEL k f", "HSET k g v"],
+    ["HINCRBY k f 1", "HDEL k f", "HINCRBY k f 1"],
+    ["SADD k f", "SPOP k", "SADD k f"],
+    ["ZADD k 1 f", "ZPOPMIN k", "ZADD k 1 g"],
+    ["RPUSH k f", "LPOP k", "RPUSH k g"],
+    ["XADD k * f v", "UNLINK k", "XADD k * g v"],
+    ["INCR k", "GETDEL k", "INCR k"],
+];
+
+#[test]
+fn a_key_that_is_created_again_does_not_get_a_concurrent_ttl_of_the_deleted_one() {
+    for [create, empty, create_again] in LIVES {
+        for (site, delete) in [(CREATOR, "DEL k"), (CREATOR, empty), (THIRD, "DEL k"), (THIRD, empty)] {
+            // Which site extends the key, which merges first, and whether the new key comes after the old deadline.
+            for (extender, first, had_ttl) in
+                [(1, 1, false), (1, site, true), (2 - site, 1, true), (2 - site, site, false)]
+            {
+                let mut sites = Sites::new(TYPES[0]);
+                sites.nodes[CREATOR].say(create);
+                had_ttl.then(|| sites.nodes[CREATOR].say("PEXPIRE k 100"));
+                sites.converge();
+                assert_eq!(sites.nodes[extender].say("EXPIRE k 50"), Value::Integer(1));
+                sites.nodes[site].say(delete);
+                sites.run(&[PassFirstDeadline]);
+                sites.nodes[site].say(create_again);
+                sites.run(&[SendAll(if first == extender { site } else { extender }, first)]);
+                sites.converge();
+                let ttls = sites.nodes.map(|mut node| node.say("TTL k"));
+                assert_eq!(ttls, [-1; 3].map(Value::Integer), "{create}; {delete} at {site}; {extender} {first}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_key_that_is_created_again_keeps_the_ttls_that_were_set_for_a_new_key() {
+    for [create, _, create_again] in LIVES {
+        for (own, other) in [(&["EXPIRE k 10"][..], &["EXPIRE k 50"][..]), (&[], &["DEL k", create, "EXPIRE k 10"])] {
+            let mut sites = Sites::new(TYPES[0]);
+            sites.nodes[CREATOR].say(create);
+            sites.converge();
+            other.iter().for_each(|line| _ = sites.nodes[EXTENDER].say(line));
+            ["DEL k", create_again].iter().chain(own).for_each(|line| _ = sites.nodes[CREATOR].say(line));
+            sites.converge();
+            assert_eq!(sites.nodes.map(|mut node| node.say("TTL k")), [10; 3].map(Value::Integer), "{create} {own:?}");
+        }
+    }
+}
+
+#[test]
+fn a_new_key_does_not_get_the_ttl_of_a_deleted_one_while_its_site_catches_up() {
+    let mut sites = Sites::extended(TYPES[0]);
+    let [creator, extender, _] = &mut sites.nodes;
+    creator.say("DEL k");
+    extender.everything(usize::MAX).iter().for_each(|(_, message)| creator.merge(message));
+    sites.run(&[Add(CREATOR)]);
+    sites.converge();
+    assert_eq!(sites.nodes.map(|mut node| node.say("TTL k")), [-1; 3].map(Value::Integer));
+}
+
 #[test]
 fn a_new_key_does_not_get_the_ttl_of_an_emptied_one_while_a_link_lags() {
     let mut sites = Sites::extended(TYPES[0]);

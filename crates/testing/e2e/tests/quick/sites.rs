@@ -43,6 +43,8 @@ const CONFLICTS: &[Conflict] = &[
     ("DEL k", "PFADD k x; EXPIREAT k 4000000050", "PFADD k y; EXPIREAT k 4000000010", "EXPIRETIME k = 4000000050"),
     ("SET k 1 EXAT 4000000000", "DEL k", "INCR k", "GET k = 1; EXPIRETIME k = 4000000000"),
     ("DEL k", "HSET k f 1; EXPIREAT k 4000000000", "HINCRBY k g 1", "HLEN k = 2; EXPIRETIME k = 4000000000"),
+    ("HSET k f 1", "DEL k; HSET k g 2", "EXPIRE k 900", "HGETALL k = g 2; TTL k = -1"),
+    ("INCR k", "EXPIRE k 900", "DEL k; INCRBY k 5", "GET k = 5; TTL k = -1"),
     ("DEL k", "SADD k x", "HSET k f 1", "HGETALL k = f 1"),
     ("SADD k x", "RENAME k j", "SADD k y", "SMEMBERS j = x; SMEMBERS k = y"),
     ("SADD k x; SADD j old", "COPY k j REPLACE", "SADD j y", "SORT j ALPHA = x y"),
