@@ -11,6 +11,14 @@ pub fn too_old() -> Error {
     Error::composed(&[b"ERR Your release is too old for this site. ", release::advice().as_bytes()])
 }
 
+/// The reply to a peer that this node does not [admit](crate::ledger::Ledger::admits). It fits a field of `INFO`.
+pub const OTHER_ORIGIN: Error = Error::fixed(
+    "ERR The sites started with separate data and merging could undo writes. Restart all nodes of one site without their data files",
+);
+
+/// The reply to a greeting before the node knows the origins of its data.
+pub const UNEXAMINED: Error = Error::fixed("LOADING This site is examining its data");
+
 const IN_SLOT: &[u8] = b" in slot ";
 
 /// [`PATCH_MISSED`] for a round, with the slot of the key.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::crdt::Header;
-use crate::crdt::codec::Codec;
+use crate::crdt::codec::{Codec, Tail};
+use crate::crdt::{Header, Writer};
 use discovery::Refusal;
 use keyspace::{DbIndex, Space};
 use newtypes::Slot;
@@ -16,7 +16,8 @@ use structures::number;
 use crate::Site;
 use crate::abridged::{self, ABRIDGED};
 use crate::dictionary::Unpacker;
-use crate::ledger::Ledger;
+use crate::error::{OTHER_ORIGIN, UNEXAMINED};
+use crate::ledger::{Ledger, Origins};
 use crate::merge::patch;
 use crate::message::{Beat, OLDEST_GREETING, PROTOCOL, Status};
 use crate::round::{self, Cut, Item, Redirected};
@@ -32,6 +33,8 @@ const MAX_RESERVED_ITEMS: usize = 4096;
 /// The state of a connection on which a peer has said `SITE HELLO`.
 pub struct Inbound {
     peer: String,
+    /// Those of the peer's data, as of its greeting.
+    origins: Origins,
     unpacker: Unpacker,
     sequence: u64,
     body: Vec<u8>,
@@ -57,6 +60,7 @@ impl Inbound {
     pub fn receive(&mut self, site: &Site, args: &Args<'_>) -> Result<Option<Round>, Error> {
         let (mut body, postponed) = (std::mem::take(&mut self.body), self.postponed.take());
         site.accept(&site.ledger.lock(), self.peer.as_bytes())?;
+        self.join(&mut site.ledger.lock(), true)?;
         let (sequence, remaining) =
             number::parse_u64(args.at(2)).zip(number::parse_u64(args.at(3))).ok_or(MALFORMED)?;
         if sequence != self.sequence {
@@ -76,6 +80,17 @@ impl Inbound {
         }
         let body = self.unpacker.unpack(body, MAX_BYTES).map_err(|_| MALFORMED)?;
         Round::parse(body, site.databases).map(Some).ok_or(MALFORMED)
+    }
+
+    /// Takes over the origins of the peer, unless those of a third site have come first.
+    fn join(&self, ledger: &mut Ledger, has_keys: bool) -> Result<(), Error> {
+        if !ledger.admits(&self.origins) {
+            return Err(OTHER_ORIGIN);
+        }
+        if ledger.writer != Writer::NONE {
+            ledger.join_origins(&self.origins, has_keys);
+        }
+        Ok(())
     }
 
     /// The last part will be received again.
@@ -178,7 +193,8 @@ impl Round {
 impl Site {
     /// Answers `SITE HELLO`. This node has so many `keys`.
     pub fn hello(&self, args: &Args<'_>, keys: u64) -> Result<(Vec<u8>, Inbound), Error> {
-        let protocol = args.get(4).map_or(Some(1), number::parse_u64).filter(|_| args.len() <= 5).ok_or(MALFORMED)?;
+        let protocol = args.get(4).map_or(Some(1), number::parse_u64).filter(|_| args.len() <= 6).ok_or(MALFORMED)?;
+        let origins = args.get(5).map(Origins::from_bytes).transpose().map_err(|_| MALFORMED)?;
         if args.at(3) != self.name.as_bytes() {
             return Err(error::site::wrong_name(&self.name, args.at(3)));
         }
@@ -187,17 +203,25 @@ impl Site {
         if protocol < OLDEST_GREETING.into() {
             return Err(crate::error::too_old());
         }
-        let status = self.status(&ledger, peer, u64::MAX, keys);
-        let (peer, (unpacker, body)) = (peer.to_owned(), Default::default());
-        let inbound = Inbound { peer, unpacker, sequence: 0, body, postponed: None, is_current: false };
+        if ledger.may_adopt && ledger.writer != Writer::NONE {
+            return Err(UNEXAMINED);
+        }
+        if origins.as_ref().is_some_and(|theirs| !ledger.admits(theirs)) {
+            return Err(OTHER_ORIGIN);
+        }
+        let mut status = self.status(&ledger, peer, u64::MAX, keys);
+        status.origins = Tail(origins.is_some().then(|| ledger.origins.clone()));
+        let (peer, origins, (unpacker, body)) = (peer.to_owned(), origins.unwrap_or_default(), Default::default());
+        let inbound = Inbound { peer, origins, unpacker, sequence: 0, body, postponed: None, is_current: false };
         Ok((status.to_bytes(), inbound))
     }
 
-    /// Answers `SITE BEAT`.
-    pub fn beat(&self, from: &[u8], message: &[u8], keys: u64) -> Result<Vec<u8>, Error> {
+    /// Answers `SITE BEAT`, which has arrived on this link.
+    pub fn beat(&self, link: Option<&Inbound>, from: &[u8], message: &[u8], keys: u64) -> Result<Vec<u8>, Error> {
         let beat = Beat::from_bytes(message).map_err(|_| MALFORMED)?;
         let mut ledger = self.ledger.lock();
         let peer = self.accept(&ledger, from)?;
+        link.map_or(Ok(()), |link| link.join(&mut ledger, keys > 0))?;
         self.clock.observe(beat.dot.born);
         ledger.hear(peer, &beat);
         self.publish_state(&mut ledger);
@@ -228,6 +252,7 @@ impl Site {
             protocol: PROTOCOL,
             keys: if ledger.refill.is_missing() { 0 } else { keys },
             digests: None,
+            origins: Tail(None),
         }
     }
 }

@@ -13,6 +13,7 @@
 //! `settled` advances only while there are changes to settle. While no side has any, an old `met` therefore stays good enough, and
 //! nothing is journaled.
 
+mod origin;
 mod refill;
 mod saved;
 
@@ -20,6 +21,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::crdt::{Dot, Stamp, Writer};
 
+pub(crate) use self::origin::Origins;
 use self::refill::Refill;
 pub use self::refill::Serving;
 pub use self::saved::is_valid_state;
@@ -97,6 +99,9 @@ pub(crate) struct Ledger {
     pub vector: VersionVector,
     /// A primary without `site-name` has changed the keys, so the shadows do not describe them.
     pub is_untracked: bool,
+    pub origins: Origins,
+    /// The data are new to this site, and the node has yet to look whether it must adopt them.
+    pub may_adopt: bool,
     pub refill: Refill,
     unassigned: BySlot<bool>,
     own: BySlot<Own>,

@@ -10,7 +10,8 @@
 //! slots that this address owns. To a replica it sends only heartbeats, by which it learns of a promotion.
 //!
 //! The driver reports what happens to the connections, calls [`Links::turn`] after that, after a wake and at [`Links::due_ms`],
-//! and carries out the actions.
+//! and carries out the actions. Requests are held like replies to clients, until the driver calls [`Links::release`]: a
+//! write that a failover or a crash can still undo would otherwise come back from the peer, after clients have seen it gone.
 
 mod down;
 mod exchange;
@@ -100,6 +101,7 @@ pub struct Links {
     was_asleep: bool,
     was_refilling: bool,
     was_missing: bool,
+    is_abandoned: bool,
     due_ms: u64,
 }
 
@@ -119,6 +121,7 @@ impl Links {
             was_asleep: false,
             was_refilling: false,
             was_missing: false,
+            is_abandoned: false,
             due_ms: 0,
         }
     }
@@ -147,6 +150,35 @@ impl Links {
         self.peers.values_mut().find_map(|peer| peer.session(link)).map(f);
     }
 
+    /// The least journal offset that a request waits for.
+    pub fn first_held(&self) -> Option<u64> {
+        let sessions = self.peers.values().flat_map(|peer| &peer.sessions);
+        sessions.filter_map(|session| session.pipeline.first_held()).min().filter(|_| self.is_in_term())
+    }
+
+    /// The journal is durable up to `offset`. Adds the actions that send what has waited for that.
+    pub fn release(&mut self, offset: u64, actions: &mut Vec<Action>) {
+        if !self.is_in_term() {
+            return;
+        }
+        for session in self.peers.values_mut().flat_map(|peer| &mut peer.sessions) {
+            while let Some(output) = session.pipeline.release(offset) {
+                self.site.sent_bytes.fetch_add(output.len() as u64, Ordering::Relaxed);
+                actions.push(Action::Send(session.link, output));
+            }
+        }
+    }
+
+    /// A node that has become a replica waits for no commit, although its last writes may have none.
+    fn is_in_term(&self) -> bool {
+        self.site.writer() == self.writer
+    }
+
+    /// Writes that were read may never become durable. The next turn closes all connections, with their held requests.
+    pub fn abandon(&mut self) {
+        self.is_abandoned = true;
+    }
+
     /// Does a bounded amount of work. The caller holds no lock.
     pub fn turn(&mut self, keyspace: &mut dyn Keyspace) -> Vec<Action> {
         let site = &*self.site;
@@ -168,8 +200,9 @@ impl Links {
         // With other addresses it may be another cluster, so what was learned from the old ones must go.
         let is_listed =
             |name: &String, peer: &Peer| settings.peers.iter().any(|it| it.0 == *name && it.1 == peer.configured);
+        let ends_all = std::mem::take(&mut self.is_abandoned) || is_new_term;
         self.peers
-            .extract_if(.., |name, peer| is_new_term || !is_listed(name, peer))
+            .extract_if(.., |name, peer| ends_all || !is_listed(name, peer))
             .for_each(|(_, peer)| peer.end(&mut turn));
         if is_new_term {
             self.upkeep = Upkeep::new(writer);
@@ -204,6 +237,9 @@ impl Links {
         if writer == Writer::NONE {
             site.publish_state(&mut site.ledger.lock());
             return turn.actions;
+        }
+        if is_new_term {
+            upkeep::note_adoption(site, turn.keyspace, writer);
         }
         if is_tick {
             self.upkeep.settle(site, turn.keyspace, &settings);
@@ -261,7 +297,9 @@ fn publish(peers: &BTreeMap<String, Peer>, turn: &mut Turn<'_>) {
     if ledger.writer == turn.writer {
         let refill = &mut ledger.refill;
         refill.has_asked |= refill.started_ms.is_some_and(|since| peers.values().all(|peer| peer.was_asked(since)));
-        refill.is_refused = peers.values().any(|peer| peer.state.down > Some(Down::NoPrimary));
+        // A copy that appears must not make the site with the original data unready.
+        let refuses = |why: &Down| *why > Down::NoPrimary && *why != Down::OtherOrigin;
+        refill.is_refused = peers.values().any(|peer| peer.state.down.as_ref().is_some_and(refuses));
         site.publish_state(&mut ledger);
     }
 }

@@ -1,15 +1,16 @@
 //! The messages that keep track of what has been delivered.
 //!
 //! ```text
-//!   SITE HELLO from to protocol  ─►  Status
-//!   SITE ROUND …                 ─►  OK          any number of them (`round.rs`)
-//!   SITE BEAT from Beat          ─►  Status      sent only when all earlier rounds are acknowledged
+//!   SITE HELLO from to protocol [Origins]  ─►  Status
+//!   SITE ROUND …                           ─►  OK          any number of them (`round.rs`)
+//!   SITE BEAT from Beat                    ─►  Status      sent only when all earlier rounds are acknowledged
 //! ```
 
 use crate::crdt::codec::{Codec, Tail};
 use crate::crdt::{Dot, Malformed, Stamp, Writer, codec};
 
 use crate::check::Digests;
+use crate::ledger::Origins;
 use crate::reads::Batch;
 use crate::vector::VersionVector;
 use crate::{Address, BySlot};
@@ -109,6 +110,8 @@ pub(crate) struct Status {
     pub keys: u64,
     /// The answer to [`Beat::check`], once it is ready.
     pub digests: Option<Digests>,
+    /// In the reply to a greeting that has the sender's.
+    pub origins: Tail<Origins>,
 }
 
 impl Status {
@@ -121,7 +124,20 @@ impl Status {
     }
 }
 
-codec!(Status { name, unix_ms, databases, writer, generation, slots, primaries, terms, protocol, keys, digests });
+codec!(Status {
+    name,
+    unix_ms,
+    databases,
+    writer,
+    generation,
+    slots,
+    primaries,
+    terms,
+    protocol,
+    keys,
+    digests,
+    origins
+});
 
 /// What a heartbeat says about one slot: "you have all that I listed before this heartbeat".
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -37,6 +37,8 @@ pub struct Site {
     pub(crate) databases: u16,
     pub(crate) map: ShardMap,
     pub(crate) clock: Clock,
+    /// When the process started. The files that it has loaded hold no later write.
+    pub(crate) started: Stamp,
     /// A copy of the ledger's writer, for commands. It changes only under the global lock.
     writer: AtomicU32,
     /// More copies of what the ledger says. See [`Site::publish_state`].
@@ -125,6 +127,7 @@ impl Site {
             name,
             databases,
             map,
+            started: Stamp::from_micros(clock.unix_micros()),
             clock: Clock::new(clock),
             writer: AtomicU32::new(Writer::NONE.0),
             random: Mutex::new(Random::new(seed)),
@@ -288,6 +291,7 @@ impl Site {
             *self.checks.lock() = Checks::default();
         }
         if let Some(layout) = layout {
+            ledger.may_adopt |= ledger.terms.is_empty() || ledger.site != self.name;
             ledger.activate(self.draw_writer(), layout);
         }
         self.passed_ms.store(0, Ordering::Relaxed);

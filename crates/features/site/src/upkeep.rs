@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering;
 
 use crate::crdt::json::BASE;
 use crate::crdt::{Cell, Kind, Root, Stamp, Writer};
-use keyspace::shadow::{Note, ROOT};
+use keyspace::shadow::{Note, ROOT, shadows_of};
 use keyspace::{DbIndex, Key, ShardId, Space};
 use value::Limits;
 
@@ -44,6 +44,9 @@ pub trait Keyspace {
 
     /// Runs `work` and journals its notes. Does nothing and returns false if the server may not write now.
     fn write(&mut self, shard: ShardId, work: &mut dyn FnMut(&mut Space<'_>, &mut Notes)) -> bool;
+
+    /// The journal offset that must be durable before anything that was read or written so far may leave the node.
+    fn revealed(&self) -> u64;
 
     /// The limits between encodings.
     fn limits(&self) -> Limits;
@@ -102,12 +105,13 @@ impl Upkeep {
         let (now_ms, now) = (site.clock.monotonic_ms(), site.clock.tick());
         let overflow = self.backlog.overflow(site, settings.backlog_bytes, (now_ms, now));
         // Once each shard has been free, the operations with earlier stamps are journaled.
-        let is_quiescent = measure(site, keyspace);
+        let (is_quiescent, has_keys) = (measure(site, keyspace), keyspace.keys() > 0);
         keyspace.write(ShardId(0), &mut |_, notes| {
             let is_settling = site.lists.iter().any(|list| list.lock().len() > 0);
             let mut ledger = site.ledger.lock();
             ledger.site.clone_from(&site.name);
             ledger.is_settling = is_settling;
+            ledger.note_keys(has_keys, now);
             if is_quiescent {
                 ledger.note_quiescence(now);
             }
@@ -224,6 +228,25 @@ impl Upkeep {
 /// Whether a long script or an atomic slot migration keeps background work from a key.
 fn is_kept(space: &Space<'_>, key: &[u8]) -> bool {
     space.shard_ref(space.map().of_key(key)).is_some_and(|shard| shard.kept.has(space.map(), key))
+}
+
+/// Records an adoption if the term of `writer` has begun with data that are new to this site, and keys lack their shadows.
+pub(crate) fn note_adoption(site: &Site, keyspace: &mut dyn Keyspace, writer: Writer) {
+    if !site.ledger.lock().may_adopt {
+        return;
+    }
+    let mut has_plain_keys = false;
+    for id in (0..site.map.shards() as u16).map(ShardId) {
+        keyspace.read(id, &mut |space| {
+            let Some(shard) = space.shard_ref(id) else { return };
+            let mut dbs = shard.present().filter(|(db, _)| db.0 < site.databases);
+            has_plain_keys |= dbs.any(|(db, part)| part.len() > shard.db(shadows_of(db)).len());
+        });
+    }
+    let mut ledger = site.ledger.lock();
+    if ledger.writer == writer && std::mem::take(&mut ledger.may_adopt) && has_plain_keys {
+        ledger.note_adoption(site.started);
+    }
 }
 
 fn adopt(site: &Site, space: &mut Space<'_>, key: Key<'_>, limits: &Limits, notes: &mut Notes) {

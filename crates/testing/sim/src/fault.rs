@@ -54,6 +54,8 @@ pub enum Name {
     Outage,
     /// For as long, some active-active sites cannot connect to some others. Each direction is drawn on its own.
     OneWayOutage,
+    /// Until the end, the replica and the Sentinels of a site reach only each other and clients. Its primary still reaches the peers.
+    SplitSite,
     /// A server runs at 85 % of `maxmemory`, also after a restart.
     MemoryPressure,
     /// A rollback for which the other servers of the group are killed, and stay down for up to six seconds.
@@ -231,6 +233,7 @@ const NAMES: &[(Name, &str)] = &[
     (Name::Isolate, "isolate"),
     (Name::Outage, "outage"),
     (Name::OneWayOutage, "one-way-outage"),
+    (Name::SplitSite, "split-site"),
     (Name::MemoryPressure, "memory-pressure"),
     (Name::Slow, "slow"),
     (Name::Reset, "reset"),
@@ -488,6 +491,7 @@ pub fn plan(settings: &Settings, targets: u64, random: &mut Random) -> Vec<Fault
                 _ if matches!(name, Name::Outage | Name::OneWayOutage | Name::MemoryPressure | Name::BitRot) => {
                     random.between(8_000_000, 16_000_000)
                 }
+                _ if *name == Name::SplitSite => run,
                 _ if *name == Name::RollingBlackout => random.between(2_000_000, 16_000_000),
                 _ if *name == Name::HangDisk => random.between(1_000_000, 16_000_000),
                 _ if matches!(name, Name::Kill | Name::SilentLink) => 1,
@@ -524,6 +528,7 @@ pub fn plan(settings: &Settings, targets: u64, random: &mut Random) -> Vec<Fault
                     let at = scenario.calm_ms * 1000 + at % 5_000_000;
                     all.push(Fault { at, until: (at + length).min(run), ..fault });
                 }
+                Name::SplitSite => all.push(Fault { at: scenario.calm_ms * 1000 + at % 1_000_000, ..fault }),
                 Name::HangPrimaries => {
                     let at = scenario.calm_ms * 1000 + at % 1_000_000;
                     all.push(Fault { at, until: at + HANG, ..fault });

@@ -124,6 +124,8 @@ pub struct Scenario {
     pub deletes_are_final: bool,
     /// Whether the sites have clients that create and extend sessions.
     pub has_sessions: bool,
+    /// Whether they have clients that overwrite and delete tokens.
+    pub has_tokens: bool,
     /// Whether their random commands are all on JSON documents.
     pub has_only_documents: bool,
     /// The most bytes in the backlog of an idle site whose peer is away.
@@ -216,6 +218,7 @@ impl Scenario {
             nothing_lost: false,
             deletes_are_final: false,
             has_sessions: false,
+            has_tokens: false,
             has_only_documents: false,
             max_backlog: None,
             linearizable: false,
@@ -290,6 +293,7 @@ impl Scenario {
             "choices" if value == "lose-nothing" => self.nothing_lost = true,
             "deletes" if value == "final" => self.deletes_are_final = true,
             "sessions" if value == "yes" => self.has_sessions = true,
+            "tokens" if value == "yes" => self.has_tokens = true,
             "documents" if value == "only" => self.has_only_documents = true,
             "max-backlog" => self.max_backlog = Some(value.parse().ok()?),
             "history" if value == "linearizable" => self.linearizable = true,

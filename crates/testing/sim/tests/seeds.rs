@@ -99,6 +99,7 @@ scenarios! {
     sites_cluster: "sites-cluster.txt",
     sites_cluster_failover: "sites-cluster-failover.txt",
     sites_durable: "sites-durable.txt" => "long",
+    sites_durable_split: "sites-durable-split.txt" => "long",
     sites_outage: "sites-outage.txt",
     sites_outage_restore: "sites-outage-restore.txt",
     sites_restore: "sites-restore.txt",

@@ -30,7 +30,7 @@ pub static ROWS: &[Row] = &[
         .summary("Open a link between two sites (internal)")
         .complexity("O(N), N = slot ranges.")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::STALE, F::NO_MULTI])
-        .args(&[string("from"), string("to"), integer("protocol").optional()]),
+        .args(&[string("from"), string("to"), integer("protocol").optional(), string("origins").optional()]),
     Row::new("site|help", Group::Server, "9.1.0", 2)
         .summary("List the subcommands and their syntax")
         .complexity("O(1)")

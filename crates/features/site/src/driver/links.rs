@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{Action, Keyspace, LinkId, Links, Notes};
+use crate::{Action, Keyspace, LinkId, Links, Notes, Site};
 use engine::Engine;
 use engine::background::{Background, Sleeper};
 use engine::id::ExecutorId;
@@ -10,6 +10,7 @@ use engine::lease::{Attempt, Lease, Taken};
 use keyspace::{DbIndex, OnExpired, Shard, ShardId, Space};
 use node::feature::Features;
 use node::handle::{EXECUTOR_TICKETS, Handle};
+use node::run::effects::output_gate::OutputGate;
 use platform::LogLevel;
 use platform::links::{LinkEvent, Network};
 use smallvec::SmallVec;
@@ -19,6 +20,7 @@ use value::Limits;
 pub struct SiteLinks<'s> {
     /// The state machine.
     pub links: Links,
+    site: Arc<Site>,
     shards: Shards<'s>,
 }
 
@@ -26,14 +28,17 @@ impl<'s> SiteLinks<'s> {
     /// `None` unless the server is a site. No other thread is executor `me`. `wake` asks for a turn.
     pub fn new(
         server: Handle<'s>,
+        gate: OutputGate<'s>,
         features: &Features,
         me: usize,
         wake: impl Fn() + Send + Sync + 'static,
     ) -> Option<Self> {
-        let (links, background) = (Links::new(crate::driver::site(features)?.clone(), wake), server.background(me));
+        let site = crate::driver::site(features)?.clone();
+        let (links, background) = (Links::new(site.clone(), wake), server.background(me));
         let sleeper = Sleeper::new();
         let lease = Lease::new(server.engine, ExecutorId(me as u16), sleeper.clone());
-        Some(SiteLinks { links, shards: Shards { server, me, background, lease, sleeper } })
+        let shards = Shards { server, me, background, lease, sleeper, gate, last_read: 0, last_note: 0 };
+        Some(SiteLinks { links, site, shards })
     }
 
     /// Reports an event of a link to the state machine.
@@ -49,7 +54,15 @@ impl<'s> SiteLinks<'s> {
     /// Does what is due. It sleeps for locks.
     pub fn turn(&mut self, network: &mut dyn Network<LinkId>) {
         let server = self.shards.server;
-        for action in self.links.turn(&mut self.shards) {
+        if self.shards.gate.take_abandoned() {
+            (self.shards.last_read, self.shards.last_note) = (0, 0);
+            self.links.abandon();
+        }
+        let mut actions = self.links.turn(&mut self.shards);
+        while let Some(offset) = self.links.first_held().filter(|offset| self.shards.gate.passes(*offset, &self.site)) {
+            self.links.release(offset, &mut actions);
+        }
+        for action in actions {
             match action {
                 Action::Connect(link, address) => network.connect(link, &address.host, address.port),
                 Action::Send(link, bytes) => network.send(link, bytes.into()),
@@ -63,6 +76,12 @@ impl<'s> SiteLinks<'s> {
     }
 }
 
+impl journal::Reached for Site {
+    fn reached(&self, _: u64) {
+        self.wake_links();
+    }
+}
+
 struct Shards<'s> {
     server: Handle<'s>,
     me: usize,
@@ -70,6 +89,12 @@ struct Shards<'s> {
     /// Takes all shards.
     lease: Lease<'s>,
     sleeper: Arc<Sleeper>,
+    gate: OutputGate<'s>,
+    /// The offset of the last write to the shards that were read. Unlike the end of the journal, it stays committed
+    /// while a primary lacks its replicas.
+    last_read: u64,
+    /// The offset of the last note that this thread has journaled.
+    last_note: u64,
 }
 
 /// The keys in all databases.
@@ -80,6 +105,7 @@ pub fn key_count(engine: &Engine) -> u64 {
 impl Keyspace for Shards<'_> {
     fn read(&mut self, id: ShardId, work: &mut dyn FnMut(&mut Space<'_>)) {
         let (engine, mut shard) = (self.server.engine, self.background.lock(id));
+        self.last_read = self.last_read.max(shard.last_offset);
         let mut space = Space::new(engine.map, SmallVec::inline([(id, &mut *shard)]), DbIndex(0), engine.now());
         (space.on_expired, space.clock) = (OnExpired::Obey, engine.access_clock(space.now));
         work(&mut space);
@@ -100,6 +126,7 @@ impl Keyspace for Shards<'_> {
             }
         }
         let mut space = self.lease.space(DbIndex(0));
+        self.last_read = space.shards_mut().map(|(_, shard)| shard.last_offset).fold(self.last_read, u64::max);
         space.on_expired = OnExpired::Obey;
         work(&mut space);
         drop(space);
@@ -111,7 +138,7 @@ impl Keyspace for Shards<'_> {
     }
 
     fn write(&mut self, id: ShardId, work: &mut dyn FnMut(&mut Space<'_>, &mut Notes)) -> bool {
-        let (server, me, mut may_write) = (self.server, self.me, false);
+        let (server, me, mut may_write, mut last_note) = (self.server, self.me, false, self.last_note);
         self.read(id, &mut |space| {
             // The control value cannot change while the shard is held.
             let control = server.control.load();
@@ -133,10 +160,16 @@ impl Keyspace for Shards<'_> {
                 notes.iter().for_each(|(db, note)| {
                     operation.command(*db, journal::Kind::Command, &journal::Record::command(note), None)
                 });
-                server.journal.append(&operation);
+                last_note = server.journal.append(&operation).1.0;
             }
         });
+        self.last_note = last_note;
         may_write
+    }
+
+    fn revealed(&self) -> u64 {
+        self.gate.flush_up_to(self.last_note);
+        self.gate.needed_for(self.last_read.max(self.last_note))
     }
 
     fn limits(&self) -> Limits {

@@ -7,7 +7,8 @@ use crate::crdt::codec::Codec;
 use crate::crdt::{Dot, Stamp, codec};
 use structures::crc64::crc64;
 
-use super::{Contact, Ledger, Own, Refill};
+use super::origin::Origin;
+use super::{Contact, Ledger, Origins, Own, Refill};
 use crate::BySlot;
 use crate::vector::VersionVector;
 
@@ -26,7 +27,7 @@ codec!(Saved { site, clock, settled, peers, terms });
 #[derive(Default)]
 struct Extension {
     vector: VersionVector,
-    /// See [`marks`]. They are ignored when loaded.
+    /// See [`marks`]. Only the one with the origins is loaded.
     marks: Vec<String>,
     /// The slots that are being refilled.
     missing: BySlot<bool>,
@@ -41,26 +42,43 @@ impl Saved {
     }
 
     fn extend(&mut self, extension: Extension) {
-        let digits = (self.checksum(), extension).to_bytes().into_iter().flat_map(|byte| [byte >> 4, byte & 15]);
-        let digits = digits.filter_map(|digit| char::from_digit(digit.into(), 16));
-        self.peers.push((std::iter::once(' ').chain(digits).collect(), BySlot::default()));
+        self.peers.push((to_text(' ', &(self.checksum(), extension)), BySlot::default()));
     }
 
     fn take_extension(&mut self) -> Option<Extension> {
         let at = self.peers.iter().position(|(name, _)| name.starts_with(' '))?;
         let (name, _) = self.peers.remove(at);
-        let byte = |at: usize| u8::from_str_radix(name.get(at..at + 2)?, 16).ok();
-        let bytes: Vec<u8> = (1..name.len()).step_by(2).map(byte).collect::<Option<_>>()?;
-        let (checksum, extension) = <(u64, Extension)>::from_bytes(&bytes).ok()?;
+        let (checksum, extension): (u64, Extension) = from_text(' ', &name)?;
         (checksum == self.checksum()).then_some(extension)
     }
 }
 
+/// Begins the mark that holds the origins. Release 0.9.0 skips that, but would reject an extension with a further field.
+const ORIGINS: char = '=';
+
+/// The prefix, and then the encoding in hexadecimal.
+fn to_text(prefix: char, value: &impl Codec) -> String {
+    let digits = value.to_bytes().into_iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    std::iter::once(prefix).chain(digits.filter_map(|digit| char::from_digit(digit.into(), 16))).collect()
+}
+
+fn from_text<T: Codec>(prefix: char, text: &str) -> Option<T> {
+    let digits = text.strip_prefix(prefix)?;
+    let byte = |at: usize| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
+    T::from_bytes(&(0..digits.len()).step_by(2).map(byte).collect::<Option<Vec<_>>>()?).ok()
+}
+
+/// The origins in a state that has none recorded. Its data are older than any adoption, unless a refill was bringing them.
+fn unrecorded_origins(saved: &Saved, missing: &BySlot<bool>) -> Origins {
+    let was_site = !saved.terms.is_empty();
+    missing.map(|is_missing| if was_site && !is_missing { Origin::Written(Stamp::NEVER) } else { Origin::Unknown })
+}
+
 /// Release 0.9.0 loads this state as a replica. Without a mark for each peer and one for its own site, which has no name
 /// here, it would fall back to an older protocol when it is promoted.
-fn marks(saved: &Saved) -> Vec<String> {
+fn marks(saved: &Saved) -> impl Iterator<Item = String> {
     let (checksum, names) = (saved.checksum(), saved.peers.iter().map(|(name, _)| name.as_str()));
-    names.chain([""]).map(|name| format!("{name} {checksum:x} 4")).collect()
+    names.chain([""]).map(move |name| format!("{name} {checksum:x} 4"))
 }
 
 /// Whether the payload of a state record can be decoded.
@@ -73,12 +91,13 @@ impl Ledger {
         let peers = self.peers.iter().map(|(name, contacts)| (name.clone(), contacts.map(|it| (it.heard, it.pushed))));
         let (site, settled, terms) = (self.site.clone(), self.own.map(|own| own.settled), self.terms.clone());
         let mut saved = Saved { site, clock, settled, peers: peers.collect(), terms };
-        saved.extend(Extension {
+        let extension = Extension {
             vector: self.vector.clone(),
-            marks: marks(&saved),
+            marks: marks(&saved).chain([to_text(ORIGINS, &self.origins)]).collect(),
             missing: self.refill.missing.clone(),
             is_untracked: self.is_untracked,
-        });
+        };
+        saved.extend(extension);
         saved.to_bytes()
     }
 
@@ -86,6 +105,9 @@ impl Ledger {
     pub fn restore(&mut self, state: Option<&[u8]>) -> Stamp {
         let mut saved = state.and_then(|state| Saved::from_bytes(state).ok()).unwrap_or_default();
         let extension = saved.take_extension().unwrap_or_default();
+        let origins = extension.marks.iter().find_map(|mark| from_text(ORIGINS, mark));
+        self.origins = origins.unwrap_or_else(|| unrecorded_origins(&saved, &extension.missing));
+        self.may_adopt = false;
         if !saved.site.is_empty() {
             self.site = saved.site;
         }
@@ -121,6 +143,17 @@ mod tests {
         ledger.configure(vec!["us".into()]);
         let mut saved = Saved::from_bytes(&ledger.save(Stamp(1))).unwrap();
         let (marks, checksum) = (saved.take_extension().unwrap().marks, saved.checksum());
-        assert_eq!(marks, [format!("us {checksum:x} 4"), format!(" {checksum:x} 4")]);
+        assert_eq!(marks[..2], [format!("us {checksum:x} 4"), format!(" {checksum:x} 4")]);
+    }
+
+    #[test]
+    fn the_data_of_an_earlier_release_precede_every_adoption_unless_they_were_being_refilled() {
+        for (is_missing, origin) in [(false, Origin::Written(Stamp::NEVER)), (true, Origin::Unknown)] {
+            let (mut saved, mut ledger) =
+                (Saved { terms: vec![Dot::default()], ..Saved::default() }, Ledger::default());
+            saved.extend(Extension { missing: BySlot::all(is_missing), ..Extension::default() });
+            ledger.restore(Some(&saved.to_bytes()));
+            assert_eq!(ledger.origins, BySlot::all(origin));
+        }
     }
 }

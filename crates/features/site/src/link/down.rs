@@ -4,6 +4,8 @@ use std::fmt;
 
 use discovery::release;
 
+use crate::error::OTHER_ORIGIN;
+
 /// The longest text of a peer or of the system that is shown.
 const MAX_TEXT: usize = 160;
 
@@ -31,6 +33,8 @@ pub(crate) enum Down {
     ClockSkew,
     /// With the error that says what is wrong with the data of this node.
     Unmergeable(String),
+    /// One of the two does not admit the origins of the other.
+    OtherOrigin,
 }
 
 impl Down {
@@ -58,6 +62,7 @@ impl fmt::Display for Down {
             Down::Databases { ours, theirs } => write!(f, "the peer has {theirs} databases and this site has {ours}"),
             Down::ClockSkew => f.write_str("the clock of the peer is more than a minute off"),
             Down::Unmergeable(error) => f.write_str(error),
+            Down::OtherOrigin => f.write_str(&Down::printable(OTHER_ORIGIN.text())),
         }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use crate::crdt::{Stamp, Writer};
 use newtypes::Slot;
@@ -85,11 +84,11 @@ impl Peer {
         let mut progress = Progress::Done;
         for session in &mut self.sessions {
             progress = progress.max(session.send(&self.name, turn));
-            let output = session.pipeline.take_output();
-            if !output.is_empty() {
-                turn.site.sent_bytes.fetch_add(output.len() as u64, Ordering::Relaxed);
-                turn.actions.push(Action::Send(session.link, output));
-            }
+            session.pipeline.hold(|| turn.keyspace.revealed());
+        }
+        // This follows the reading, which may have found data of a new origin.
+        while let Some(at) = self.sessions.iter().position(|session| session.must_greet_again(turn)) {
+            self.close(at, Down::Connecting, turn);
         }
         self.publish(turn);
         self.end_check(turn);

@@ -1,4 +1,10 @@
 //! The requests of one connection that await their replies, and the markers between them.
+//!
+//! ```text
+//!   queued ── hold ─► held for a journal offset ── release ─► sent ── next ─► answered
+//! ```
+//!
+//! All of them count against the window, and only those that are sent can time out.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -108,8 +114,20 @@ impl Pending {
     }
 }
 
+/// Requests that wait until the journal is durable up to an offset.
+struct Held {
+    offset: u64,
+    output: Vec<u8>,
+    requests: usize,
+}
+
 pub(super) struct Pipeline {
     output: Vec<u8>,
+    /// The number of requests in `output`.
+    queued: usize,
+    held: VecDeque<Held>,
+    /// The number of requests that are sent and unanswered.
+    sent: usize,
     compressor: round::Compressor,
     input: Vec<u8>,
     /// How much of the input is decoded.
@@ -137,6 +155,9 @@ impl Pipeline {
     pub fn new(now_ms: u64) -> Self {
         Pipeline {
             output: Vec::new(),
+            queued: 0,
+            held: VecDeque::new(),
+            sent: 0,
             compressor: round::Compressor::default(),
             input: Vec::new(),
             used: 0,
@@ -197,6 +218,7 @@ impl Pipeline {
 
     fn expect(&mut self, pending: Pending, size: usize) {
         self.in_flight += size;
+        self.queued += usize::from(!pending.is_marker());
         self.pending.push_back((pending, size));
     }
 
@@ -257,8 +279,24 @@ impl Pipeline {
         self.expect(Pending::Forwarded(request.slot), request.bytes.len());
     }
 
-    pub fn take_output(&mut self) -> Vec<u8> {
-        std::mem::take(&mut self.output)
+    /// Holds the queued requests, if there are any.
+    pub fn hold(&mut self, offset: impl FnOnce() -> u64) {
+        if self.queued > 0 {
+            let (output, requests) = (std::mem::take(&mut self.output), std::mem::take(&mut self.queued));
+            self.held.push_back(Held { offset: offset(), output, requests });
+        }
+    }
+
+    /// The offset that the next requests wait for.
+    pub fn first_held(&self) -> Option<u64> {
+        self.held.front().map(|held| held.offset)
+    }
+
+    /// The next bytes to send, now that the journal is durable up to `offset`.
+    pub fn release(&mut self, offset: u64) -> Option<Vec<u8>> {
+        let held = self.held.pop_front_if(|held| held.offset <= offset)?;
+        self.sent += held.requests;
+        Some(held.output)
     }
 
     pub fn received(&mut self, bytes: &[u8]) {
@@ -271,17 +309,17 @@ impl Pipeline {
         self.waited_ms += (now_ms - std::mem::replace(&mut self.polled_ms, now_ms)).min(MAX_GAP_MS);
         let input = &self.input[self.used..];
         let reply = match self.pending.front() {
-            None if input.is_empty() => {
+            Some((pending, _)) if pending.is_marker() => Value::Null,
+            _ if self.sent == 0 && input.is_empty() => {
                 self.waited_ms = 0;
                 return Ok(None);
             }
-            None => return Err(Down::Protocol),
-            Some((pending, _)) if pending.is_marker() => Value::Null,
-            Some(_) if !self.is_within_reply && input.starts_with(OK) => {
+            _ if self.sent == 0 => return Err(Down::Protocol),
+            _ if !self.is_within_reply && input.starts_with(OK) => {
                 self.used += OK.len();
                 Value::Null
             }
-            Some(_) => {
+            _ => {
                 let (used, reply) = self.decoder.decode(input).map_err(|_| Down::Protocol)?;
                 self.used += used;
                 self.is_within_reply = reply.is_none() && (self.is_within_reply || !input.is_empty());
@@ -296,6 +334,7 @@ impl Pipeline {
         self.longest_ms = self.longest_ms.max(std::mem::take(&mut self.waited_ms));
         Ok(self.pending.pop_front().map(|(pending, size)| {
             self.in_flight -= size;
+            self.sent -= usize::from(!pending.is_marker());
             (pending, reply)
         }))
     }
@@ -311,9 +350,32 @@ mod tests {
         body
     }
 
-    /// After how many seconds without a reply the connection is given up.
+    /// Sends the queued requests. After how many seconds without a reply is the connection given up?
     fn seconds_until_timeout(pipeline: &mut Pipeline) -> u64 {
+        pipeline.hold(|| 0);
+        pipeline.release(0);
         (1..).find(|second| pipeline.next(second * 1000).is_err()).unwrap()
+    }
+
+    #[test]
+    fn rounds_leave_in_order_as_their_writes_are_committed_and_without_waiting_for_replies() {
+        let mut pipeline = Pipeline::new(0);
+        for offset in [10, 30, 20] {
+            pipeline.round(body(), Vec::new());
+            pipeline.hold(|| offset);
+        }
+        let released = [9, 10, 29, 30].map(|offset| std::iter::from_fn(|| pipeline.release(offset)).count());
+        assert_eq!(released, [0, 1, 0, 2]);
+    }
+
+    #[test]
+    fn the_wait_for_a_commit_does_not_count_against_the_peer() {
+        let mut pipeline = Pipeline::new(0);
+        pipeline.round(body(), Vec::new());
+        pipeline.hold(|| 10);
+        assert!((1..=600).all(|second| matches!(pipeline.next(second * 1000), Ok(None))));
+        pipeline.release(10);
+        assert_eq!((601..).find(|second| pipeline.next(second * 1000).is_err()), Some(606));
     }
 
     #[test]

@@ -28,8 +28,8 @@ use super::pipeline::{Fence, Pending, Pipeline, Request, Sent};
 use super::{Down, LinkId, Turn};
 use crate::abridged::Ended;
 use crate::clock::MAX_SKEW_MS;
-use crate::error::slot_of_missed_patch;
-use crate::ledger::Ledger;
+use crate::error::{OTHER_ORIGIN, slot_of_missed_patch};
+use crate::ledger::{Ledger, Origins};
 use crate::message::{PROTOCOL, Standing, Status};
 use crate::outbox::Outbox;
 use crate::patches::{Delivered, Misses};
@@ -71,6 +71,9 @@ pub(super) struct Session {
     pub address: Address,
     stage: Stage,
     pub pipeline: Pipeline,
+    /// The origins in the greeting and in its reply.
+    sent_origins: Option<Origins>,
+    their_origins: Option<Origins>,
     /// The node's writer, which is none for a replica.
     pub receiver: Writer,
     /// Another session reaches the same primary, so this one sends no changes.
@@ -135,6 +138,8 @@ impl Session {
             address,
             stage: Stage::Connecting { since_ms: turn.now_ms },
             pipeline: Pipeline::new(turn.now_ms),
+            sent_origins: None,
+            their_origins: None,
             receiver: Writer::NONE,
             is_duplicate: false,
             primaries: Vec::new(),
@@ -231,6 +236,12 @@ impl Session {
                 (Pending::Hello, Value::Bulk(status)) => self.begin(peer, check(&status, peer, turn)?, reached, turn),
                 (Pending::Hello, Value::Error(text)) if text == error::common::wrong_arity("site|hello").text() => {
                     return Err(Down::TooOld(1));
+                }
+                // Release 0.9.0 takes no origins.
+                (Pending::Hello, Value::Error(text))
+                    if text == error::site::MALFORMED.text() && self.sent_origins.is_some() =>
+                {
+                    self.send_hello(peer, None, turn);
                 }
                 (Pending::Beat { beat, is_complete }, Value::Bulk(status)) => {
                     self.end_beat(peer, &beat, is_complete, check(&status, peer, turn)?, turn)?;
@@ -352,7 +363,7 @@ impl Session {
         self.is_first_meeting = !both.any(|(mine, theirs)| mine.settled.max(theirs.settled) != Stamp::NEVER);
         (self.receiver, self.my_basis, self.their_basis) = (status.writer, ledger.generation, status.generation);
         self.pipeline.keeps_requests = !status.primaries.is_empty();
-        self.primaries = status.primaries;
+        (self.primaries, self.their_origins) = (status.primaries, status.origins.0);
         if self.stage == Stage::Greeting {
             self.stage = Stage::Up;
         }
@@ -379,16 +390,32 @@ impl Session {
                 std::iter::once(&b"AUTH"[..]).chain(turn.settings.login.iter().map(Vec::as_slice)).collect();
             self.pipeline.send(&words, Pending::Preamble);
         }
-        let words: [&[u8]; 5] = [b"SITE", b"HELLO", turn.site.name.as_bytes(), peer.as_bytes(), &[b'0' + PROTOCOL]];
-        self.pipeline.send(&words, Pending::Hello);
+        let origins = turn.site.ledger.lock().origins.clone();
+        self.send_hello(peer, Some(origins), turn);
         self.stage = Stage::Greeting;
+    }
+
+    fn send_hello(&mut self, peer: &str, origins: Option<Origins>, turn: &Turn<'_>) {
+        let words: [&[u8]; 5] = [b"SITE", b"HELLO", turn.site.name.as_bytes(), peer.as_bytes(), &[b'0' + PROTOCOL]];
+        let encoded = origins.as_ref().map(Codec::to_bytes);
+        self.pipeline.send(&Vec::from_iter(words.into_iter().chain(encoded.as_deref())), Pending::Hello);
+        // It reveals no write, and a node that has just started serves only after the reply.
+        self.pipeline.hold(|| 0);
+        self.sent_origins = origins;
+    }
+
+    /// Whether this node has received data since its greeting that the peer may have to refuse.
+    pub fn must_greet_again(&self, turn: &Turn<'_>) -> bool {
+        let origins = self.sent_origins.as_ref().zip(self.their_origins.as_ref());
+        origins.is_some_and(|(sent, received)| !turn.site.ledger.lock().is_greeting_valid(sent, received))
     }
 }
 
 /// Decodes a status, and checks that this node may exchange data with its sender.
 fn check(status: &[u8], peer: &str, turn: &Turn<'_>) -> Result<Status, Down> {
     let (status, site) = (Status::from_bytes(status).map_err(|_| Down::Protocol)?, turn.site);
-    if let Some(error) = site.obstacle(&site.ledger.lock()) {
+    let ledger = site.ledger.lock();
+    if let Some(error) = site.obstacle(&ledger) {
         Err(Down::Unmergeable(Down::printable(&error.text()[error.code().len() + 1..])))
     } else if status.name != peer {
         Err(Down::WrongName)
@@ -398,6 +425,8 @@ fn check(status: &[u8], peer: &str, turn: &Turn<'_>) -> Result<Status, Down> {
         Err(Down::Databases { ours: site.databases, theirs: status.databases })
     } else if status.unix_ms.abs_diff(site.clock.unix_millis()) > MAX_SKEW_MS.unsigned_abs() {
         Err(Down::ClockSkew)
+    } else if status.origins.0.as_ref().is_some_and(|theirs| !ledger.admits(theirs)) {
+        Err(Down::OtherOrigin)
     } else {
         Ok(status)
     }
@@ -408,6 +437,8 @@ fn refusal(text: &[u8]) -> Down {
         text.strip_prefix(error::site::NOT_A_SITE.code()).is_some_and(|it| it.starts_with(b" unknown command"));
     if is_unknown || text == error::site::NOT_A_SITE.text() {
         Down::NotASite
+    } else if text == OTHER_ORIGIN.text() {
+        Down::OtherOrigin
     } else {
         Down::Refused(Down::printable(text))
     }

@@ -238,6 +238,10 @@ impl Keyspace for OneShard<'_> {
         true
     }
 
+    fn revealed(&self) -> u64 {
+        0
+    }
+
     fn limits(&self) -> Limits {
         Limits::default()
     }

@@ -3,6 +3,7 @@
 use std::io;
 
 use ::site::LinkId;
+use node::run::effects::output_gate::OutputGate;
 use node::server::Server;
 use platform::links::{LinkEvent, Network};
 use runtime::dial::Source;
@@ -24,7 +25,9 @@ struct SiteThread<'s> {
 /// Runs until the server is over, as executor `me`.
 pub fn run(server: &Server, me: usize, reactor: &mut Reactor) -> io::Result<()> {
     let waker = reactor.inbox().waker().clone();
-    let Some(site) = SiteLinks::new(server.handle(), &server.features, me, move || waker.notify()) else {
+    let Some(site) =
+        SiteLinks::new(server.handle(), OutputGate::new(server), &server.features, me, move || waker.notify())
+    else {
         return Ok(());
     };
     let source = Source::new(server.startup_config.network.bind_source_addr.as_deref());

@@ -51,7 +51,8 @@ fn hello(call: &mut Call<'_, '_>) -> Done {
 }
 
 fn beat(call: &mut Call<'_, '_>) -> Done {
-    let status = site(call)?.beat(call.args.at(2), call.args.at(3), key_count(&call.executor.server.engine))?;
+    let (site, args, keys) = (site(call)?, call.args, key_count(&call.executor.server.engine));
+    let status = site.beat(inbound(call).ok().as_deref(), args.at(2), args.at(3), keys)?;
     call.client.out.bulk(&status);
     Ok(())
 }

@@ -76,6 +76,7 @@ mod sites_expiry;
 mod sites_json;
 mod sites_keys;
 mod sites_links;
+mod sites_origins;
 mod sites_outages;
 mod sites_rounds;
 mod sites_streams;

@@ -33,6 +33,7 @@ pub mod server;
 pub mod site_client;
 mod site_links;
 pub mod site_sessions;
+pub mod site_tokens;
 mod threads;
 mod wire;
 

@@ -69,6 +69,8 @@ pub struct Tally {
     names: u64,
     /// See [`super::site_sessions`].
     pub sessions: Sessions,
+    /// The [tokens](super::site_tokens) whose delete was acknowledged.
+    pub deleted_tokens: Vec<String>,
     /// The clients are to stop.
     pub is_quiet: bool,
 }

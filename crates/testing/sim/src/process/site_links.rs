@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use node::run::effects::output_gate::OutputGate;
 use node::server::Server;
 use site::LinkId;
 use site::driver::SiteLinks;
@@ -24,8 +25,8 @@ impl<'s> SiteSide<'s> {
     pub fn of(pid: Pid, server: &'s Server, executor: usize, disk: SimDisk) -> Option<Self> {
         let is_woken = Arc::new(AtomicBool::new(true));
         let flag = is_woken.clone();
-        let site =
-            SiteLinks::new(server.handle(), &server.features, executor, move || flag.store(true, Ordering::Relaxed))?;
+        let wake = move || flag.store(true, Ordering::Relaxed);
+        let site = SiteLinks::new(server.handle(), OutputGate::new(server), &server.features, executor, wake)?;
         Some(SiteSide { site, disk, links: Links::new(pid), is_woken })
     }
 

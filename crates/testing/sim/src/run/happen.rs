@@ -121,6 +121,7 @@ impl World<'_> {
             }
             Name::Outage => self.cut_off(who, begins),
             Name::OneWayOutage => self.reject_links(fault.side, begins),
+            Name::SplitSite => self.split_site(fault.side, begins),
             Name::MemoryPressure => self.limit_memory(who, begins),
             Name::Isolate => {
                 for (a, b) in pairs(&all).filter(|(a, b)| *a == who || *b == who) {

@@ -7,9 +7,11 @@ use node::server::memory::Figures;
 use value::Set;
 
 use super::World;
+use super::sites::SENTINELS;
 use crate::net::Rejection;
 use crate::process::host::CONFIG;
 use crate::process::site_client::ONCE;
+use crate::scenario::SiteShape;
 use crate::world::{Micros, Pid};
 
 const SECOND: Micros = 1_000_000;
@@ -37,6 +39,19 @@ impl World<'_> {
             for (_, called) in servers.iter().filter(|(to, _)| to != from && pairs >> (8 * from + to) & 1 == 1) {
                 self.u.net.reject(Rejection { between: [*caller, *called], port: None, is_one_way: true }, begins);
             }
+        }
+    }
+
+    /// Cuts or restores the network around the first replica and the Sentinels of a site. All sites have Sentinels.
+    pub(super) fn split_site(&mut self, choice: u64, begins: bool) {
+        let sites = self.scenario.sites.len();
+        let site = choice as usize % sites;
+        let (replica, sentinels) = (site * SiteShape::Sentinel.servers() + 1, self.servers + site * SENTINELS);
+        let is_inside = |at: &usize| *at == replica || (sentinels..sentinels + SENTINELS).contains(at);
+        let (inside, outside): (Vec<_>, Vec<_>) = (0..self.servers + sites * SENTINELS).partition(is_inside);
+        for (one, other) in inside.iter().flat_map(|one| outside.iter().map(|other| (*one as u16, *other as u16))) {
+            self.u.net.cut(Pid(one), Pid(other), begins);
+            self.u.net.cut(Pid(other), Pid(one), begins);
         }
     }
 

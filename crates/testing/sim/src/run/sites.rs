@@ -5,6 +5,7 @@
 //! Under `choices lose-nothing` the counter, the list and the
 //! JSON document that are only added to must have every acknowledged addition once. Between single servers, no element
 //! of that list may ever be cancelled. With `sessions yes`, every session that a site has extended must exist.
+//! With `tokens yes`, no token may exist whose delete was acknowledged.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -22,6 +23,7 @@ use crate::process::operator::{Bench, Operator};
 use crate::process::script::{Hand, ScriptProgram};
 use crate::process::server::{PORT, address};
 use crate::process::site_client::{LOG, SiteClient, TOTAL, Tally};
+use crate::process::site_tokens::TokenClient;
 use crate::process::{ACCESS, Process, Program, site_sessions};
 use crate::scenario::SiteShape;
 use crate::world::{Micros, Pid};
@@ -58,6 +60,10 @@ impl World<'_> {
             let (node, random, tally) = (nodes[0], self.u.random.fork(), tally.clone());
             self.start_script(|hand| site_sessions::work(hand, node, random, tally));
         }
+        for nodes in sites.iter().filter(|_| scenario.has_tokens) {
+            let client = TokenClient { nodes: nodes.clone(), random: self.u.random.fork(), tally: tally.clone() };
+            self.start_script(|hand| client.work(hand));
+        }
         let mut watch = super::site_watch::Watch::default();
         self.begin_faults()?;
         benches.iter().for_each(|bench| bench.borrow_mut().is_ready = true);
@@ -93,6 +99,10 @@ impl World<'_> {
         }
         self.healed_in = self.u.now - began;
         self.check_sessions(sites[0][0], &tally.borrow())?;
+        let data = self.data_of(sites[0][0])?;
+        if let Some(token) = tally.borrow().deleted_tokens.iter().find(|token| data.contains_key(*token)) {
+            return Err(format!("{token} has returned after an acknowledged delete"));
+        }
         self.check_additions(&sites[0], &tally.borrow())
     }
 

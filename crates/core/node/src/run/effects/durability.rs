@@ -13,7 +13,7 @@ use persistence::aof::{AofError, outlasts_failures};
 use platform::event_loop::{self, Exemption};
 use session::Client;
 
-use crate::control::Change;
+use crate::control::{Change, Control};
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 
@@ -21,40 +21,15 @@ impl Executor<'_> {
     /// The levels that replies wait for.
     #[inline]
     pub(crate) fn reply_levels(&mut self) -> Levels {
-        self.levels(self.server.persistence.aof.is_on())
-    }
-
-    #[inline]
-    fn levels(&mut self, aof: bool) -> Levels {
-        let is_written = aof || self.server.persistence.recovery.is_awaited();
-        let control = self.present();
-        let always = aof && control.config.aof.appendfsync == AppendFsync::Always;
-        let is_replicated = control.authority.awaits_commits();
-        Levels::NONE.with(Level::Written, is_written).with(Level::Fsynced, always).with(Level::Committed, is_replicated)
+        let server = self.server;
+        levels(server, self.present(), server.persistence.aof.is_on())
     }
 
     /// How far held replies may be released.
     pub fn progress(&mut self) -> Progress {
-        // As in Redis, a failed write holds nothing up unless `appendfsync` is `always`. Later writes get MISCONF.
-        let (aof, durability) = (&self.server.persistence.aof, &self.server.durability);
-        let mut levels = self.levels(aof.is_on() || aof.is_finishing());
-        if aof.has_failed() && !self.server.persistence.recovery.is_awaited() {
-            // A replica of a roster shows uncommitted data anyway, so its reads need not wait for the disk.
-            let control = self.present();
-            let only_reads = durability.is_on() && control.is_replica() && control.config.replication.replica_read_only;
-            let is_waived = only_reads || !durability.is_on() && !durability.relies_on_aof();
-            levels = levels.without(Levels::NONE.with(Level::Written, is_waived).with(Level::Fsynced, only_reads));
-        }
-        let journal = &self.server.journal;
-        // A sole copy commits everything, but not what other threads append after it has begun to wait for a replica.
-        let limit = journal.end().0 + 1;
-        let reported = if self.server.is_over() { u64::MAX } else { self.server.watched.reported() };
-        Progress::new(|level| match levels.contains(level) {
-            true if level == Level::Committed => journal.committed.get().0.min(limit),
-            true if level == Level::Written => journal.written.get().0.min(reported),
-            true => journal.watermark(level).get().0,
-            false => u64::MAX,
-        })
+        let server = self.server;
+        let reported = if server.is_over() { u64::MAX } else { server.watched.reported() };
+        progress(server, self.present(), reported)
     }
 
     /// The reply to the request in progress reveals the journal up to `offset`.
@@ -230,6 +205,36 @@ impl Executor<'_> {
             self.later(Change::new(move |control| control.aof_failed = reason));
         }
     }
+}
+
+#[inline]
+fn levels(server: &Server, control: &Control, aof: bool) -> Levels {
+    let is_written = aof || server.persistence.recovery.is_awaited();
+    let always = aof && control.config.aof.appendfsync == AppendFsync::Always;
+    let is_replicated = control.authority.awaits_commits();
+    Levels::NONE.with(Level::Written, is_written).with(Level::Fsynced, always).with(Level::Committed, is_replicated)
+}
+
+/// How far held output may be released. Nothing beyond `reported` counts as written.
+#[inline]
+pub(super) fn progress(server: &Server, control: &Control, reported: u64) -> Progress {
+    // As in Redis, a failed write holds nothing up unless `appendfsync` is `always`. Later writes get MISCONF.
+    let (aof, durability, journal) = (&server.persistence.aof, &server.durability, &server.journal);
+    let mut levels = levels(server, control, aof.is_on() || aof.is_finishing());
+    if aof.has_failed() && !server.persistence.recovery.is_awaited() {
+        // A replica of a roster shows uncommitted data anyway, so its reads need not wait for the disk.
+        let only_reads = durability.is_on() && control.is_replica() && control.config.replication.replica_read_only;
+        let is_waived = only_reads || !durability.is_on() && !durability.relies_on_aof();
+        levels = levels.without(Levels::NONE.with(Level::Written, is_waived).with(Level::Fsynced, only_reads));
+    }
+    // A sole copy commits everything, but not what other threads append after it has begun to wait for a replica.
+    let limit = journal.end().0 + 1;
+    Progress::new(|level| match levels.contains(level) {
+        true if level == Level::Committed => journal.committed.get().0.min(limit),
+        true if level == Level::Written => journal.written.get().0.min(reported),
+        true => journal.watermark(level).get().0,
+        false => u64::MAX,
+    })
 }
 
 /// Flushes the AOF, records the latency and logs a failure. Under `appendfsync always` a failure stops a server

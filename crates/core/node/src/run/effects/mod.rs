@@ -7,6 +7,7 @@ mod dataset;
 pub mod denials;
 pub mod durability;
 pub mod hooks;
+pub mod output_gate;
 pub mod publication;
 pub mod subscriptions;
 pub mod tracking;
