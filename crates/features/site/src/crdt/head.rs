@@ -136,7 +136,8 @@ impl Head {
     /// The live writes that state a deadline, and the earlier writes since the creation of their key.
     pub(crate) fn deadline_history(&self) -> impl Iterator<Item = Dot> {
         let stating = || self.0.live().filter(|write| write.states_deadline());
-        let dots = self.0.all().iter().map(|write| write.dot);
+        // No elements precede a deletion mark.
+        let dots = self.0.all().iter().map(|write| write.dot).filter(|dot| dot.writer != Writer::NONE);
         dots.filter(move |dot| stating().any(|write| (write.created()..=write.dot.born).contains(&dot.born)))
     }
 
@@ -300,5 +301,22 @@ impl Codec for Root {
         let head = Head(Register::decode(input, |_, input| KeyInfo::decode(input))?);
         require(head.0.expired().next().is_none())?;
         Ok(Root { head, string: Cell::decode(input)?, cleared })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deletion_mark_is_no_write_whose_elements_could_be_late() {
+        let (dot, mut root) = (|born, writer| Dot { born: Stamp(born), writer: Writer(writer) }, Root::default());
+        root.head.create_implicitly(dot(1, 1), Kind::Hash);
+        let mut extended = root.clone();
+        extended.head.set_deadline(dot(2, 2), Some(50));
+        root.head.create_again(dot(3, 1), Kind::Hash);
+        root.head.cancel();
+        root.reconcile(&extended, 0);
+        assert_eq!(Vec::from_iter(root.head.deadline_history()), [dot(2, 2)]);
     }
 }
