@@ -55,7 +55,8 @@ impl<'s> SiteLinks<'s> {
     pub fn turn(&mut self, network: &mut dyn Network<LinkId>) {
         let server = self.shards.server;
         if self.shards.gate.take_abandoned() {
-            (self.shards.last_read, self.shards.last_note) = (0, 0);
+            // The shards are read again, but they do not record the offsets of notes.
+            self.shards.last_read = 0;
             self.links.abandon();
         }
         let mut actions = self.links.turn(&mut self.shards);
