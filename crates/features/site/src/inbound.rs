@@ -87,9 +87,7 @@ impl Inbound {
         if !ledger.admits(&self.origins) {
             return Err(OTHER_ORIGIN);
         }
-        if ledger.writer != Writer::NONE {
-            ledger.join_origins(&self.origins, has_keys);
-        }
+        ledger.join_origins(&self.origins, has_keys);
         Ok(())
     }
 
@@ -224,6 +222,7 @@ impl Site {
         link.map_or(Ok(()), |link| link.join(&mut ledger, keys > 0))?;
         self.clock.observe(beat.dot.born);
         ledger.hear(peer, &beat);
+        ledger.note_keys(keys > 0, beat.dot.born);
         self.publish_state(&mut ledger);
         let mut status = self.status(&ledger, peer, beat.basis, keys);
         drop(ledger);

@@ -7,7 +7,9 @@
 //! | This node | The peer | Unless |
 //! |---|---|---|
 //! | descends from an adoption | descends from another | |
-//! | had keys before the peer's adopting process started | descends from that adoption | its vector shows that it has received it |
+//! | had keys and had heard from all its peers before an adopting process started | descends from that adoption | its vector shows that it has received it |
+//!
+//! Until a node has heard from all its peers, the sites are still being set up, and one of them may bring data.
 //!
 //! A node takes over the origins of a peer when it accepts a round or a heartbeat. Those are sent only after a commit, so
 //! a greeting alone binds nobody to an adoption that may be lost.
@@ -20,10 +22,10 @@ use crate::BySlot;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Origin {
-    /// There are no data, or nothing is known of them.
+    /// There are no data, or a peer that has never been heard may still bring some.
     #[default]
     Unknown,
-    /// All data were written at sites, the first of them by this time.
+    /// All data were written at sites. At this time there were some, and every peer had been heard.
     Written(Stamp),
     /// The writer that has adopted them, and when its process started.
     Adopted(Dot),
@@ -67,7 +69,11 @@ impl Codec for Origin {
 }
 
 impl Ledger {
-    fn set_origins(&mut self, origins: Origins) {
+    /// Changes only the slots that the node holds, so that it never passes on an origin that it has not checked.
+    fn set_held_origins<T: Copy + PartialEq>(&mut self, with: &BySlot<T>, change: impl Fn(Origin, T) -> Origin) {
+        let slots = self.origins.and(with);
+        let origins =
+            slots.zip(&self.own, |(origin, it), own| if own.role.holds() { change(origin, it) } else { origin });
         self.must_journal |= origins != self.origins;
         self.origins = origins;
     }
@@ -75,31 +81,35 @@ impl Ledger {
     /// This term adopts the keys of its slots. Its process has started at `started`.
     pub fn note_adoption(&mut self, started: Stamp) {
         let adopted = Origin::Adopted(Dot { born: started, writer: self.writer });
-        self.set_origins(self.origins.zip(&self.own, |origin, own| if own.role.owns() { adopted } else { origin }));
+        let owned = self.own.map(|own| own.role.owns());
+        self.set_held_origins(&owned, |origin, is_owned| if is_owned { adopted } else { origin });
     }
 
-    /// Records when the node has its first keys, unless they have come from a peer.
+    /// Records when a slot that descends from no adoption first has been heard from all peers while the node has keys.
     pub fn note_keys(&mut self, has_keys: bool, now: Stamp) {
-        let slots = self.origins.zip(&self.own, |origin, own| (origin, own.role.holds()));
-        let are_first = has_keys && !slots.any(|(origin, is_held)| is_held && origin != Origin::Unknown);
-        self.set_origins(slots.map(|(origin, is_held)| match are_first && is_held {
-            true => Origin::Written(now),
-            false => origin.with_keys(has_keys),
-        }));
+        let is_adopted = self.origins.any(|origin| matches!(origin, Origin::Adopted(_)));
+        let heard = self.contacts().fold(BySlot::all(now), |all, it| all.zip(it, |all, it| all.min(it.heard.born)));
+        self.set_held_origins(&heard, |origin, heard| match origin {
+            Origin::Unknown if has_keys && !is_adopted && heard != Stamp::NEVER => Origin::Written(heard),
+            _ => origin.with_keys(has_keys),
+        });
     }
 
     /// Whether the data of this node may be merged with those of a peer. The peer asks the same about ours.
     pub fn admits(&self, theirs: &Origins) -> bool {
-        !self.origins.and(theirs).any(|both| match both {
+        !self.origins.and(theirs).and(&self.own).any(|(both, own)| match both {
             (Origin::Adopted(mine), Origin::Adopted(theirs)) => mine != theirs,
-            (Origin::Written(since), Origin::Adopted(it)) => since < it.born && self.vector.of(it.writer).is_none(),
+            // The vector has no writers of slots that are elsewhere.
+            (Origin::Written(since), Origin::Adopted(it)) if own.role.holds() => {
+                since < it.born && self.vector.of(it.writer).is_none()
+            }
             _ => false,
         })
     }
 
     /// Data of a peer that it [admits](Ledger::admits) have arrived.
     pub fn join_origins(&mut self, theirs: &Origins, has_keys: bool) {
-        self.set_origins(self.origins.zip(theirs, |mine, theirs| mine.join(theirs.with_keys(has_keys))));
+        self.set_held_origins(theirs, |mine, theirs| mine.join(theirs.with_keys(has_keys)));
     }
 
     /// Whether a greeting in which these origins were exchanged still holds, after data of third sites have arrived.
@@ -114,6 +124,7 @@ mod tests {
     use newtypes::Slot;
 
     use super::*;
+    use crate::ledger::Contact;
     use crate::{Layout, Role};
 
     fn empty(writer: u32) -> Ledger {
@@ -134,10 +145,27 @@ mod tests {
         ledger
     }
 
+    /// A heartbeat of a peer with this stamp has arrived.
+    fn hear(ledger: &mut Ledger, peer: &str, source: &Ledger, stamp: u64) {
+        let contact = Contact { heard: Dot { born: Stamp(stamp), writer: source.writer }, ..Contact::default() };
+        let contacts = source.stable().map(|is_sent| if is_sent { contact } else { Contact::default() });
+        ledger.join_origins(&source.origins, true);
+        ledger.peers.insert(peer.into(), contacts);
+        ledger.note_keys(true, Stamp(stamp + 100));
+    }
+
     fn filled_from(source: &Ledger, writer: u32) -> Ledger {
         let mut ledger = empty(writer);
-        ledger.join_origins(&source.origins, true);
-        ledger.note_keys(true, Stamp(900));
+        ledger.configure(vec!["us".into()]);
+        hear(&mut ledger, "us", source, 900);
+        ledger
+    }
+
+    /// One of the two shards of a cluster.
+    fn shard(writer: u32, is_first: bool) -> Ledger {
+        let roles = BySlot::only(Slot::of(b"a")).map(|it| if it == is_first { Role::Stable } else { Role::Elsewhere });
+        let mut ledger = Ledger::default();
+        ledger.activate(Writer(writer), Layout { roles, ..Layout::standalone() });
         ledger
     }
 
@@ -164,6 +192,28 @@ mod tests {
     }
 
     #[test]
+    fn the_site_with_the_data_may_start_last_but_a_copy_may_not_rejoin() {
+        let mut first = empty(1);
+        first.configure(vec!["us".into(), "asia".into()]);
+        first.note_keys(true, Stamp(10));
+        assert!(link(&first, &adopted(3, 50)));
+        hear(&mut first, "us", &empty(2), 20);
+        assert!(link(&first, &adopted(3, 50)));
+        hear(&mut first, "asia", &empty(3), 30);
+        assert!(!link(&first, &adopted(4, 50)));
+    }
+
+    #[test]
+    fn a_shard_neither_refuses_nor_passes_on_the_adoption_of_slots_that_are_elsewhere() {
+        let (mut upgraded, mut other_slots) = (shard(1, true), shard(2, false));
+        upgraded.origins = BySlot::all(Origin::Written(Stamp::NEVER));
+        other_slots.note_adoption(Stamp(20));
+        assert!(link(&upgraded, &other_slots));
+        upgraded.join_origins(&other_slots.origins, true);
+        assert!(link(&upgraded, &written(3, 10)));
+    }
+
+    #[test]
     fn an_adoption_outlasts_its_keys_and_a_restart() {
         let (mut first, mut restarted) = (adopted(1, 10), Ledger::default());
         first.note_keys(false, Stamp(15));
@@ -181,13 +231,6 @@ mod tests {
 
     #[test]
     fn the_shards_of_a_cluster_become_a_site_one_after_the_other() {
-        let shard = |writer: u32, is_first: bool| {
-            let slots = BySlot::only(Slot::of(b"a"));
-            let roles = slots.map(|it| if it == is_first { Role::Stable } else { Role::Elsewhere });
-            let mut ledger = Ledger::default();
-            ledger.activate(Writer(writer), Layout { roles, ..Layout::standalone() });
-            ledger
-        };
         for has_keys in [false, true] {
             let (mut early, mut late) = (shard(1, true), shard(2, false));
             has_keys.then(|| early.note_adoption(Stamp(10)));
