@@ -6,10 +6,14 @@
 //!
 //! A command that creates a key only because it is missing, such as `HSET` or `INCR`, states no deadline. Its write does not count
 //! among the deadlines. Nor do the deadlines of a string that a later `SET` has beaten: see [`Root::reconcile`].
+//!
+//! If such a command creates a key again after a delete, the head also gets a *deletion mark*: a cancelled write of no
+//! writer, with the stamp of the deleted creation. A merge cancels what was stated for a key of that age. The mark is an
+//! ordinary write to a site that does not know this rule, which passes it on and receives the outcome.
 
 use crate::crdt::codec::{Codec, Malformed, require};
 use crate::crdt::register::{Content, Register, Write};
-use crate::crdt::{Cancelled, Cell, Cleared, Dot, Stamp, codec};
+use crate::crdt::{Cancelled, Cell, Cleared, Dot, Stamp, Writer, codec};
 
 /// Begins a root that has a key tombstone. Any other begins with its number of writes, and as a number this exceeds
 /// that of all writers.
@@ -132,7 +136,8 @@ impl Head {
     /// The live writes that state a deadline, and the earlier writes since the creation of their key.
     pub(crate) fn deadline_history(&self) -> impl Iterator<Item = Dot> {
         let stating = || self.0.live().filter(|write| write.states_deadline());
-        let dots = self.0.all().iter().map(|write| write.dot);
+        // No elements precede a deletion mark.
+        let dots = self.0.all().iter().map(|write| write.dot).filter(|dot| dot.writer != Writer::NONE);
         dots.filter(move |dot| stating().any(|write| (write.created()..=write.dot.born).contains(&dot.born)))
     }
 
@@ -144,6 +149,24 @@ impl Head {
     /// The key is created by a command that states no deadline.
     pub fn create_implicitly(&mut self, dot: Dot, kind: Kind) {
         self.0.write(dot, KeyInfo { kind, created: Some(dot.born), deadline: None });
+    }
+
+    /// The same if every earlier key of this head was deleted, so that no site can extend it any more.
+    pub fn create_again(&mut self, dot: Dot, kind: Kind) {
+        if let Some(born) = self.0.all().iter().map(Write::created).max().filter(|born| *born < dot.born) {
+            self.create_implicitly(Dot { born, writer: Writer::NONE }, kind);
+        }
+        self.create_implicitly(dot, kind);
+    }
+
+    /// A key that was created again gets no deadline of the deleted one. Without such a key, survivors keep theirs.
+    fn cancel_deleted(&mut self) {
+        let Some(mark) = self.0.all().first().map(|write| write.dot).filter(|dot| dot.writer == Writer::NONE) else {
+            return;
+        };
+        if self.0.live().any(|write| write.created() > mark.born) {
+            self.0.cancel_if(|write| write.created() <= mark.born);
+        }
     }
 
     /// The deadline of an existing key is set or removed.
@@ -192,11 +215,12 @@ impl Root {
         self.cleared.merge(&other.cleared);
     }
 
-    /// Merges, and cancels what belongs to a type or a string that has lost. See also [`Cell::reconcile`].
+    /// Merges, and cancels what belongs to a deleted key, or to a type or a string that has lost. See also [`Cell::reconcile`].
     pub fn reconcile(&mut self, other: &Root, now_ms: i64) {
         self.head.0.merge(&other.head.0);
         self.string.reconcile(&other.string, &self.head, now_ms);
         self.cleared.merge(&other.cleared);
+        self.head.cancel_deleted();
         self.cancel_other_kinds();
         self.cancel_other_deadlines();
     }
@@ -277,5 +301,22 @@ impl Codec for Root {
         let head = Head(Register::decode(input, |_, input| KeyInfo::decode(input))?);
         require(head.0.expired().next().is_none())?;
         Ok(Root { head, string: Cell::decode(input)?, cleared })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deletion_mark_is_no_write_whose_elements_could_be_late() {
+        let (dot, mut root) = (|born, writer| Dot { born: Stamp(born), writer: Writer(writer) }, Root::default());
+        root.head.create_implicitly(dot(1, 1), Kind::Hash);
+        let mut extended = root.clone();
+        extended.head.set_deadline(dot(2, 2), Some(50));
+        root.head.create_again(dot(3, 1), Kind::Hash);
+        root.head.cancel();
+        root.reconcile(&extended, 0);
+        assert_eq!(Vec::from_iter(root.head.deadline_history()), [dot(2, 2)]);
     }
 }
