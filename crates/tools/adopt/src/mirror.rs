@@ -16,7 +16,7 @@ use cluster_admin::NodeId;
 use cluster_admin::capacity::{BRIM, Memory};
 use config::Directive;
 use discovery::Fields;
-use inspect::compare::{Difference, Drift, differences, user_or_role};
+use inspect::compare::{Difference, Drift, differences, surplus_roles, user_or_role};
 use inspect::text::shown_bytes;
 use operate::link::Link;
 use operate::renames::renamed_differently;
@@ -61,8 +61,8 @@ pub fn has_lost_settings(record: &Record, info: &Fields) -> bool {
 
 /// Gives a Rubellite server the users and settings of another server.
 pub fn copy(work: &mut Work, from: &Address, to: &Address) -> Result<()> {
-    let source = read(&work.access, from)?;
-    let mut found = differences(&source, &read(&work.access, to)?);
+    let (source, target) = (read(&work.access, from)?, read(&work.access, to)?);
+    let mut found = [differences(&source, &target), surplus_roles(&source, &target)].concat();
     if let Some(name) = renamed_differently(&found).pop() {
         return Err(Error::RenamedDifferently { address: to.clone(), name });
     }
@@ -80,7 +80,8 @@ pub fn to_old(work: &mut Work, pair: &Pair, ours: &Address, old: &Address) -> Re
         work.screen.tell(&format!("{ours} has lost its users and settings, so the old server keeps its own"));
         return Ok(());
     }
-    let mut found = differences(&server, &read(&work.access, old)?);
+    let target = read(&work.access, old)?;
+    let mut found = [differences(&server, &target), surplus_roles(&server, &target)].concat();
     let intended = work.record.note(&note(pair)).map(|note| note.split(' ').collect::<BTreeSet<_>>());
     found.retain(|difference| match (&intended, difference) {
         (_, Difference::Setting { directive, .. }) if directive.flags.per_host || work.keeps_old_settings => false,
@@ -204,7 +205,8 @@ fn copy_user(source: &mut Link, target: &mut Link, name: &str, is_whole: bool) -
     let Some(words) =
         lines.find(|words| words.first().is_some_and(|it| String::from_utf8_lossy(it) == role.unwrap_or(name)))
     else {
-        return Ok(target.ask(&["ACL", "DELUSER", name]).map(|_| Vec::new())?);
+        let deletion = role.map_or(["ACL", "DELUSER", name], |role| ["ACL", "DELROLE", role]);
+        return Ok(target.ask(&deletion).map(|_| Vec::new())?);
     };
     if name == "default"
         && let Some(password) = source.setting("requirepass")?
@@ -300,6 +302,15 @@ mod tests {
             "+OK\r\n".to_owned()
         });
         copy_user(&mut source, &mut target, "u", true).map(|_| seen.recv().unwrap())
+    }
+
+    #[test]
+    fn a_role_that_the_source_lacks_is_deleted() {
+        let (sent, seen) = mpsc::channel();
+        let mut source = mock::link(|_| format!("*1\r\n{}", mock::bulk("user gone on +@all")));
+        let mut target = mock::link(move |line| sent.send(line.to_owned()).map(|()| ":1\r\n".to_owned()).unwrap());
+        copy_user(&mut source, &mut target, "role gone", false).unwrap();
+        assert_eq!(seen.try_iter().last().unwrap(), "ACL DELROLE gone");
     }
 
     #[test]

@@ -44,7 +44,7 @@ pub(crate) struct User<'a> {
     /// The rules for keys, channels and commands, in their order.
     pub permissions: Vec<&'a str>,
     /// The roles that it holds.
-    roles: Vec<User<'a>>,
+    pub roles: Vec<User<'a>>,
 }
 
 impl<'a> User<'a> {

@@ -76,6 +76,20 @@ pub fn differences(reference: &Server, other: &Server) -> Vec<Difference> {
     all
 }
 
+/// The roles that only `other` has, each after the users that hold it. They admit no client, so [`differences`] omits them.
+pub fn surplus_roles(reference: &Server, other: &Server) -> Vec<Difference> {
+    let difference = |name: String, drift| Difference::User { name, drift, rules: String::new() };
+    let mut all = Vec::new();
+    for role in
+        User::roles(&other.users).filter(|it| !reference.users.is_empty() && role_of(reference, it.name).is_none())
+    {
+        let holders = other.acl_users().filter(|user| user.roles.iter().any(|held| held.name == role.name));
+        all.extend(holders.map(|user| difference(user.name.to_owned(), Drift::Permissions)));
+        all.push(difference(format!("role {}", role.name), Drift::Revoked));
+    }
+    all
+}
+
 /// How each of several nodes differs from the rest. The most common variant of an item counts as right, and a user or
 /// library that any node has is wanted on all.
 pub fn outliers<'s>(servers: &[&'s Server]) -> Vec<(&'s Server, Difference)> {
@@ -265,6 +279,17 @@ mod tests {
     fn server(program: &str, config: &str) -> Server {
         let (info, config) = (Fields::of_lines(program), Fields::of_words(config, ','));
         Server { info, config, ..Server::new(Address::tcp("h", 1), String::new()) }
+    }
+
+    #[test]
+    fn a_surplus_role_follows_its_users_even_if_they_are_disabled() {
+        let with =
+            |lines: &[&str]| Server { users: lines.iter().map(|it| (*it).to_owned()).collect(), ..server("", "") };
+        let reference = with(&["role kept +get", "user a on role=kept"]);
+        let other = with(&["role gone +set", "role kept +get", "user a on role=kept", "user b off role=kept,gone"]);
+        let name = |it| if let Difference::User { name, .. } = it { name } else { String::new() };
+        assert_eq!(Vec::from_iter(surplus_roles(&reference, &other).into_iter().map(name)), ["b", "role gone"]);
+        assert_eq!(surplus_roles(&with(&[]), &other), [], "users that cannot be read prove nothing");
     }
 
     #[test]
