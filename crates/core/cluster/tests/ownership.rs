@@ -379,6 +379,20 @@ fn a_node_without_entries_stops_first_entries_and_moves() {
 }
 
 #[test]
+fn a_node_counts_as_older_until_it_returns_upgraded() {
+    let mut net = durable_with(3, 1, true, |net| net.nodes[8].lacks_entries = true);
+    net.kill(8);
+    net.run(TIMEOUT);
+    assert!((0..8).all(|at| net.nodes[at].cluster.older_node() == Some(net.id(8))));
+    net.nodes[8].lacks_entries = false;
+    net.restart(8, None);
+    net.run(TIMEOUT);
+    net.kill(8);
+    net.run(TIMEOUT);
+    assert!((0..8).all(|at| net.nodes[at].cluster.older_node().is_none()));
+}
+
+#[test]
 fn a_shard_that_turns_durability_off_returns_its_slots_to_gossip() {
     let mut net = durable(3, 1, false);
     for at in 0..9 {

@@ -63,6 +63,11 @@ pub trait Feature: Any + Send + Sync {
         None
     }
 
+    /// The address of a server that shares this one's data, and may run the previous release.
+    fn older_node(&self) -> Option<String> {
+        None
+    }
+
     /// Its bytes that count against `maxmemory`. They are sampled on each tick.
     fn counted_memory(&self) -> usize {
         0

@@ -7,9 +7,11 @@ mod data_offset;
 pub mod files;
 mod leadership;
 pub mod memory;
+pub mod older;
 mod replicas;
 mod serving;
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use command::registry::{Mode, Registry};
@@ -132,6 +134,8 @@ pub struct Server {
     pub cluster: Option<ClusterNode>,
     /// Optional subsystems that receive the server's events, such as search and continuous backups.
     pub features: Features,
+    /// Whether the last tick has found an in-sync copy of the previous release; see [`older`].
+    pub has_older_copy: AtomicBool,
 }
 
 impl Server {
@@ -208,6 +212,7 @@ impl Server {
             host,
             cluster: None,
             features: Features::default(),
+            has_older_copy: AtomicBool::new(false),
         };
         server.clients.memory.configure(&config);
         server.stats.configure(&config);

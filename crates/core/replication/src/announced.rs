@@ -77,8 +77,8 @@ pub struct Announced {
     pub is_unknown_node: bool,
     /// The version of Valkey whose data it reads. Redis and older Valkeys send none.
     pub version: Option<Version>,
-    /// It sent `capa rdb-channel-repl`, which identifies Redis 8 and later.
-    pub rdb_channel: bool,
+    /// It is Redis 8 or later: it sent `capa rdb-channel-repl`, or the configuration says so.
+    pub is_redis_8: bool,
     /// It can do a dual-channel sync, and this primary offers that.
     pub dual_channel: bool,
     /// It has been answered `+DUALCHANNELSYNC`, and is silent until its RDB channel has a snapshot.
@@ -111,7 +111,7 @@ impl Announced {
     /// The name of a type among `features` that would crash this replica in a snapshot. Redis 8 either has the types that belong to
     /// no module, or rejects the snapshot's version. A client without a listening port is a backup tool, which stores what it gets.
     pub fn lacks(&self, features: RdbFeatures) -> Option<&'static str> {
-        if self.rdb_channel || self.port == 0 {
+        if self.is_redis_8 || self.port == 0 {
             return self.lacks_module(features);
         }
         features.without(self.knows).types().next().map(|of| of.plural).or(self.lacks_module(features))
@@ -136,7 +136,8 @@ impl Announced {
         if self.version.is_none() && self.knows == RdbFeatures::NONE {
             let names = config.replication.redis_replica_modules.split(u8::is_ascii_whitespace);
             self.knows = types_of(names.filter_map(Family::named));
-            let is_8_12 = self.rdb_channel && config.snapshot.rdb_compatible_with.has_redis_8_12_replicas();
+            let is_8_12 = self.port != 0 && config.snapshot.rdb_compatible_with.has_redis_8_12_replicas();
+            self.is_redis_8 |= is_8_12;
             self.knows |= RdbFeatures::MEMBER_TIMES.when(is_8_12);
         }
     }

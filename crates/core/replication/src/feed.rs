@@ -313,9 +313,12 @@ impl Feed {
                 None => client.out.bytes.link(piece),
             }
             if let Some((_, of)) = lacked {
-                let history = source.journal.history().id;
-                source.replication.with(|state| state.write_withheld(of, history, sent));
-                let line = log_text::primary::write_withheld(&self.replica.name(), of.plural().unwrap_or_default());
+                let (history, lacks) = (source.journal.history().id, of.plural().unwrap_or_default());
+                source.replication.with(|state| {
+                    state.write_withheld(of, history, sent);
+                    state.note_refusal(&self.replica, lacks);
+                });
+                let line = log_text::primary::write_withheld(&self.replica.name(), lacks);
                 source.host.log(LogLevel::Warning, &line);
                 (self.at, self.tail, client.close_after_reply) = (At::Withheld, None, codec.is_none());
                 break;

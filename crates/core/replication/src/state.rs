@@ -33,7 +33,7 @@ use self::lag::Pacing;
 pub use self::replicas::{Action, Replica, Stage, Tick};
 use self::upstream::Upstream;
 pub use self::upstream::{LinkStage, LinkStatus};
-use self::withheld::Withheld;
+use self::withheld::{Refused, Withheld};
 use crate::{Announced, SyncGuard};
 
 /// The role as commands see it.
@@ -81,6 +81,7 @@ pub struct State {
     pacing: Pacing,
     /// At most one for each data type.
     withheld: Vec<Withheld>,
+    refused: Vec<Refused>,
     /// When the last replica left, in Unix ms.
     alone_since: Option<i64>,
     /// The Unix second of the last tick.
@@ -100,6 +101,7 @@ impl State {
         self.primary = primary_of(role);
         self.generation += 1;
         self.lost.clear();
+        self.refused.clear();
         self.guard.role_changed();
         self.upstream.reset(now, self.primary.is_none());
         if self.primary.is_none() {

@@ -10,6 +10,7 @@ use config::Config;
 use engine::background::Background;
 use keyspace::{RdbFeatures, Shard};
 use node::cluster_actions::{BusHandle, BusLocks};
+use node::server::older::writes_member_ttls;
 use persistence::export::{Closed, Export, ExportError, Request, Room, Scope, Sink, SlotFilter, Step};
 use persistence::records::Records;
 use resp::args::Args;
@@ -85,7 +86,7 @@ impl Outgoing {
         }
         if !types.iter().any(|known| known == RdbFeatures::MEMBER_TIMES_CAPABILITY) {
             filter.refused_types |= RdbFeatures::MEMBER_TIMES;
-            filter.accepts = Arc::new(has_no_member_ttls);
+            filter.accepts = Arc::new(|row, args| !writes_member_ttls(row, args));
         }
         if to_valkey {
             filter.refused_types |= RdbFeatures::EXTENSIONS;
@@ -209,11 +210,6 @@ impl Outgoing {
         self.above_soft_limit_since = exceeds(limit.soft_bytes).then_some(since);
         exceeds(limit.hard_bytes) || exceeds(limit.soft_bytes) && (now - since) / 1000 > limit.soft_seconds as i64
     }
-}
-
-fn has_no_member_ttls(row: &Row, args: &Args<'_>) -> bool {
-    let restores_them = row.fullname.starts_with("restore") && rdb::dump::has_member_ttls(args.at(3));
-    !restores_them && !row.is(command::traits::Traits::SETS_MEMBER_TTLS)
 }
 
 /// Whether Valkey can apply a command of the journal.

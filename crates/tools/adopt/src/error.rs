@@ -63,6 +63,11 @@ pub enum Error {
     )]
     InGroup(Address),
     #[error(
+        "cannot roll back: the old server at {old} does not support {lacks}, so it cannot sync. Delete those keys on \
+         {primary} and run SAVE there, or stay on Rubellite with `rubellite adopt finish`"
+    )]
+    OldLacksType { old: String, lacks: String, primary: Address },
+    #[error(
         "{cause}\nThe completed steps stay in effect: rerun with --apply to resume, or roll back with `rubellite adopt back {flags}`"
     )]
     Stopped { cause: Box<Error>, flags: String },

@@ -19,7 +19,7 @@ use crate::recipe::Recipe;
 use crate::record::{FINISHED, Record, State};
 use crate::step::{self, Step};
 use crate::work::Work;
-use crate::{cluster, grow, last_copy, ours, place, serving};
+use crate::{cluster, grow, inherit, last_copy, ours, place, serving, unsupported};
 
 /// In the record: clients could read and write after the switchover. A later fault does not cause a rollback.
 const SERVED: &str = "served";
@@ -237,6 +237,10 @@ fn roll_back(mut work: Work, kind: Rollback) -> Result<()> {
         return Err(Error::InGroup(member));
     }
     last_copy::before_back(&mut work, force)?;
+    // Only after `--shards` does `--force` give up the writes that the old server lacks.
+    if !force || work.record.kind != Kind::Grow {
+        unsupported::check_way_back(&work)?;
+    }
     if work.record.kind == Kind::Grow {
         grow::before_back(&mut work, force)?;
     }
@@ -293,6 +297,7 @@ fn finish(request: &Request, record: Record) -> Result<()> {
     work.record.set_state(FINISHED, State::Begun)?;
     let finished = step::forward(&mut work, &steps).and_then(|()| confirm(&mut work));
     finished.map_err(|cause| Error::FinishStopped(cause.into()))?;
+    inherit::withdraw_version(&mut work);
     work.record.set_state(FINISHED, State::Done)?;
     let mut text = format!("\nFinished. The live data are in {}.\n", place(&work.record));
     if request.stops_old {
@@ -343,7 +348,9 @@ fn status(work: &mut Work) -> Result<()> {
         text.push_str(&format!("{} {process}, with {}\n", it.node.name, it.files.config.display()));
     }
     text.extend(record.note("pause").map(|pause| format!("writes were paused for {pause} during the switchover\n")));
-    if record.state(FINISHED).is_none() {
+    let is_open = record.state(FINISHED).is_none();
+    let way_back = if is_open { unsupported::check_way_back(work) } else { Ok(()) };
+    if is_open && way_back.is_ok() {
         let old = last_copy::old_servers(work).unwrap_or_default();
         for old in old.iter().filter(|old| !old.leads() && !old.info.is_linked()) {
             let address = &old.link.address;
@@ -353,12 +360,10 @@ fn status(work: &mut Work) -> Result<()> {
     print(&text)?;
     let serves = serving::status(work)?;
     // A server that has restarted empty also serves. Other errors, such as a missing password, prove no loss.
-    if work.record.state(FINISHED).is_none()
-        && let Err(lost @ Error::DataLost(_)) = last_copy::check_ours(work)
-    {
+    if is_open && let Err(lost @ Error::DataLost(_)) = last_copy::check_ours(work) {
         return Err(lost);
     }
-    print(&serves)
+    print(&serves).and(way_back)
 }
 
 #[cfg(test)]

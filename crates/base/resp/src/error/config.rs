@@ -88,10 +88,6 @@ pub mod shared {
         naming("ERR This node does not know a rule of the shared user '", user, "'")
     }
 
-    pub fn lacks_roles(node: &str) -> Error {
-        naming("ERR Node ", node.as_bytes(), " runs a release without ACL roles. Upgrade every node first")
-    }
-
     pub fn not_sharing(node: &str) -> Error {
         naming("ERR Node ", node.as_bytes(), " does not have shared-config yes")
     }

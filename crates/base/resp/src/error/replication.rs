@@ -61,6 +61,13 @@ pub const NEVER_SYNCED: Error = Error::fixed("LOADING This replica has not recei
 pub const SUPERSEDED: Error =
     Error::fixed("MASTERDOWN This server's data are outdated, because a switch or a cut-over has replaced its group");
 
+// --- a rolling upgrade
+pub fn older_node(node: &str, lacks: &str) -> Error {
+    formatted(format_args!(
+        "ERR Node {node} runs a release without {lacks}, or has not been seen upgraded. Upgrade every node first"
+    ))
+}
+
 // --- WAIT and WAITAOF
 pub const WAIT_ON_REPLICA: Error = Error::fixed(
     "ERR WAIT cannot be used with replica instances. Please also note that if a replica is configured to be writable \

@@ -15,6 +15,7 @@ use crate::cluster::Cluster;
 use crate::codec::header::{ENTRIES, LEADS};
 use crate::codec::{Header, Kind};
 use crate::id::{NodeId, ShardId};
+use crate::login::Level;
 use crate::migration::common;
 use crate::node::{Key, Node};
 use crate::turn::Turn;
@@ -48,6 +49,17 @@ impl Cluster {
     /// A node of a release that would refuse a record with entries.
     pub(crate) fn node_without_entries(&self) -> Option<Key> {
         self.nodes.iter().find(|(_, node)| node.lacks_entries()).map(|(key, _)| key)
+    }
+
+    /// A durable node that runs 0.9.0. Until a named cluster has seen all nodes upgraded, so may one that has sent no header.
+    pub fn older_node(&self) -> Option<NodeId> {
+        let is_named = self.config.login.as_ref().is_some_and(|login| !login.is_optional);
+        let is_upgrading = is_named && self.required == Level::Nothing && self.ownership.routes.table.is_empty();
+        let is_older = |node: &Node| match node.features {
+            Some(_) => node.lacks_entries() && node.participation.is_some_and(|it| it.is_active),
+            None => is_upgrading && !node.is_handshake(),
+        };
+        self.nodes.iter().find(|(key, node)| *key != self.nodes.me && is_older(node)).map(|(_, node)| node.id)
     }
 
     /// A node that keeps the cluster from getting its first entry. After that there is no way back to a release without entries.

@@ -76,7 +76,7 @@ fn reads(replica: &Replica) -> ReplicaReads {
     let announced = replica.announced();
     ReplicaReads {
         is_valkey_9: announced.version.is_some_and(|version| version >= (9, 0, 0)),
-        is_redis_8: announced.version.is_none() && announced.rdb_channel,
+        is_redis_8: announced.version.is_none() && announced.is_redis_8,
         is_backup: announced.is_backup(),
         eof_mark: announced.eof,
     }
@@ -106,6 +106,7 @@ fn readers(server: &Server, features: RdbFeatures) -> Vec<Replica> {
     let mut waiting = waiting(server);
     waiting.retain(|replica| {
         let Some(lacked) = replica.announced().lacks(features) else { return true };
+        server.replication.with(|state| state.note_refusal(replica, lacked));
         server.host.log(LogLevel::Warning, &log_text::primary::without_type(&replica.name(), lacked));
         server.kill(replica.info());
         false
@@ -277,6 +278,7 @@ impl ReplicationCron {
         let control = executor.control();
         let now = server.engine.now().0;
         self.global_work(executor, &control, now);
+        server.note_older_copies();
         let (monotonic_ms, end) = (server.engine.clock().nanos() / 1_000_000, server.journal.end().0);
         server.persistence.aof.set_group_in_sync(self.is_group_in_sync(server, &control, monotonic_ms));
         let spill = server.persistence.spill.tick(control.config.replication.repl_backlog_disk_size);

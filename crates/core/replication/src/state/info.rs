@@ -43,6 +43,9 @@ impl State {
         if let lost @ [_, ..] = &self.lost_replicas(config, now)[..] {
             put("replicas_lost", lost.join(","));
         }
+        for (i, it) in self.refused.iter().enumerate() {
+            put(&format!("refused_replica{i}"), format!("address={},lacks={}", it.name, it.lacks.replace(',', " or")));
+        }
         put("replicas_waiting_psync", self.channels_waiting().to_string());
         if let Some(good) = self.good_replicas(config, now) {
             put("min_slaves_good_slaves", good.to_string());

@@ -294,7 +294,9 @@ impl State {
             since: now,
             was_served: Arc::default(),
         };
-        self.forget_departed(Some(&replica.name()));
+        let name = replica.name();
+        self.forget_departed(Some(&name));
+        self.refused.retain(|it| it.name != name);
         self.replicas.push(replica.clone());
         self.alone_since = None;
         replica

@@ -69,9 +69,9 @@ impl RdbCompatibility {
         self.origin.filter(|_| self.chosen.is_none())
     }
 
-    /// Whether replicas that are Redis 8 are known to be 8.12 or later. They do not declare their version.
+    /// Whether the user has declared that Redis replicas are 8.12 or later. The origin of the data says nothing about them.
     pub fn has_redis_8_12_replicas(self) -> bool {
-        self.chosen == Some(RdbCompatibleWith::Redis812) || self.inherited() >= Some(RedisVersion(8, 12))
+        self.chosen == Some(RdbCompatibleWith::Redis812)
     }
 
     /// The value in effect.

@@ -94,8 +94,9 @@ struct Inner {
     announce_at: u64,
     /// Its Sentinel has found that the directory was rolled back, and the copy has yet to give up its ID.
     is_rolled_back: bool,
-    /// The addresses whose last answer shows the challenge.
-    upgraded: Vec<Endpoint>,
+    releases: upgrade::Releases,
+    /// A member that may run 0.9.0.
+    older: Option<Endpoint>,
 }
 
 /// Fails if a server with these directives, users and commands cannot be a member. The error names the cause.
@@ -229,7 +230,7 @@ impl Group {
     /// This server has no list, and is no member.
     pub fn clear(&self) {
         let inner = &mut *self.inner.lock();
-        (inner.decision, inner.report, inner.membership, inner.logins) = Default::default();
+        (inner.decision, inner.report, inner.membership, inner.logins, inner.older) = Default::default();
     }
 
     /// Asks the addresses that are due. `peer` says how to connect and log in.
@@ -257,7 +258,7 @@ impl Group {
                 let mut inner = group.inner.lock();
                 inner.failures.retain(|(failed, _)| !failed.is(&address));
                 inner.failures.extend(reply.as_ref().err().map(|error| (address.clone(), error.to_string())));
-                inner.note_login(&address, &reply);
+                inner.releases.note(&address, &reply);
                 inner.member.answered(&address, answer(reply));
                 inner.has_news = true;
                 drop(inner);
@@ -339,6 +340,10 @@ impl Feature for Group {
             Event::Stopping => self.inner.lock().is_stopping = true,
             _ => {}
         }
+    }
+
+    fn older_node(&self) -> Option<String> {
+        self.inner.lock().older.as_ref().map(Endpoint::to_string)
     }
 
     fn unready(&self) -> Option<&'static str> {

@@ -23,6 +23,8 @@ pub(super) const TABLE: &[ControlBinding] = &[
 fn save(call: &mut Call<'_, '_>) -> Done {
     // The file gets the oldest version that holds the current keys. `BGSAVE` must not pause clients to find that out.
     call.executor.dataset().shards.iter_mut().for_each(|shard| shard.recount_features());
+    let features = call.executor.dataset().features();
+    call.executor.server.replication.with(|state| state.review_refusals(features));
     let persistence = &call.executor.server.persistence;
     let waiter = Waiter { client: call.client.id(), thread: call.executor.me };
     persistence.wait_for_save(waiter).map_err(|_| error::persistence::SAVE_IN_PROGRESS)?;

@@ -99,7 +99,7 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
             b"capa" => match value.to_ascii_lowercase().as_slice() {
                 b"eof" => announced.eof = true,
                 b"psync2" => announced.psync2 = true,
-                b"rdb-channel-repl" => announced.rdb_channel = true,
+                b"rdb-channel-repl" => announced.is_redis_8 = true,
                 b"dual-channel" => {
                     let config = &call.executor.control().config.replication;
                     announced.dual_channel = config.dual_channel_replication_enabled && config.repl_diskless_sync;

@@ -236,6 +236,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("full_sync_reasons", "The full syncs that this process has begun as a replica, by reason: `empty`, `unverified`, `other-release`, `unknown-history`, `backlog`, `diverged`, `below-base`, `below-commit` or `slots`. The log explains each. Absent without any."),
         ("connected_slaves", "Connected replicas."),
         ("replicas_lost", "The addresses of the replicas that have disconnected within `repl-backlog-ttl`, and that no other has replaced. Absent without any."),
+        ("refused_replica<n>", "The address of a replica that cannot sync, and the [type that it lacks](../guide/replication.md#replicas-without-a-module)."),
         ("replicas_waiting_psync", "Dual-channel syncs whose main connection has yet to ask for the stream."),
         ("replicas_repl_buffer_size replicas_repl_buffer_peak", "Bytes of the stream that this replica buffers in a dual-channel sync, and their peak."),
         ("min_slaves_good_slaves", "Replicas within `min-replicas-max-lag`."),

@@ -24,11 +24,10 @@ pub(super) fn check_first_change(server: &Server, own: &Value) -> Result<(), Err
     other.map_or(Ok(()), |replica| Err(error::copy_not_sharing(&replica.name())))
 }
 
-/// Fails if a replica that shares could not follow a value with roles. 0.9.0 names no release.
+/// Fails if a node that shares could not follow a value with roles.
 pub(super) fn check_roles(server: &Server) -> Result<(), Error> {
-    let mut replicas = server.replication.replicas().into_iter();
-    let old = replicas.find(|it| it.announced().shares_config && it.announced().has_old_release.is_none());
-    old.map_or(Ok(()), |replica| Err(error::lacks_roles(&replica.name())))
+    let older = server.older_node(|replica| replica.announced().shares_config);
+    older.map_or(Ok(()), |node| Err(resp::error::replication::older_node(&node, "ACL roles")))
 }
 
 /// Why the deployment could not commit if this directive were shared with the value that it has in `next`.

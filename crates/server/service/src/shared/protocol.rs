@@ -106,7 +106,7 @@ pub(super) fn is_not_shared(error: &[u8]) -> bool {
 /// Explains a node's error for [`Purpose::Roles`].
 pub(super) fn roles_refusal(peer: &Peer, why: resp::Error) -> resp::Error {
     match why.text() == resp::error::common::SYNTAX.text() {
-        true => resp::error::config::shared::lacks_roles(&format!("{}:{}", peer.host, peer.port)),
+        true => resp::error::replication::older_node(&format!("{}:{}", peer.host, peer.port), "ACL roles"),
         false => why,
     }
 }

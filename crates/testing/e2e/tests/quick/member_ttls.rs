@@ -1,6 +1,7 @@
 //! The TTLs of set members in files, replicas and slot migrations, and beside servers that lack them.
 
-use std::io::Read;
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
 
 use e2e::{Program, Reply, Server, dataset, wait};
 
@@ -103,7 +104,87 @@ fn a_replica_that_lacks_them_is_cut_off_and_gets_no_full_sync() {
         let _refused = sync();
         let line = "Refusing a full sync to replica 127.0.0.1:1: it does not announce support for set member TTLs";
         primary.wait_for_log_count(line, round);
+        run_all(&primary, &["SAVE"]);
+        assert_eq!(primary.info("refused_replica0"), "address=127.0.0.1:1,lacks=set member TTLs");
+        run_all(&primary, &["DEL k other", "SAVE"]);
+        assert_eq!(primary.info("refused_replica0"), "");
     }
+}
+
+#[test]
+fn only_the_directive_declares_that_redis_replicas_have_them() {
+    e2e::rubellite_only!("member TTLs");
+    let mut primary = Server::prepare(&Program::ours(), &["--repl-diskless-sync-delay", "0"]);
+    // An empty snapshot of Redis 8.12, without a checksum.
+    std::fs::write(primary.file("dump.rdb"), b"REDIS0017\xfa\x09redis-ver\x068.12.2\xff\0\0\0\0\0\0\0\0").unwrap();
+    primary.boot();
+    assert_eq!(primary.run("CONFIG GET rdb-compatible-with").items()[1].text(), "redis");
+    fill(&primary);
+    let sync = |announcement: &str| {
+        let mut replica = primary.connect();
+        replica.expect(&format!("REPLCONF {announcement}"), "OK");
+        replica.send(&["PSYNC", "?", "-1"]).unwrap();
+        replica
+    };
+    let _refused = sync("listening-port 1 capa rdb-channel-repl");
+    primary.wait_for_log("Refusing a full sync to replica 127.0.0.1:1");
+    run_all(&primary, &["CONFIG SET rdb-compatible-with redis-8.12", "VADD vectors VALUES 1 1 a"]);
+    // With `repl-rdb-channel no`, Redis does not announce that capability.
+    let _accepted = sync("listening-port 1");
+    primary.wait_for_log("Synchronization with replica 127.0.0.1:1 succeeded");
+    assert_eq!(primary.info("refused_replica0"), "");
+}
+
+/// A port that leads to the primary, and hides those capabilities of a replica that 0.9.0 lacks.
+fn port_for_older_replica(primary: &Server) -> u16 {
+    let (listener, address) = (TcpListener::bind("127.0.0.1:0").unwrap(), primary.address());
+    let port = listener.local_addr().unwrap().port();
+    std::thread::spawn(move || {
+        for mut replica in listener.incoming().flatten() {
+            let Ok(mut primary) = TcpStream::connect(address) else { return };
+            let (mut from, mut to) = (primary.try_clone().unwrap(), replica.try_clone().unwrap());
+            std::thread::spawn(move || (std::io::copy(&mut from, &mut to), to.shutdown(Shutdown::Both)));
+            std::thread::spawn(move || {
+                let mut buffer = [0; 1 << 16];
+                while let Ok(length @ 1..) = replica.read(&mut buffer) {
+                    let text = String::from_utf8_lossy(&buffer[..length]);
+                    _ = primary.write_all(text.replace("release=", "unknown=").replace("-ttls", "-none").as_bytes());
+                }
+                primary.shutdown(Shutdown::Both)
+            });
+        }
+    });
+    port
+}
+
+#[test]
+fn they_are_refused_while_an_in_sync_copy_lacks_them() {
+    e2e::rubellite_only!("member TTLs");
+    let arguments = ["--durability", "replicated", "--durability-timeout", "60000", "--repl-diskless-sync-delay", "0"];
+    let (primary, replica, donor) = (Server::start(&arguments), Server::start(&arguments), Server::start(&[]));
+    fill(&donor);
+    run_all(&donor, &["SET plain 1"]);
+    run_all(&primary, &["DURABILITY FORCE"]);
+    primary.wait_for_info("durability_state", "leading");
+    replica.follow(port_for_older_replica(&primary));
+    primary.wait_for_info("durability_copies", "2");
+    let is_refusal = |reply: Reply| reply.to_string().contains("runs a release without set member TTLs");
+    wait::until("the primary to notice", || is_refusal(primary.run("SEXPIRE absent 1 MEMBERS 1 a")));
+
+    let mut client = primary.connect();
+    assert!(is_refusal(client.run("SADDEX k EX 1000 MEMBERS 1 a")));
+    let script = "redis.call('SADD', 'k', 'a') return redis.call('SEXPIRE', 'k', 1000, 'MEMBERS', 1, 'a')";
+    assert!(is_refusal(client.call(&["EVAL", script, "0"]).unwrap()));
+    // The later commands of a pipeline are admitted like the first of their name, unless their arguments matter.
+    let restores = ["plain", "small"].map(|key| {
+        let payload = donor.run(&format!("DUMP {key}")).bytes().unwrap().to_vec();
+        vec![b"RESTORE".to_vec(), key.into(), b"0".to_vec(), payload]
+    });
+    assert_eq!(Vec::from_iter(client.pipeline(&restores).unwrap().into_iter().map(is_refusal)), [false, true]);
+    assert_eq!((primary.info("durability_copies"), primary.info("refused_replica0")), ("2".into(), String::new()));
+
+    replica.follow(primary.port());
+    wait::until("the upgraded replica", || !primary.run("SADDEX k EX 1000 MEMBERS 1 a").is_error());
 }
 
 #[test]

@@ -208,6 +208,9 @@ pub fn judge(
         Err(Refusal::ReadOnlyReplica { .. }) if is_held(control, client) => {}
         Err(refusal) => return Refuse(refusal.for_command()),
     }
+    if writes && let Some(error) = server.refusal_for_older_copy(row, &args) {
+        return Refuse(error);
+    }
     if row.is(Traits::TELLS_HEALTH)
         && let Some(error) = asks_for_failover(control)
         && watched::is_sentinel(&client.info)

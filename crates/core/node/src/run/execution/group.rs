@@ -136,7 +136,7 @@ impl Executor<'_> {
             may_open,
             how: Circumstances { out_of_memory: self.op.lacks_memory, ..Circumstances::default() },
             may_write: None,
-            goes_by_row: control.cluster.as_ref().is_none_or(|view| !view.has_handovers()),
+            goes_by_row: !server.has_older_copy() && control.cluster.as_ref().is_none_or(|view| !view.has_handovers()),
             is_unchecked: control.cluster.is_none()
                 && server.features.shadows.is_none()
                 && control.users.is_free(client.user),

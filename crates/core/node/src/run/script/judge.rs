@@ -52,6 +52,12 @@ impl Calls<'_, '_> {
         {
             return Some(refusal.for_command());
         }
+        if writes
+            && !obeys
+            && let Some(e) = self.executor.server.refusal_for_older_copy(row, &args)
+        {
+            return Some(e);
+        }
         let is_stale = matches!(control.role, Role::Replica { online: false, .. });
         if is_stale && !control.config.replication.replica_serve_stale_data && !row.has(Flags::STALE) {
             return Some(text::CALL_STALE);

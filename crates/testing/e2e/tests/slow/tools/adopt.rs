@@ -48,6 +48,21 @@ fn one_server_is_adopted_taken_back_and_adopted_for_good_under_writes() {
 }
 
 #[test]
+fn back_and_status_name_a_type_that_the_old_server_lacks() {
+    let (old, folder) = (Server::configured(&Program::valkey(), "redis.conf", CONFIG), Folder::new());
+    succeeds(&folder.path(), &[&old.address().to_string(), "--base-port", &ports::claim_row(3).to_string(), "--apply"]);
+    old.connect().expect("SADDEX k EX 1000 MEMBERS 1 a", "(integer) 1");
+    wait::until("the refusal of the old server", || !old.info("refused_replica0").is_empty());
+    for verb in ["back", "status"] {
+        let output = adopt(&folder.path(), &[verb]).unwrap();
+        let is_named = output.stderr.contains("does not support set member TTLs") && !output.stdout.contains("wait");
+        assert!(output.status.code() == Some(1) && is_named, "{output:?}");
+    }
+    crate::support::redis_8_8::run_all(&old, &["DEL k", "SAVE"]);
+    succeeds(&folder.path(), &["back"]);
+}
+
+#[test]
 fn back_changes_nothing_once_the_server_has_joined_a_group() {
     let (mut old, folder) = (Server::prepare_member_file("redis.conf", CONFIG), Folder::new());
     old.set_program(&Program::valkey());

@@ -39,6 +39,9 @@ fn four_shards_that_are_rolled_back_halfway_lose_no_write() {
     let from_ours = (0..30).find(|n| replicas[..2].contains(&cluster.owner(&keys("key:append", 30)[*n]))).unwrap();
     let refusal = move_slot(&cluster, &load, from_ours).unwrap_err();
     assert!(refusal.contains("is upgraded or forgotten"), "{refusal}");
+    let key = &keys("key:append", 30)[from_ours];
+    let refusal = cluster.nodes[cluster.owner(key)].run(&format!("SEXPIRE {key} 1 MEMBERS 1 a")).to_string();
+    assert!(refusal.contains("runs a release without set member TTLs"), "{refusal}");
     let nodes = cluster.nodes.iter_mut().enumerate().filter(|(at, _)| upgraded.contains(at));
     switch_to(&Program::released(), nodes.map(|(_, node)| node), &[&load]);
     move_slot(&cluster, &load, 12).unwrap();
