@@ -1,7 +1,6 @@
 //! Finds keys that a full sync would fail at, in either direction. The command statistics do not show them after a restart or a reset.
 
 use config::directives::snapshot::RedisVersion;
-use discovery::HostPort;
 use inspect::access::Access;
 use inspect::picture::Server;
 use inspect::text::shown;
@@ -22,9 +21,9 @@ pub fn check_way_back(work: &Work) -> Result<()> {
     for primary in pairs.iter().flat_map(|pair| [pair.old.clone(), pair.ours()]) {
         let info = work.info(&primary).unwrap_or_default();
         for (_, replica) in info.numbered("refused_replica") {
-            if HostPort::parse(replica.text("address")).is_some_and(|it| old_ports.contains(&it.port)) {
-                let [old, lacks] = ["address", "lacks"].map(|name| shown(replica.text(name)));
-                return Err(Error::OldLacksType { old, lacks, primary });
+            if old_ports.iter().any(|port| u64::from(*port) == replica.number("port")) {
+                let [ip, port, lacks] = ["ip", "port", "lacks"].map(|name| shown(replica.text(name)));
+                return Err(Error::OldLacksType { old: format!("{ip}:{port}"), lacks, primary });
             }
         }
     }

@@ -44,7 +44,8 @@ impl State {
             put("replicas_lost", lost.join(","));
         }
         for (i, it) in self.refused.iter().enumerate() {
-            put(&format!("refused_replica{i}"), format!("address={},lacks={}", it.name, it.lacks.replace(',', " or")));
+            let ((ip, port), lacks) = (it.name.rsplit_once(':').unwrap_or_default(), it.lacks.replace(',', " or"));
+            put(&format!("refused_replica{i}"), format!("ip={ip},port={port},lacks={lacks}"));
         }
         put("replicas_waiting_psync", self.channels_waiting().to_string());
         if let Some(good) = self.good_replicas(config, now) {

@@ -105,7 +105,7 @@ fn a_replica_that_lacks_them_is_cut_off_and_gets_no_full_sync() {
         let line = "Refusing a full sync to replica 127.0.0.1:1: it does not announce support for set member TTLs";
         primary.wait_for_log_count(line, round);
         run_all(&primary, &["SAVE"]);
-        assert_eq!(primary.info("refused_replica0"), "address=127.0.0.1:1,lacks=set member TTLs");
+        assert_eq!(primary.info("refused_replica0"), "ip=127.0.0.1,port=1,lacks=set member TTLs");
         run_all(&primary, &["DEL k other", "SAVE"]);
         assert_eq!(primary.info("refused_replica0"), "");
     }
