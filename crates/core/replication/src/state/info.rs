@@ -43,6 +43,10 @@ impl State {
         if let lost @ [_, ..] = &self.lost_replicas(config, now)[..] {
             put("replicas_lost", lost.join(","));
         }
+        for (i, it) in self.refused.iter().enumerate() {
+            let ((ip, port), lacks) = (it.name.rsplit_once(':').unwrap_or_default(), it.lacks.replace(',', " or"));
+            put(&format!("refused_replica{i}"), format!("ip={ip},port={port},lacks={lacks}"));
+        }
         put("replicas_waiting_psync", self.channels_waiting().to_string());
         if let Some(good) = self.good_replicas(config, now) {
             put("min_slaves_good_slaves", good.to_string());
