@@ -86,20 +86,26 @@ pub fn command<S: AsRef<[u8]>>(out: &mut Vec<u8>, arguments: &[S]) {
 /// Appends `<prefix><n>\r\n`. Lengths below a thousand, the common ones, are one fixed-size store.
 #[inline(always)]
 pub(crate) fn header(out: &mut Vec<u8>, prefix: u8, n: usize) {
-    let digits = |n: usize| (b'0' + (n as u8) / 10, b'0' + (n as u8) % 10);
-    if n < 10 {
-        out.extend_from_slice(&[prefix, b'0' + n as u8, b'\r', b'\n']);
-    } else if n < 100 {
-        let (tens, ones) = digits(n);
-        out.extend_from_slice(&[prefix, tens, ones, b'\r', b'\n']);
-    } else if n < 1000 {
-        let hundreds = usize::from(n as u16 / 100);
-        let (tens, ones) = digits(n - hundreds * 100);
-        out.extend_from_slice(&[prefix, b'0' + hundreds as u8, tens, ones, b'\r', b'\n']);
-    } else {
-        long_header(out, prefix, n);
-    }
+    let Some(&line) = LINES.get(n) else { return long_header(out, prefix, n) };
+    let end = out.len() + (line >> 56) as usize;
+    out.extend_from_slice(&(line | u64::from(prefix)).to_le_bytes());
+    out.truncate(end);
 }
+
+/// The header of each short length, with 0 in place of its prefix and its size in the last byte. Lengths vary, so a branch on their
+/// digits would often be mispredicted.
+static LINES: [u64; 1000] = {
+    let (mut lines, mut n) = ([0; _], 0);
+    while n < lines.len() {
+        let (mut text, mut size, mut rest) = (u16::from_le_bytes(*b"\r\n") as u64, 3, n as u64);
+        while size == 3 || rest > 0 {
+            (text, size, rest) = (text << 8 | (b'0' as u64 + rest % 10), size + 1, rest / 10);
+        }
+        lines[n] = text << 8 | size << 56;
+        n += 1;
+    }
+    lines
+};
 
 #[cold]
 #[inline(never)]

@@ -108,8 +108,9 @@ impl Parser {
     #[inline(always)]
     pub fn next(&mut self, buf: &mut [u8], limits: &RequestLimits, args: &mut Vec<ArgRange>) -> Parsed {
         // Most requests are whole, and have few and short arguments. They leave no state.
-        if let (0, [b'*', count @ b'1'..=b'9', b'\r', b'\n', ..]) = (self.missing as usize | self.searched, &*buf) {
-            let argc = u32::from(count - b'0');
+        if self.missing as usize | self.searched == 0
+            && let Some(argc @ 1..=9) = buf.first_chunk().map(|line| digit_of(*line, b'*'))
+        {
             let (at, missing) = short_bulks(buf, (4, argc), limits, args);
             if missing == 0 {
                 return Parsed::Complete { consumed: at, argc: argc as usize, kind: RequestKind::Multibulk };
@@ -304,17 +305,27 @@ fn short_bulks(
 #[inline(always)]
 fn short_len(buf: &[u8], limits: &RequestLimits) -> Option<(usize, usize)> {
     // A whole argument has at least six bytes.
-    match *buf.first_chunk::<6>()? {
-        [b'$', d @ b'0'..=b'9', b'\r', b'\n', ..] => Some((4, usize::from(d - b'0'))),
-        [b'$', t @ b'1'..=b'9', d @ b'0'..=b'9', b'\r', b'\n', ..] => {
-            Some((5, usize::from(t - b'0') * 10 + usize::from(d - b'0')))
-        }
+    let line = buf.first_chunk::<6>()?;
+    if let len @ ..=9 = digit_of(*line.first_chunk()?, b'$') {
+        return Some((4, len as usize));
+    }
+    let [kind, tens, ..] = *line;
+    if let (b'$', b'1'..=b'9', ones @ ..=9) = (kind, tens, digit_of(*line[1..].first_chunk()?, tens)) {
+        return Some((5, usize::from(tens - b'0') * 10 + ones as usize));
+    }
+    match *line {
         [b'$', h @ b'1'..=b'9', t @ b'0'..=b'9', d @ b'0'..=b'9', b'\r', b'\n'] => {
             let len = usize::from(h - b'0') * 100 + usize::from(t - b'0') * 10 + usize::from(d - b'0');
             (len as u64 <= limits.max_bulk_len).then_some((6, len))
         }
         _ => None,
     }
+}
+
+/// The value of the digit, if these bytes are `first`, a digit and CRLF. Otherwise a number above 9.
+#[inline(always)]
+fn digit_of(line: [u8; 4], first: u8) -> u32 {
+    (u32::from_le_bytes(line) ^ u32::from_le_bytes([first, b'0', b'\r', b'\n'])).rotate_right(8)
 }
 
 enum Step {

@@ -300,13 +300,25 @@ impl<V> Entry<V> {
 
     /// Sets or takes away the expiry. The allocation changes when there was none, or there is none now.
     pub fn set_expire(&mut self, expire: Option<i64>) {
-        let width = expire.map_or(0, expiry_width);
-        if width != width_of(self.flags()) {
+        // SAFETY: the entry is borrowed mutably.
+        if !unsafe { self.overwrite_expiry(expire) } {
             self.rebuild(None, expire);
-        } else if let Some(expire) = expire {
-            // SAFETY: the entry has an expiry of this width, and is borrowed mutably.
+        }
+    }
+
+    /// Returns false, and changes nothing, if the expiry needs another width.
+    ///
+    /// # Safety
+    /// Nothing else refers to the expiry.
+    #[inline(always)]
+    unsafe fn overwrite_expiry(&self, expire: Option<i64>) -> bool {
+        let width = width_of(self.flags());
+        let fits = width == expire.map_or(0, expiry_width);
+        if fits && let Some(expire) = expire {
+            // SAFETY: the entry has an expiry of this width.
             unsafe { write_expiry(self.raw, self.expiry_at(), expire, width) }
         }
+        fits
     }
 
     #[inline]
@@ -364,18 +376,31 @@ impl<V> Entry<V> {
     /// Replaces the payload, in place if its size class stays the same. Returns the former one if that was a `V`.
     #[inline(always)]
     pub fn set(&mut self, content: Content<'_, V>) -> Option<V> {
-        let (flags, start) = (self.flags(), self.start());
-        let (end, former_end) = (content.end(start), self.end());
-        if end != former_end && size_class(end) != size_class(former_end) {
-            return self.replace(content);
-        }
-        // SAFETY: a former value is moved out before it is overwritten. The new payload ends inside the allocation, which is
-        // borrowed mutably, and its bytes are borrowed from elsewhere.
+        let Some(start) = self.room_for(&content) else { return self.replace(content) };
+        // SAFETY: a former value is moved out before it is overwritten, and the entry is borrowed mutably.
         unsafe {
             let former = (self.kind() == KIND_VALUE).then(|| self.value_pointer().read());
-            self.raw.write(flags & !(KIND | RAW | TAGS) | content.flags());
-            content.write(self.raw, start);
+            self.overwrite(start, content);
             former
+        }
+    }
+
+    /// Where the payload starts, if `content` can take its place in this allocation.
+    #[inline(always)]
+    fn room_for(&self, content: &Content<'_, V>) -> Option<usize> {
+        let start = self.start();
+        let (end, former_end) = (content.end(start), self.end());
+        (end == former_end || size_class(end) == size_class(former_end)).then_some(start)
+    }
+
+    /// # Safety
+    /// `start` is from [`Entry::room_for`], nothing else refers to the allocation, and a former `V` has been moved out.
+    #[inline(always)]
+    unsafe fn overwrite(&self, start: usize, content: Content<'_, V>) {
+        // SAFETY: the new payload ends inside the allocation, and its bytes are borrowed from elsewhere.
+        unsafe {
+            self.raw.write(self.flags() & !(KIND | RAW | TAGS) | content.flags());
+            content.write(self.raw, start);
         }
     }
 
@@ -512,6 +537,39 @@ impl<'a, V: Footprint> FoundMut<'a, Entry<V>> {
     pub fn set_mark(&mut self, mark: u8) {
         // SAFETY: the second byte of a living allocation, whose table is borrowed mutably.
         unsafe { self.get().raw.add(1).write(mark) }
+    }
+
+    /// Like [`Entry::set`]. The table lends the entry only if its place or its footprint may change.
+    #[inline(always)]
+    pub fn set(&mut self, content: Content<'_, V>) -> Option<V> {
+        let entry = self.get();
+        if entry.kind() != KIND_VALUE
+            && !matches!(content, Content::Value(_))
+            && let Some(start) = entry.room_for(&content)
+        {
+            // SAFETY: the entry has no `V`, and its table is borrowed mutably.
+            unsafe { entry.overwrite(start, content) };
+            return None;
+        }
+        self.set_lent(content)
+    }
+
+    #[inline(never)]
+    fn set_lent(&mut self, content: Content<'_, V>) -> Option<V> {
+        self.get_mut().set(content)
+    }
+
+    /// Like [`Entry::set_expire`], in the same way. It also sets the flag, and the time at which the entry is due.
+    #[inline(always)]
+    pub fn set_expire(&mut self, expire: Option<i64>) {
+        // SAFETY: the table is borrowed mutably.
+        if !unsafe { self.get().overwrite_expiry(expire) } {
+            self.get_mut().set_expire(expire);
+        }
+        self.set_flag(expire.is_some());
+        if let Some(at) = expire {
+            self.due(at.max(0) as u64);
+        }
     }
 
     /// The payload to be changed in place; key, expiry and allocation stay.

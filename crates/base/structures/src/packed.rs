@@ -64,17 +64,14 @@ pub(crate) const fn length_size(len: usize) -> usize {
 #[inline]
 pub(crate) unsafe fn write_length(raw: NonNull<u8>, at: usize, len: usize) -> usize {
     let size = length_size(len);
-    let mut bytes = [0; 9];
-    match size {
-        1 => bytes[0] = len as u8,
-        2 => bytes[..2].copy_from_slice(&(0x8000 | len as u16).to_be_bytes()),
-        _ => {
-            bytes[0] = 0xc0;
-            bytes[1..].copy_from_slice(&(len as u64).to_be_bytes());
+    // SAFETY: the caller's promise. Sizes that are known make the copies stores.
+    unsafe {
+        match size {
+            1 => write_bytes(raw, at, &[len as u8]),
+            2 => write_bytes(raw, at, &(0x8000 | len as u16).to_be_bytes()),
+            _ => write_bytes(raw, at, &(0xc0 << 64 | len as u128).to_be_bytes()[7..]),
         }
     }
-    // SAFETY: the caller's promise.
-    unsafe { write_bytes(raw, at, &bytes[..size]) };
     at + size
 }
 

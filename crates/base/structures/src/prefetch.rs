@@ -39,6 +39,18 @@ pub fn bytes(bytes: &[u8]) {
     }
 }
 
+/// Requests the line in which `place` begins.
+#[inline]
+pub fn for_read<T>(place: &T) {
+    span(place, 1);
+}
+
+/// Requests that line and the following ones, `count` in all.
+#[inline]
+pub fn span<T>(place: &T, count: usize) {
+    lines(std::ptr::from_ref(place).cast(), count);
+}
+
 /// Requests the line of `place` for this core alone, so that writing to it waits for no other core.
 #[inline]
 pub fn for_write<T>(place: &T) {

@@ -116,30 +116,31 @@ pub unsafe trait Thin: Footprint + Sized {
     }
 }
 
-/// A hash table of entries; see the module's text.
+/// A hash table of entries; see the module's text. The fields that a lookup reads come first.
+#[repr(C)]
 pub struct Table<E: Thin> {
     /// One per directory word; empty until the first insertion.
     segments: Box<[Segment]>,
-    /// As long as `segments`; only the first of the words that share a segment has a meaning.
-    tallies: Box<[Tally]>,
-    len: usize,
-    flagged: usize,
-    /// The footprints of all entries but the open one.
-    entry_bytes: usize,
-    /// An entry of this table whose content was lent without a guard. It is closed before any entry moves or leaves.
-    open: Option<NonNull<u8>>,
-    /// What the directory will double into, if it is large.
-    next: Option<Box<Directory>>,
-    /// Buckets in all segments.
-    buckets: usize,
-    /// Segments as deep as the directory; the directory halves when there is none.
-    deepest: usize,
     /// Top bits of a hash that index the directory.
     depth: u32,
     /// A bucket is handed over to snapshot `k` when bit `k` of its control byte equals bit `k` here.
     parity: u8,
     /// Snapshots between begin and end, a bit each.
     walking: u8,
+    len: usize,
+    flagged: usize,
+    /// The footprints of all entries but the open one.
+    entry_bytes: usize,
+    /// An entry of this table whose content was lent without a guard. It is closed before any entry moves or leaves.
+    open: Option<NonNull<u8>>,
+    /// As long as `segments`; only the first of the words that share a segment has a meaning.
+    tallies: Box<[Tally]>,
+    /// What the directory will double into, if it is large.
+    next: Option<Box<Directory>>,
+    /// Buckets in all segments.
+    buckets: usize,
+    /// Segments as deep as the directory; the directory halves when there is none.
+    deepest: usize,
     owned: PhantomData<E>,
 }
 
@@ -204,6 +205,7 @@ impl<E: Thin> Table<E> {
     }
 
     /// Bytes of buckets and directory; the entries' own allocations are not included. O(1).
+    #[inline]
     pub fn memory(&self) -> usize {
         let words = self.segments.len() + self.next.as_ref().map_or(0, |next| next.capacity());
         self.buckets * size_of::<Bucket>() + words * (size_of::<Segment>() + size_of::<Tally>())

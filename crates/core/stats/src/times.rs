@@ -24,11 +24,8 @@ const PLACES: usize = 26 << DETAIL;
 #[inline]
 pub fn place(nanos: u64) -> usize {
     let nanos = nanos.clamp(1, LONGEST);
-    let top = nanos.ilog2();
-    match top.checked_sub(DETAIL) {
-        None => nanos as usize,
-        Some(shift) => ((shift as usize + 1) << DETAIL) + ((nanos >> shift) as usize & ((1 << DETAIL) - 1)),
-    }
+    let shift = (nanos | 1 << DETAIL).ilog2() - DETAIL;
+    ((shift as usize) << DETAIL) + (nanos >> shift) as usize
 }
 
 /// The longest time that has this place.
@@ -46,7 +43,7 @@ pub struct Histogram(OnceLock<Box<[Counter; PLACES]>>);
 
 impl Histogram {
     /// Counts a duration `count` times. In microseconds instead of nanoseconds, the range is 1,000 seconds.
-    #[inline]
+    #[inline(always)]
     pub fn note(&self, duration: u64, count: u64) {
         let places = self.0.get_or_init(|| Box::new(std::array::from_fn(|_| Counter::default())));
         add(&places[place(duration)], count);
@@ -79,7 +76,7 @@ impl Times {
     }
 
     /// So many calls of it took so long each.
-    #[inline]
+    #[inline(always)]
     pub fn note_many(&self, row: usize, nanos: u64, calls: u64) {
         if !self.off.load(Ordering::Relaxed) {
             self.commands[row].note(nanos, calls);

@@ -17,7 +17,7 @@
 //! [`Registry::by_fullname`], which is how replication and AOF loading understand it.
 
 use resp::Args;
-use structures::hint::{cold_path, unlikely};
+use structures::hint::cold_path;
 
 use crate::row::{Flags, Row};
 use crate::table;
@@ -72,6 +72,9 @@ struct Slot {
     len: u16,
     /// Nothing else than the name is of this length and this word, but for its case.
     is_exact: bool,
+    is_container: bool,
+    /// Its container, or `TOP`.
+    parent: u16,
     /// `EMPTY` ends a probe.
     id: u16,
 }
@@ -80,6 +83,7 @@ const EMPTY: u16 = u16::MAX;
 const SLOTS: usize = 4096;
 /// The container of commands that are no subcommands.
 const TOP: u16 = u16::MAX;
+const FREE: Slot = Slot { word: 0, len: 0, is_exact: false, is_container: false, parent: TOP, id: EMPTY };
 
 /// The commands of one program, by name.
 #[derive(Clone, Debug)]
@@ -96,7 +100,7 @@ pub struct Registry {
     below: Vec<Box<[RowId]>>,
     /// The rows that this program knows, by their full names.
     by_fullname: Box<[RowId]>,
-    slots: Box<[Slot]>,
+    slots: Box<[Slot; SLOTS]>,
     /// A command has another name than its own, or none.
     renamed: bool,
 }
@@ -123,7 +127,7 @@ impl Registry {
         let containers = below.iter().map(|children| !children.is_empty()).collect();
         let below = below.into_iter().map(Vec::into_boxed_slice).collect();
         by_fullname.sort_by_key(|id| rows[id.index()].fullname);
-        let slots = Box::default();
+        let slots = Box::new([FREE; SLOTS]);
         let mut registry =
             Registry { mode, rows, names, parents, containers, below, by_fullname, slots, renamed: false };
         registry.index();
@@ -177,8 +181,9 @@ impl Registry {
     /// a second.
     #[inline(always)]
     pub fn lookup(&self, args: &Args<'_>) -> Lookup {
-        let Some(id) = args.get(0).and_then(|name| self.command(name)) else { return Lookup::UnknownCommand };
-        if !self.containers[id.index()] {
+        let Some(slot) = args.get(0).and_then(|name| self.find(TOP, name)) else { return Lookup::UnknownCommand };
+        let id = RowId(slot.id);
+        if !slot.is_container {
             return Lookup::Found(id);
         }
         cold_path();
@@ -218,12 +223,12 @@ impl Registry {
     /// The command that answers to `name`, in any case. About 5 ns.
     #[inline(always)]
     pub fn command(&self, name: &[u8]) -> Option<RowId> {
-        self.find(TOP, name)
+        self.find(TOP, name).map(|slot| RowId(slot.id))
     }
 
     #[inline(never)]
     pub fn subcommand(&self, container: RowId, name: &[u8]) -> Option<RowId> {
-        self.find(container.0, name)
+        self.find(container.0, name).map(|slot| RowId(slot.id))
     }
 
     /// The row with this full name (`get`, `config|get`), in any case, whatever it was renamed to: how
@@ -251,19 +256,18 @@ impl Registry {
     }
 
     fn index(&mut self) {
-        let free = Slot { word: 0, len: 0, is_exact: false, id: EMPTY };
-        let mut slots = vec![free; SLOTS].into_boxed_slice();
+        let slots = &mut self.slots;
+        slots.fill(FREE);
         for (i, name) in self.names.iter().enumerate() {
             let Some(name) = name else { continue };
-            let word = word(name);
-            let mut at = place(self.parents[i], name, word);
+            let (word, parent, is_container) = (word(name), self.parents[i], self.containers[i]);
+            let mut at = place(parent, name, word);
             while slots[at].id != EMPTY {
                 at = (at + 1) % SLOTS;
             }
             let is_exact = name.len() <= 8 && name.iter().all(u8::is_ascii_alphabetic);
-            slots[at] = Slot { word, len: name.len() as u16, is_exact, id: i as u16 };
+            slots[at] = Slot { word, len: name.len() as u16, is_exact, is_container, parent, id: i as u16 };
         }
-        self.slots = slots;
     }
 
     #[inline(never)]
@@ -272,21 +276,22 @@ impl Registry {
     }
 
     #[inline(always)]
-    fn find(&self, parent: u16, name: &[u8]) -> Option<RowId> {
+    fn find(&self, parent: u16, name: &[u8]) -> Option<&Slot> {
         let word = word(name);
         let mut at = place(parent, name, word);
         loop {
-            let slot = self.slots[at];
-            if unlikely(slot.id == EMPTY) {
-                return None;
-            }
-            let id = usize::from(slot.id);
+            let slot = &self.slots[at];
+            // No name has the word of a free slot.
             if slot.word == word
                 && usize::from(slot.len) == name.len()
-                && self.parents[id] == parent
-                && (slot.is_exact || self.is_called(id, name))
+                && slot.parent == parent
+                && (slot.is_exact || self.is_called(slot.id.into(), name))
             {
-                return Some(RowId(slot.id));
+                return Some(slot);
+            }
+            cold_path();
+            if slot.id == EMPTY {
+                return None;
             }
             at = (at + 1) % SLOTS;
         }

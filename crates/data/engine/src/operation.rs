@@ -299,46 +299,46 @@ impl<'u> Operation<'u> {
     /// Runs one command. A command error is written to `reply`. `Err` means that the command blocks.
     #[inline(always)]
     pub fn call(&mut self, call: &Call<'_>, reply: &mut Reply) -> Result<(), Block> {
-        self.call_with(call, &[], reply)
+        self.call_with((call.row, call.handler), &call.args, &[], call.env, reply)
     }
 
-    /// Like [`Operation::call`], with the command's keys already hashed.
+    /// Like [`Operation::call`], with the command's keys already hashed. It takes the parts of a [`Call`] where they are.
     #[inline(always)]
-    pub fn call_with(&mut self, call: &Call<'_>, keys: &'u [Key<'u>], reply: &mut Reply) -> Result<(), Block> {
+    pub fn call_with(
+        &mut self,
+        (row, handler): (&'static Row, Handler),
+        args: &Args<'_>,
+        keys: &'u [Key<'u>],
+        env: &Env,
+        reply: &mut Reply,
+    ) -> Result<(), Block> {
         let Scratch { effects, events, ready, dirty, later, footprint, .. } = &mut *self.scratch;
         let records = effects.operation.len();
         let mark = reply.mark();
-        effects.begin(&call.args, self.is_logged);
-        self.space.wanted = call.env.wanted();
+        effects.begin(args, self.is_logged);
+        self.space.wanted = env.wanted();
         self.space.begin_command(keys);
-        let mut context = Context {
-            row: call.row,
-            args: call.args,
-            space: &mut self.space,
-            reply,
-            effects,
-            env: call.env,
-            random: self.random,
-        };
-        let done: Done = match unlikely_some(call.env.interceptor.as_ref()) {
-            None => (call.handler)(&mut context),
-            Some(interceptor) => interceptor.call(call.handler, &mut context),
+        let mut context =
+            Context { row, args: *args, space: &mut self.space, reply, effects, env, random: self.random };
+        let done: Done = match unlikely_some(env.interceptor.as_ref()) {
+            None => handler(&mut context),
+            Some(interceptor) => interceptor.call(handler, &mut context),
         };
         context.gather_notes();
-        let first = effects.settle(self.space.db, call.row, &call.args);
+        let first = effects.settle(self.space.db, row, args);
         if unlikely(!self.space.expired.is_empty()) {
             // Propagate the deletion of expired keys before the command's own records.
             let own = effects.operation.len();
-            note_expired(&mut self.space, &mut effects.operation, events, ready, call.env, self.is_logged);
+            note_expired(&mut self.space, &mut effects.operation, events, ready, env, self.is_logged);
             effects.operation.bring_forward(own, first);
         }
-        if call.env.offsets_by_key {
-            footprint.trace_call(&self.space, call, effects.operation.len() != records);
+        if env.offsets_by_key {
+            footprint.trace_call(&self.space, row, args, effects.operation.len() != records);
         }
         let result = match done {
             Ok(()) => Ok(()),
             Err(Stop::Error(error)) => {
-                debug_assert!(effects.dirty == 0, "{} answered an error after a change", call.row.fullname);
+                debug_assert!(effects.dirty == 0, "{} answered an error after a change", row.fullname);
                 cold_path();
                 reply.truncate(mark);
                 reply.error(&error);
@@ -349,7 +349,7 @@ impl<'u> Operation<'u> {
                 debug_assert!(
                     effects.dirty == 0 || effects.propagate != Propagate::Verbatim,
                     "{} blocked after a change that nobody is told of",
-                    call.row.fullname
+                    row.fullname
                 );
                 reply.truncate(mark);
                 Err(block)
@@ -382,11 +382,8 @@ impl<'u> Operation<'u> {
         }
         self.scratch.effects.operation.seal();
         let mut has_changes = false;
-        for key in if writes { self.space.known_keys() } else { &[] } {
-            if let Some(shard) = self.space.shard_mut(self.space.map().of(key.hash)) {
-                shard.publish_counts();
-                has_changes |= shard.has_unpublished_changes();
-            }
+        if writes {
+            self.space.for_shards_of_command(|shard| has_changes |= shard.has_unpublished_changes());
         }
         if has_changes || self.space.changes.is_some() || self.scratch.has_notifications() {
             self.publish_command(has_changes, hooks);

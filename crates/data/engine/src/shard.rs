@@ -186,10 +186,12 @@ impl<T> Shards<T> {
         }
     }
 
-    /// Requests the cache line of a lock, which another core may have written last.
+    /// Requests the cache line of a lock, which another core may have written last, and the next line of its data.
     #[inline]
     pub fn prefetch_lock(&self, id: ShardId) {
-        prefetch::for_write(&self.slots[id.index()].waiting);
+        let slot = &self.slots[id.index()];
+        prefetch::for_write(slot);
+        prefetch::span(slot, 2);
     }
 
     /// The ticket at the head of a shard's FIFO, and how many tickets have left that FIFO so far: for the watchdog.

@@ -163,10 +163,7 @@ impl Space<'_> {
             Probe::Vacant(vacant) if !is_timed => {
                 let mut found = vacant.insert(entry, &mut observers);
                 found.set_access(access as u16);
-                if let Some(at) = expire {
-                    found.set_flag(true);
-                    found.due(at.max(0) as u64);
-                }
+                found.set_expire(expire);
                 None
             }
             _ => Some(entry),

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use smallvec::SmallVec;
 
 use crate::databases::{Databases, NEAR};
-use crate::{Account, Among, Db, DbIndex, Ledger};
+use crate::{Account, DbIndex, Ledger};
 
 /// What a database holds, in one shard or in all.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -58,11 +58,12 @@ struct Count {
 
 /// The numbers of one shard.
 #[derive(Default, Debug)]
+#[repr(C)]
 pub struct Counts {
-    near: [Count; NEAR],
-    far: Mutex<BTreeMap<u16, Tally>>,
     /// No database from this number on has ever had a key here. The expiry cycle asks every shard ten times a second.
     unused_from: AtomicUsize,
+    near: [Count; NEAR],
+    far: Mutex<BTreeMap<u16, Tally>>,
 }
 
 impl Counts {
@@ -109,8 +110,7 @@ impl Counts {
     }
 
     #[inline(always)]
-    fn publish(&self, at: DbIndex, db: &Db) {
-        let tally = Tally { keys: db.count(Among::All), expires: db.count(Among::Expiring), timed: db.timed() };
+    fn publish(&self, at: DbIndex, tally: Tally) {
         if self.unused_from.load(Ordering::Relaxed) <= at.index() && tally.keys > 0 {
             self.unused_from.store(at.index() + 1, Ordering::Release);
         }
@@ -131,20 +131,18 @@ impl Counts {
     }
 }
 
-/// The numbers of one shard, and which of them are out of date.
+/// The numbers of one shard as it has last published them. The fields that every write reads come first.
 #[derive(Default)]
+#[repr(C)]
 pub(crate) struct Counter {
     shared: Arc<Counts>,
-    /// One bit for each near database.
-    near: u32,
-    far: SmallVec<DbIndex, 2>,
     /// `None` for a shard that clients do not see, such as one of a staging keyspace.
     pub(crate) ledger: Option<Arc<Ledger>>,
-    /// The memory that was last declared for each database.
+    /// One bit for each near database that had keys.
+    pub(crate) occupied: u32,
+    /// The memory that was declared for each database.
     near_bytes: [usize; NEAR],
     far_bytes: BTreeMap<u16, usize>,
-    /// One bit for each near database that had keys when its numbers were last published.
-    pub(crate) occupied: u32,
 }
 
 impl Counter {
@@ -152,65 +150,43 @@ impl Counter {
         self.shared.clone()
     }
 
-    #[inline]
-    pub(crate) fn note(&mut self, db: DbIndex) {
-        if db.index() < NEAR {
-            self.near |= 1 << db.index();
-        } else {
-            self.note_far(db);
-        }
-    }
-
-    #[cold]
-    fn note_far(&mut self, db: DbIndex) {
-        if !self.far.contains(&db) {
-            self.far.push(db);
-        }
-    }
-
-    #[inline]
+    /// Publishes the numbers of the databases that have changed.
+    #[inline(never)]
     pub(crate) fn publish(&mut self, dbs: &mut Databases) {
-        if self.near != 0 || !self.far.is_empty() {
-            self.publish_changed(dbs);
+        while let Some(at) = dbs.next_changed_near() {
+            let (tally, bytes) = dbs.settle(at);
+            self.shared.publish(at, tally);
+            self.occupied = self.occupied & !(1 << at.0) | u32::from(bytes > 0) << at.0;
+            self.declare(at, bytes);
+        }
+        if dbs.has_changed() {
+            self.publish_far(dbs);
         }
     }
 
-    fn publish_changed(&mut self, dbs: &mut Databases) {
-        while self.near != 0 {
-            let at = self.near.trailing_zeros() as u16;
-            self.near &= self.near - 1;
-            self.publish_one(DbIndex(at), dbs);
-        }
-        while let Some(at) = self.far.pop() {
-            if at.index() >= dbs.count() {
-                // A hidden database has no key counts, and stays when it is empty.
-                self.declare(at, dbs.settle(at));
-                continue;
+    #[inline(never)]
+    fn publish_far(&mut self, dbs: &mut Databases) {
+        for at in dbs.take_changed_far() {
+            let (tally, bytes) = dbs.settle(at);
+            self.declare(at, bytes);
+            // A hidden database has no key counts, and stays when it is empty.
+            if at.index() < dbs.count() {
+                self.shared.publish(at, tally);
+                dbs.tidy(at);
             }
-            self.publish_one(at, dbs);
-            dbs.tidy(at);
         }
     }
 
     #[inline(always)]
-    fn publish_one(&mut self, at: DbIndex, dbs: &mut Databases) {
-        let db = dbs.settle(at);
-        self.shared.publish(at, db);
-        if at.index() < NEAR {
-            self.occupied = self.occupied & !(1 << at.0) | u32::from(!db.is_empty()) << at.0;
-        }
-        self.declare(at, db);
-    }
-
-    #[inline(always)]
-    fn declare(&mut self, at: DbIndex, db: &Db) {
+    fn declare(&mut self, at: DbIndex, bytes: usize) {
         let Some(ledger) = &self.ledger else { return };
-        let bytes = if db.is_empty() { 0 } else { db.memory() };
         let before = match self.near_bytes.get_mut(at.index()) {
             Some(declared) => std::mem::replace(declared, bytes),
             None if bytes == 0 => self.far_bytes.remove(&at.0).unwrap_or(0),
             None => self.far_bytes.insert(at.0, bytes).unwrap_or(0),
         };
-        ledger.resize(Account::Keyspace, before, bytes);
+        if before != bytes {
+            ledger.resize(Account::Keyspace, before, bytes);
+        }
     }
 }

@@ -13,18 +13,24 @@
 use std::collections::BTreeMap;
 use std::ops::{Index, IndexMut};
 
+use smallvec::SmallVec;
+
 use crate::shadow::MAX_DATABASES;
 use crate::tables::Hidden;
-use crate::{Db, DbIndex, ShardMap};
+use crate::{Db, DbIndex, ShardMap, Tally};
 
 /// So many are always there: as many as a server has if it is not told otherwise.
 pub(crate) const NEAR: usize = 16;
 
-/// See the head of this file.
+/// See the head of this file. The fields that every command reads come first.
+#[repr(C)]
 pub(crate) struct Databases {
+    near: Box<[Db]>,
+    /// A bit for each near database whose counts are out of date, and bit `NEAR` if `far_changed` has any.
+    changed: u32,
     map: ShardMap,
     count: usize,
-    near: Box<[Db]>,
+    far_changed: SmallVec<DbIndex, 2>,
     far: BTreeMap<u16, Db>,
     /// What is shown of one that is not there.
     none: Db,
@@ -36,7 +42,8 @@ impl Databases {
     /// So many databases, all empty.
     pub fn new(count: usize, map: ShardMap) -> Self {
         let near = (0..count.min(NEAR)).map(|_| Db::new(map)).collect();
-        Databases { map, count, near, far: BTreeMap::new(), none: Db::new(map), hidden: None }
+        let (far_changed, far) = Default::default();
+        Databases { near, changed: 0, map, count, far_changed, far, none: Db::new(map), hidden: None }
     }
 
     /// How many there are, those that hold nothing included.
@@ -81,15 +88,55 @@ impl Databases {
         self[a.index()] = other;
     }
 
-    /// Brings the sums of a database up to date.
+    /// Notes that the counts of a database are about to be out of date.
+    #[inline]
+    pub fn note(&mut self, at: DbIndex) {
+        if at.index() < NEAR { self.changed |= 1 << at.0 } else { self.note_far(at) }
+    }
+
+    #[cold]
+    fn note_far(&mut self, at: DbIndex) {
+        self.changed |= 1 << NEAR;
+        if !self.far_changed.contains(&at) {
+            self.far_changed.push(at);
+        }
+    }
+
+    /// Whether any database is noted.
+    #[inline]
+    pub fn has_changed(&self) -> bool {
+        self.changed != 0
+    }
+
+    /// Takes the next near database that is noted.
+    #[inline]
+    pub fn next_changed_near(&mut self) -> Option<DbIndex> {
+        let at = (self.changed % (1 << NEAR)).lowest_one()?;
+        self.changed &= self.changed - 1;
+        Some(DbIndex(at as u16))
+    }
+
+    /// Takes the far ones.
+    pub fn take_changed_far(&mut self) -> SmallVec<DbIndex, 2> {
+        self.changed &= !(1 << NEAR);
+        std::mem::take(&mut self.far_changed)
+    }
+
+    /// Brings the sums of a database up to date. Returns its counts, and its memory, which is 0 if and only if it is empty.
     #[inline(always)]
-    pub fn settle(&mut self, at: DbIndex) -> &Db {
+    pub fn settle(&mut self, at: DbIndex) -> (Tally, usize) {
         let db = match self.near.get_mut(at.index()) {
             Some(db) => db,
-            None => self.far.entry(at.0).or_insert_with(|| Db::new(self.map)),
+            None => far_entry(&mut self.far, at.0, self.map),
         };
-        db.tables.settle(&self.hidden);
-        db
+        let (keys, expires, bytes) = db.tables.settle(&self.hidden);
+        (Tally { keys, expires, timed: db.timed() }, if bytes == 0 { 0 } else { bytes + db.timed.memory() })
+    }
+
+    /// A database, if it is a near one.
+    #[inline]
+    pub fn near(&self, at: DbIndex) -> Option<&Db> {
+        self.near.get(at.index())
     }
 
     /// Lets go of a database if nothing is left of it.
@@ -117,8 +164,13 @@ impl Databases {
     #[cold]
     fn far_mut(&mut self, at: usize) -> &mut Db {
         assert!(self.exists(at), "there is no database {at}");
-        self.far.entry(at as u16).or_insert_with(|| Db::new(self.map))
+        far_entry(&mut self.far, at as u16, self.map)
     }
+}
+
+#[inline(never)]
+fn far_entry(far: &mut BTreeMap<u16, Db>, at: u16, map: ShardMap) -> &mut Db {
+    far.entry(at).or_insert_with(|| Db::new(map))
 }
 
 impl Index<usize> for Databases {

@@ -14,16 +14,17 @@ use crate::{DbIndex, ShardMap, SnapshotId, View};
 /// How far the place of a table stands above a position inside it, in the cursors of [`Db::walk_detached`].
 const PLACE_SHIFT: u32 = structures::table::CURSOR_BITS;
 
-/// The keys of one database that are in one shard.
+/// The keys of one database that are in one shard. What a lookup reads of it is in its first cache line.
+#[repr(C)]
 pub struct Db {
     pub(crate) tables: Tables,
     /// The hashes among them that have fields with a time.
     pub(crate) timed: TimedHashes,
-    /// What has ever been among them that not every reader of a snapshot knows.
-    pub(crate) features: RdbFeatures,
     /// The number that this database had at the cut of each snapshot that it is part of, until that ends. SWAPDB moves it
     /// along with the tables.
     pub(crate) at_cut: [Option<DbIndex>; 2],
+    /// What has ever been among them that not every reader of a snapshot knows.
+    pub(crate) features: RdbFeatures,
     /// Where the next sweep for strings to compress continues.
     pub(crate) sweep_position: u64,
 }
@@ -61,6 +62,7 @@ impl Db {
     }
 
     /// How many hashes have fields with a time.
+    #[inline]
     pub fn timed(&self) -> usize {
         self.timed.len()
     }

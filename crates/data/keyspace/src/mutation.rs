@@ -23,6 +23,7 @@ use crate::packing::id_of;
 use crate::rdb_features::RdbFeatures;
 use crate::shadow;
 use crate::snapshot::Observers;
+use crate::space::toss;
 use crate::tables::KeyTable;
 use crate::timed::first_due;
 use crate::undo::Extent;
@@ -79,7 +80,7 @@ impl Removed {
 
 impl Space<'_> {
     /// Returns a collection for modification in place, or `None` if the key does not exist. Costs one hash table
-    /// lookup, or two if the table has keys with a TTL.
+    /// lookup.
     pub fn edit<T: Typed>(&mut self, key: &Key<'_>) -> Result<Option<&mut T>, Error> {
         self.edit_as(key, ChangeKind::Value)
     }
@@ -87,33 +88,59 @@ impl Space<'_> {
     /// Like [`Space::edit`], but creates an empty collection if the key does not exist. The command must leave it
     /// non-empty, or call [`Space::remove_if_empty`].
     pub fn edit_or_create<T: Typed + Default>(&mut self, key: &Key<'_>) -> Result<&mut T, Error> {
-        if self.drop_expired(key).is_none() || self.wanted.new && !self.alive(key) {
-            self.insert_value(key, T::default().wrap(), Expiry::None);
-        }
-        // Record RDB features only for a new key: a WRONGTYPE error must not raise the RDB version of snapshots.
-        let (db, features) = (self.db.index(), RdbFeatures::of_new::<T>());
-        if features != RdbFeatures::NONE && !self.shard(key).dbs[db].features.has(features) && !self.alive(key) {
-            self.note_features(key, features);
-        }
-        let (db, access, arrival) = (self.db, self.access(key), self.arrival());
-        let (table, mut observers, packer) =
-            self.prepare(key, ChangeKind::Value, Extent::Part).parts_to_insert(db, key.hash);
-        let found = match table.probe(key.hash, key.bytes, &mut observers) {
-            Probe::Found(mut found) => {
+        let access = self.access(key);
+        let found = match self.find_to_change(key, ChangeKind::Value) {
+            Ok(mut found) => {
                 access.note(&mut found);
                 found
             }
-            Probe::Vacant(vacant) => {
-                let entry = Entry::packed(key.bytes, Content::Value(T::default().wrap()), None, packer, arrival);
-                let mut found = vacant.insert(entry, &mut observers);
-                access.begin(&mut found);
-                found
+            Err(space) => {
+                // Record RDB features only for a new key: a WRONGTYPE error must not raise the RDB version of snapshots.
+                space.note_features(key, RdbFeatures::of_new::<T>());
+                space.create(key, T::default().wrap(), access)
             }
         };
         match found.into_payload_mut() {
             PayloadMut::Value(v) => T::of_mut(v).ok_or(error::common::WRONGTYPE),
             _ => Err(error::common::WRONGTYPE),
         }
+    }
+
+    /// Stores an empty collection under a key that [`Space::find_to_change`] has not found.
+    #[inline(never)]
+    fn create(&mut self, key: &Key<'_>, value: Value, access: Access) -> FoundMut<'_, Entry<Value>> {
+        if self.on_expired == OnExpired::Hide
+            && let Some(expired) = self.take_entry(key)
+        {
+            self.discard(key, expired, self.overwriting);
+        }
+        if self.wanted.new {
+            self.note(Note::New, key);
+        }
+        let (db, arrival) = (self.db, self.arrival());
+        let (table, mut observers, packer) =
+            self.prepare(key, ChangeKind::Value, Extent::Part).parts_to_insert(db, key.hash);
+        let entry = Entry::packed(key.bytes, Content::Value(value), None, packer, arrival);
+        let mut found = table.insert(key.hash, entry, &mut observers);
+        access.begin(&mut found);
+        found
+    }
+
+    /// Prepares a key for a change of some part, and returns its entry if it is live. Deletes an expired key if
+    /// `on_expired` says so.
+    #[inline(always)]
+    fn find_to_change(&mut self, key: &Key<'_>, kind: ChangeKind) -> Result<FoundMut<'_, Entry<Value>>, &mut Self> {
+        let found = FoundMut::within(
+            self,
+            #[inline(always)]
+            |space| {
+                let moment = space.moment();
+                let (table, mut observers) = space.change_as(key, kind, Extent::Part);
+                let found = table.find_mut(key.hash, key.bytes, &mut observers).ok_or(false)?;
+                if has_expired(&found, moment) { Err(true) } else { Ok(found) }
+            },
+        );
+        found.map_err(|(space, has_expired)| space.after_miss(key, has_expired))
     }
 
     /// Records the *RDB features*, such as newer value types, that the key's database now uses. A replica must support
@@ -129,12 +156,8 @@ impl Space<'_> {
     }
 
     pub(crate) fn edit_as<T: Typed>(&mut self, key: &Key<'_>, kind: ChangeKind) -> Result<Option<&mut T>, Error> {
-        if self.drop_expired(key).is_none() {
-            return Ok(None);
-        }
         let access = self.access(key);
-        let (table, mut observers) = self.change_as(key, kind, Extent::Part);
-        let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut observers) else { return Ok(None) };
+        let Ok(mut found) = self.find_to_change(key, kind) else { return Ok(None) };
         access.note(&mut found);
         match found.into_payload_mut() {
             PayloadMut::Value(v) => T::of_mut(v).map(Some).ok_or(error::common::WRONGTYPE),
@@ -219,12 +242,8 @@ impl Space<'_> {
         f: impl FnOnce(&mut RawString) -> R,
     ) -> Result<R, Error> {
         'absent: {
-            if self.drop_expired(key).is_none() {
-                break 'absent;
-            }
             let access = self.access(key);
-            let (table, mut observers) = self.change(key);
-            let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut observers) else { break 'absent };
+            let Some(mut found) = self.find_to_change(key, ChangeKind::Value).ok() else { break 'absent };
             access.note(&mut found);
             let mut grown = match found.get().payload() {
                 Payload::Int(n) => RawString::from_bytes(&number::int(n)),
@@ -246,11 +265,10 @@ impl Space<'_> {
                 }
             };
             let result = f(&mut grown);
-            let entry = found.get_mut();
             if grown.len() <= EMBED_MAX {
-                entry.set_bytes(&grown.bytes(), true);
+                found.set(Content::Bytes(&grown.bytes(), true));
             } else {
-                entry.set_value(Value::Raw(grown));
+                found.set(Content::Value(Value::Raw(grown)));
             }
             return Ok(result);
         }
@@ -261,8 +279,7 @@ impl Space<'_> {
     }
 
     /// Modifies a non-embedded string in place, with one hash table lookup. Returns `None`, and leaves the value as it
-    /// is, if the key has no such string, `fits` rejects it, or the key has expired. The caller's next lookup handles
-    /// the expiration.
+    /// is, if the key has no such string or `fits` rejects it.
     ///
     /// `parts` must cover every existing byte that `f` overwrites: the undo log saves those.
     pub fn edit_long<R>(
@@ -272,12 +289,8 @@ impl Space<'_> {
         fits: impl FnOnce(&[u8]) -> bool,
         f: impl FnOnce(&mut RawString) -> R,
     ) -> Option<R> {
-        let (now, policy, access) = (self.now, self.on_expired, self.access(key));
-        let (table, mut observers) = self.change(key);
-        let mut found = table.find_mut(key.hash, key.bytes, &mut observers)?;
-        if policy != OnExpired::Obey && found.flag() && found.get().expire().is_some_and(|at| now.is_past(at)) {
-            return None;
-        }
+        let access = self.access(key);
+        let mut found = self.find_to_change(key, ChangeKind::Value).ok()?;
         let Payload::Value(Value::Raw(raw)) = found.get().payload() else { return None };
         if !matches!(raw.string(), StringRef::Bytes(bytes) if fits(bytes)) {
             return None;
@@ -296,41 +309,33 @@ impl Space<'_> {
     /// Modifies an integer in place, with one hash table lookup. Returns `None` if the key does not exist, has expired,
     /// or is not encoded as `int`.
     pub fn edit_int(&mut self, key: &Key<'_>, f: impl FnOnce(i64) -> Result<i64, Error>) -> Option<Result<i64, Error>> {
-        let (now, policy, access) = (self.now, self.on_expired, self.access(key));
-        let (table, mut observers) = self.change(key);
-        let mut found = table.find_mut(key.hash, key.bytes, &mut observers)?;
-        if policy != OnExpired::Obey && found.flag() && found.get().expire().is_some_and(|at| now.is_past(at)) {
-            // The key has expired. The caller's next lookup deletes it and propagates that.
-            return None;
-        }
+        let access = self.access(key);
+        let mut found = self.find_to_change(key, ChangeKind::Value).ok()?;
         let Payload::Int(n) = found.get().payload() else { return None };
         let result = f(n);
         if let Ok(new) = result {
             access.note(&mut found);
-            found.get_mut().set_int(new);
+            found.set(Content::Int(new));
         }
         Some(result)
     }
 
     /// Sets or clears a key's expiry time. Returns false if the key does not exist.
     pub fn set_expire(&mut self, key: &Key<'_>, expire: Option<UnixMillis>) -> bool {
-        if self.drop_expired(key).is_none() {
-            return false;
-        }
-        let (db, arrival) = (self.db, self.arrival());
+        let (db, moment, arrival) = (self.db, self.moment(), self.arrival());
         let (table, mut observers, packer) =
             self.prepare(key, ChangeKind::KeyTtl, Extent::Part).parts_to_insert(db, key.hash);
         let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut observers) else { return false };
-        let entry = found.get_mut();
-        let grows = expire.is_some() && entry.expire().is_none();
-        entry.set_expire(expire.map(|at| at.0));
+        if has_expired(&found, moment) {
+            drop(found);
+            self.after_miss(key, true);
+            return false;
+        }
+        let grows = expire.is_some() && !found.flag();
+        found.set_expire(expire.map(|at| at.0));
         // Packing may save a size class only now. An AOF and a slot migration send each TTL after its value.
         if grows {
-            entry.pack_key(packer, arrival);
-        }
-        found.set_flag(expire.is_some());
-        if let Some(at) = expire {
-            found.due(at.0.max(0) as u64);
+            found.get_mut().pack_key(packer, arrival);
         }
         true
     }
@@ -435,10 +440,7 @@ impl Space<'_> {
         let (table, mut observers) = self.change(key);
         let mut found = table.insert(key.hash, entry, &mut observers);
         access.begin(&mut found);
-        found.set_flag(expire.is_some());
-        if let Some(at) = expire {
-            found.due(at.max(0) as u64);
-        }
+        found.set_expire(expire);
         drop(found);
         if notes {
             self.note_come(key);
@@ -447,7 +449,7 @@ impl Space<'_> {
             self.retime(key);
         }
         if self.wanted.new {
-            self.notes.push((Note::New, self.db, key.bytes.into()));
+            self.note(Note::New, key);
         }
     }
 
@@ -532,6 +534,7 @@ impl Space<'_> {
     }
 
     /// Deletes an expired key, and records the deletion for propagation.
+    #[inline(never)]
     pub(crate) fn expire_now(&mut self, key: &Key<'_>) {
         if let Some(entry) = self.take_entry(key) {
             self.discard(key, entry, Deletion::Lazy);
@@ -549,8 +552,7 @@ impl Space<'_> {
     /// Overwrites or creates an entry, with one hash table lookup. An expired key is treated as missing, so its TTL is
     /// not kept. Under [`OnExpired::Delete`], its deletion is propagated first.
     fn replace(&mut self, key: &Key<'_>, new: Content<'_, Value>, expiry: Expiry) {
-        let (db, now, policy, access) = (self.db, self.now, self.on_expired, self.access(key));
-        let mut over = false;
+        let (db, moment, access) = (self.db, self.moment(), self.access(key));
         let timed = matches!(&new, Content::Value(value) if value.earliest_expire().is_some());
         if let Content::Value(value) = &new {
             self.note_features(key, RdbFeatures::of(value));
@@ -558,52 +560,45 @@ impl Space<'_> {
         let arrival = self.arrival();
         let (table, mut observers, packer) =
             self.prepare(key, ChangeKind::Value, Extent::Whole).parts_to_insert(db, key.hash);
-        let (mut found, old, expire, made) = match table.probe(key.hash, key.bytes, &mut observers) {
+        let (old, over, made) = match table.probe(key.hash, key.bytes, &mut observers) {
             Probe::Found(mut found) => {
-                let present = found.get().expire();
-                over = policy != OnExpired::Obey && present.is_some_and(|at| now.is_past(at));
-                let expire = after(expiry, present.filter(|_| !over));
+                let over = has_expired(&found, moment);
+                let expire = after(expiry, || found.get().expire().filter(|_| !over));
                 access.note(&mut found);
-                let entry = found.get_mut();
-                let old = entry.set(new);
-                if expire != present {
-                    entry.set_expire(expire);
-                }
-                (found, old, expire, false)
+                let old = found.set(new);
+                found.set_expire(expire);
+                (old, over, false)
             }
             Probe::Vacant(vacant) => {
-                let expire = after(expiry, None);
+                let expire = after(expiry, || None);
                 let entry = Entry::packed(key.bytes, new, expire, packer, arrival);
                 let mut found = vacant.insert(entry, &mut observers);
                 access.begin(&mut found);
-                (found, None, expire, true)
+                found.set_expire(expire);
+                (None, false, true)
             }
         };
-        found.set_flag(expire.is_some());
-        if let Some(at) = expire {
-            found.due(at.max(0) as u64);
-        }
-        drop(found);
         if let Some(old) = old {
             self.discard_value(key, old, self.overwriting);
         }
         if timed {
             self.retime(key);
         }
-        if over && policy == OnExpired::Delete {
+        if over && self.on_expired == OnExpired::Delete {
             self.stats.expired += 1;
             self.expired.push((db, key.bytes.into()));
         }
         if (made || over) && self.wanted.new {
-            self.notes.push((Note::New, db, key.bytes.into()));
+            self.note(Note::New, key);
         }
     }
 
     /// How this write updates the key's LRU or LFU data.
     #[inline]
     fn access(&mut self, key: &Key<'_>) -> Access {
-        let again = self.clock.lfu && self.counted.contains(&key.hash);
-        Access { clock: self.clock, coin: self.toss(), moves: self.lookup == Lookup::Touch && !again }
+        let (again, coin) =
+            if self.clock.lfu { (self.counted.contains(&key.hash), toss(&mut self.coin)) } else { (false, 0) };
+        Access { clock: self.clock, coin, moves: self.lookup == Lookup::Touch && !again }
     }
 
     /// Prepares a key for modification, and returns its hash table. First notifies running snapshots, the undo log, and
@@ -790,11 +785,17 @@ impl Access {
     }
 }
 
+/// Whether an entry has expired at a [`Space::moment`].
+#[inline(always)]
+fn has_expired(found: &FoundMut<'_, Entry<Value>>, moment: i64) -> bool {
+    found.flag() && found.get().expire().is_some_and(|at| UnixMillis(moment).is_past(at))
+}
+
 /// A key's expiry time after a write, given its `present` one.
-fn after(expiry: Expiry, present: Option<i64>) -> Option<i64> {
+fn after(expiry: Expiry, present: impl FnOnce() -> Option<i64>) -> Option<i64> {
     match expiry {
         Expiry::None => None,
-        Expiry::Keep => present,
+        Expiry::Keep => present(),
         Expiry::At(at) => Some(at.0),
     }
 }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use structures::entry::Entry;
+use structures::prefetch;
 use structures::record::NameTable;
 use structures::table::walk_cost;
 use structures::templates::Packer;
@@ -22,7 +23,12 @@ use crate::{Db, DbIndex, HandOver, Kept, ShardMap, SnapshotId, UnixMillis, Waiti
 
 /// What one lock protects: the keys of one hash range in all databases, and who waits for or watches them.
 ///
-/// The fields that a commit writes come first, in the cache line that taking the lock has already moved to this core.
+/// With many shards each command finds its own outside the CPU cache, so the fields are in the order of their use:
+///
+/// | Cache lines | Fields | Requested |
+/// |---|---|---|
+/// | The lock's, and the next | Those of a commit and a lookup, up to the start of `dbs` | Before the lock is taken |
+/// | Three from `sinks` on | Those that only a write needs | By [`Shard::prefetch_for_write`] |
 #[repr(C)]
 pub struct Shard {
     /// Journal offset at the end of the newest change here; replies that read this shard are held until it is durable.
@@ -30,29 +36,29 @@ pub struct Shard {
     /// The latest time, in microseconds, that an operation could have seen when it committed with this shard. A script that has
     /// seen an earlier time cannot be ordered after that operation.
     pub last_time: i64,
+    /// Present once the change feed has a subscriber.
+    pub(crate) feed: Option<Box<Feed>>,
+    pub(crate) key_offsets: Option<Box<KeyOffsets>>,
     pub(crate) map: ShardMap,
-    pub(crate) dbs: Databases,
     /// Blocked clients by key.
     pub waiting: Waiting,
+    pub(crate) dbs: Databases,
+    pub(crate) sinks: Sinks,
     /// Watched keys.
     pub watched: Watched,
+    pub(crate) counts: Counter,
     /// Keys that an operation under way keeps though it has let go of the lock.
     pub kept: Kept,
-    pub(crate) key_offsets: Option<Box<KeyOffsets>>,
-    pub(crate) counts: Counter,
     /// The field names of small hashes. A shard that was given no table makes its own.
     pub(crate) names: Option<NameTable>,
     /// Packs new keys, with the templates that the shards of a server share.
     pub packer: Packer,
     /// The state of compression, which the shards of a server share.
     pub compression: Arc<Compression>,
-    pub(crate) sinks: Sinks,
     /// Big collections on their way into a snapshot, the one in progress first.
     pub(crate) bigs: VecDeque<Big>,
     /// Big collections that are to be begun before the next change.
     pub(crate) noted: Vec<Noted>,
-    /// Present once the change feed has a subscriber.
-    pub(crate) feed: Option<Box<Feed>>,
 }
 
 impl Shard {
@@ -78,7 +84,21 @@ impl Shard {
         }
     }
 
+    /// Requests what a lookup reads of a database before its table's directory.
+    #[inline]
+    pub fn prefetch(&self, db: DbIndex) {
+        self.dbs.near(db).into_iter().for_each(prefetch::for_read);
+    }
+
+    /// Requests what a write reads besides.
+    #[inline]
+    pub fn prefetch_for_write(&self, db: DbIndex) {
+        self.dbs.near(db).into_iter().for_each(|db| prefetch::span(db, 2));
+        prefetch::span(&self.sinks, 3);
+    }
+
     /// One database.
+    #[inline]
     pub fn db(&self, db: DbIndex) -> &Db {
         &self.dbs[db.index()]
     }
@@ -118,14 +138,16 @@ impl Shard {
     /// Brings the numbers of keys up to date.
     #[inline]
     pub fn publish_counts(&mut self) {
-        self.counts.publish(&mut self.dbs);
+        if self.dbs.has_changed() {
+            self.counts.publish(&mut self.dbs);
+        }
     }
 
     /// Exchanges two databases, with all that is registered in the snapshots under way.
     pub fn swap_dbs(&mut self, a: DbIndex, b: DbIndex) {
         self.dbs.swap(a, b);
-        self.counts.note(a);
-        self.counts.note(b);
+        self.dbs.note(a);
+        self.dbs.note(b);
         self.publish_replaced(a);
         self.publish_replaced(b);
         self.publish_counts();
@@ -140,7 +162,7 @@ impl Shard {
             self.before_change(db, hash, &key);
         }
         let old = std::mem::replace(&mut self.dbs[db.index()], Db::new(self.map));
-        self.counts.note(db);
+        self.dbs.note(db);
         self.publish_replaced(db);
         self.publish_counts();
         self.offer_to_snapshots(old)
@@ -183,7 +205,7 @@ impl Shard {
         old.features = part.features;
         old.tables.put_slot(slot, table);
         self.publish_slot(db, slot, Some(&old));
-        self.counts.note(db);
+        self.dbs.note(db);
         self.publish_counts();
         // The keys may be put back: they keep a copy of what a snapshot goes on with.
         self.orphan_all(&mut old, Value::clone);
@@ -208,7 +230,7 @@ impl Shard {
             part.timed.join(content.timed, self.map);
             part.features |= content.features;
             self.publish_slot(db, slot, None);
-            self.counts.note(db);
+            self.dbs.note(db);
             self.publish_counts();
         }
     }
@@ -218,7 +240,7 @@ impl Shard {
         debug_assert!(self.dbs[db.index()].is_empty(), "nothing is lost");
         self.dbs[db.index()] = content;
         self.publish_replaced(db);
-        self.counts.note(db);
+        self.dbs.note(db);
         self.publish_counts();
     }
 
@@ -379,7 +401,7 @@ impl Shard {
     /// The same with the packer, for a key that may be new.
     #[inline(always)]
     pub(crate) fn parts_to_insert(&mut self, db: DbIndex, hash: u64) -> (&mut KeyTable, Observers<'_>, &mut Packer) {
-        self.counts.note(db);
+        self.dbs.note(db);
         let db = &mut self.dbs[db.index()];
         let table = db.tables.of_mut(hash);
         let (at_cut, walking) = (db.at_cut, table.walking());

@@ -22,7 +22,8 @@ impl Shard {
         let hidden = places.iter().any(|bits| *bits != 0).then(|| places.into());
         if hidden != self.dbs.hidden {
             self.dbs.hidden = hidden;
-            self.dbs.iter().for_each(|(db, _)| self.counts.note(db));
+            let all = Vec::from_iter(self.dbs.iter().map(|(db, _)| db));
+            all.into_iter().for_each(|db| self.dbs.note(db));
             self.publish_counts();
         }
     }
@@ -54,7 +55,7 @@ impl Shard {
             let is_gone = of == db && old.tables.slot(slot_of_hash(key.hash)).is_some();
             is_gone.then(|| (old.tables.find(&key).is_some(), After::Gone))
         });
-        self.counts.note(db);
+        self.dbs.note(db);
         self.publish_counts();
         slots.iter().for_each(|slot| self.publish_slot(db, *slot, Some(&old)));
         inspect(&mut self.watched, &old);

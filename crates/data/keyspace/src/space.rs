@@ -260,12 +260,9 @@ impl<'s> View<'s> {
     }
 }
 
-/// Updates the LRU or LFU data of an entry that is read. Returns the old access word if an LFU counter has changed, so
-/// that a script that is rolled back and retried does not count the access twice.
+/// Sets the access word of an entry that is read.
 #[inline(always)]
-fn note_use(found: &Found<'_, Entry<Value>>, clock: AccessClock, coin: u32) -> Option<u32> {
-    let former = word_of(found);
-    let word = clock.touched(former, coin);
+fn set_word(found: &Found<'_, Entry<Value>>, word: u32) {
     found.set_access(word as u16);
     let high = (word >> 16) as u8;
     // The low 16 bits are in the hash table's bucket. The high byte is in the entry, and changes only about every 18
@@ -273,7 +270,28 @@ fn note_use(found: &Found<'_, Entry<Value>>, clock: AccessClock, coin: u32) -> O
     if found.mark() != high {
         found.touch_mark(high);
     }
-    (clock.lfu && word != former).then_some(former)
+}
+
+/// Counts a read under an LFU policy. Returns the old access word if it has changed, so that a script that is rolled back
+/// and retried does not count the access twice.
+#[inline(never)]
+fn count_use(found: &Found<'_, Entry<Value>>, clock: &AccessClock, coin: &mut u32) -> Option<u32> {
+    let former = word_of(found);
+    let word = clock.touched(former, toss(coin));
+    set_word(found, word);
+    (word != former).then_some(former)
+}
+
+/// The random number for one LFU increment.
+#[inline]
+pub(crate) fn toss(coin: &mut u32) -> u32 {
+    // xorshift32 suffices, because predicting it gains nothing. Its state must not be zero, or it would stay zero.
+    let mut x = (*coin).max(1);
+    x ^= x << 13;
+    x ^= x >> 17;
+    x ^= x << 5;
+    *coin = x;
+    x
 }
 
 fn word_of(found: &Found<'_, Entry<Value>>) -> u32 {
@@ -291,6 +309,44 @@ fn string_of(payload: Payload<'_, Value>) -> Result<StringRef<'_>, Error> {
     }
 }
 
+/// The locked shards of a [`Space`].
+type Locked<'a> = [(ShardId, &'a mut Shard)];
+
+/// The index of a shard, if `places` has it.
+#[inline(always)]
+fn listed(shards: &Locked<'_>, places: &[u16], id: ShardId) -> Option<usize> {
+    let at = places.get(id.index()).map_or(0, |at| usize::from(*at));
+    shards.get(at).is_some_and(|(held, _)| *held == id).then_some(at)
+}
+
+#[inline(never)]
+fn search(shards: &Locked<'_>, map: ShardMap, id: ShardId) -> Option<usize> {
+    if shards.len() == map.shards() {
+        return Some(id.index());
+    }
+    // Locked shards are spread evenly, so start searching at the interpolated position.
+    let mut at = (id.index() * shards.len()) >> map.bits();
+    while shards.get(at)?.0 < id {
+        at += 1;
+    }
+    shards[..=at].iter().rposition(|(held, _)| *held == id)
+}
+
+#[inline(always)]
+fn locked<'s>(shards: &'s mut Locked<'_>, places: &[u16], map: ShardMap, id: ShardId) -> Option<&'s mut Shard> {
+    match listed(shards, places, id) {
+        Some(at) => Some(shards[at].1),
+        None => search_mut(shards, map, id),
+    }
+}
+
+#[inline(never)]
+fn search_mut<'s>(shards: &'s mut Locked<'_>, map: ShardMap, id: ShardId) -> Option<&'s mut Shard> {
+    Some(shards[search(shards, map, id)?].1)
+}
+
+/// The shard of a key is not locked: the command's key specification is wrong, and continuing could corrupt data that
+/// another thread is changing.
 #[cold]
 fn not_named(key: &Key<'_>) -> ! {
     panic!("a command touched \"{}\", which its key specification does not name", key.bytes.escape_ascii())
@@ -462,40 +518,26 @@ impl<'a> Space<'a> {
 
     /// Whether the operation holds the shard of this key.
     pub fn holds(&self, key: &Key<'_>) -> bool {
-        self.position(self.map.of(key.hash)).is_some()
+        self.shard_ref(self.map.of(key.hash)).is_some()
     }
 
-    #[inline(always)]
-    fn position(&self, id: ShardId) -> Option<usize> {
-        let at = self.places.get(id.index()).map_or(0, |at| usize::from(*at));
-        if self.shards.get(at).is_some_and(|(held, _)| *held == id) { Some(at) } else { self.search(id) }
-    }
-
-    #[inline(never)]
-    fn search(&self, id: ShardId) -> Option<usize> {
-        if self.shards.len() == self.map.shards() {
-            return Some(id.index());
-        }
-        // Locked shards are spread evenly, so start searching at the interpolated position.
-        let held = &self.shards[..];
-        let mut at = (id.index() * held.len()) >> self.map.bits();
-        while held.get(at)?.0 < id {
-            at += 1;
-        }
-        held[..=at].iter().rposition(|(held, _)| *held == id)
-    }
-
-    /// The index in `shards` of a key's shard. Panics if that shard is not locked: the command's key specification is
-    /// then wrong, and continuing could corrupt data that another thread is changing.
-    #[inline(always)]
-    fn position_of(&self, key: &Key<'_>) -> usize {
-        self.position(self.map.of(key.hash)).unwrap_or_else(|| not_named(key))
-    }
-
+    /// The shard of a key. Panics if it is not locked.
     #[inline(always)]
     pub(crate) fn shard(&mut self, key: &Key<'_>) -> &mut Shard {
-        let at = self.position_of(key);
-        self.shards[at].1
+        self.shard_mut(self.map.of(key.hash)).unwrap_or_else(|| not_named(key))
+    }
+
+    /// The entry of a key, even if it has expired.
+    fn stored(&self, key: &Key<'_>) -> Option<View<'_>> {
+        self.shard_ref(self.map.of(key.hash)).unwrap_or_else(|| not_named(key)).db(self.db).get(key)
+    }
+
+    /// Calls `f` with the shard of each key that was passed to [`Space::begin_command`].
+    #[inline(always)]
+    pub fn for_shards_of_command(&mut self, mut f: impl FnMut(&mut Shard)) {
+        for key in self.known {
+            self.shard_mut(self.map.of(key.hash)).into_iter().for_each(&mut f);
+        }
     }
 
     /// All locked shards, for commands that work on the whole keyspace.
@@ -512,15 +554,14 @@ impl<'a> Space<'a> {
     /// The shard with this ID, if the operation has locked it.
     #[inline]
     pub fn shard_ref(&self, id: ShardId) -> Option<&Shard> {
-        let at = self.position(id)?;
-        Some(&*self.shards[at].1)
+        let shards = &self.shards[..];
+        Some(shards[listed(shards, self.places, id).or_else(|| search(shards, self.map, id))?].1)
     }
 
     /// Like [`Space::shard_ref`], but returns a mutable reference.
-    #[inline]
+    #[inline(always)]
     pub fn shard_mut(&mut self, id: ShardId) -> Option<&mut Shard> {
-        let at = self.position(id)?;
-        Some(self.shards[at].1)
+        locked(&mut self.shards, self.places, self.map, id)
     }
 
     /// Looks up a key for a read, like Redis's `lookupKeyRead`. Counts a hit or a miss, and updates the LRU or LFU
@@ -535,12 +576,17 @@ impl<'a> Space<'a> {
             Ok(view) => Some(view),
             Err(space) => {
                 space.stats.misses += 1;
-                if unlikely(space.wanted.misses) {
-                    space.notes.push((Note::Miss, space.db, key.bytes.into()));
+                if space.wanted.misses {
+                    space.note(Note::Miss, key);
                 }
                 None
             }
         }
+    }
+
+    #[cold]
+    pub(crate) fn note(&mut self, note: Note, key: &Key<'_>) {
+        self.notes.push((note, self.db, key.bytes.into()));
     }
 
     /// Like [`Space::find`], but leaves the LRU or LFU data unchanged (`EXISTS`, `TTL`, `TYPE`).
@@ -573,9 +619,7 @@ impl<'a> Space<'a> {
 
     /// Like [`Space::peek`], but never deletes an expired key, so that several values can be borrowed at once.
     pub fn glance(&self, key: &Key<'_>) -> Option<View<'_>> {
-        let at = self.position_of(key);
-        let view = View(self.shards[at].1.dbs[self.db.index()].tables.of(key.hash).find(key.hash, key.bytes)?);
-        (self.on_expired == OnExpired::Obey || !view.is_expired(self.now)).then_some(view)
+        self.stored(key).filter(|view| self.on_expired == OnExpired::Obey || !view.is_expired(self.now))
     }
 
     /// Whether the key exists and has not expired. Like [`Space::peek`], it does not count as an access, but does
@@ -597,8 +641,7 @@ impl<'a> Space<'a> {
     /// Returns a collection that this operation has already looked up. It takes `&self`, so that several can be
     /// borrowed at once. It does not check the TTL, because the first lookup has handled expiration.
     pub fn read_again<T: Typed>(&self, key: &Key<'_>) -> Option<&T> {
-        let at = self.position_of(key);
-        match self.shards[at].1.dbs[self.db.index()].tables.of(key.hash).find(key.hash, key.bytes)?.payload() {
+        match self.stored(key)?.payload() {
             Payload::Value(value) => T::of(value),
             _ => None,
         }
@@ -618,19 +661,22 @@ impl<'a> Space<'a> {
     /// Deletes an expired key if `on_expired` says so.
     #[inline(always)]
     fn find_alive(&mut self, key: &Key<'_>, touch: bool, hits: u64) -> Result<View<'_>, &mut Self> {
-        let coin = if touch { self.toss() } else { 0 };
         let found = Found::within(
             self,
             #[inline(always)]
             |space| {
-                let table = space.shards[space.position_of(key)].1.dbs[space.db.index()].tables.of(key.hash);
+                let shard = locked(&mut space.shards, space.places, space.map, space.map.of(key.hash));
+                let table = shard.unwrap_or_else(|| not_named(key)).dbs[space.db.index()].tables.of(key.hash);
                 let view = View(table.find_inline(key.hash, key.bytes).ok_or(false)?);
                 if unlikely(view.is_expired(space.now)) && space.on_expired != OnExpired::Obey {
                     return Err(true);
                 }
                 space.stats.hits += hits;
-                if touch
-                    && let Some(former) = note_use(&view.0, space.clock, coin)
+                if touch && !(space.clock.lfu | space.clock.lrm) {
+                    set_word(&view.0, space.clock.tick);
+                } else if touch
+                    && space.clock.lfu
+                    && let Some(former) = count_use(&view.0, &space.clock, &mut space.coin)
                     && let Some(undo) = &mut space.undo
                 {
                     undo.save_access(space.db, key, former);
@@ -638,59 +684,32 @@ impl<'a> Space<'a> {
                 Ok(view.0)
             },
         );
-        found.map(View).map_err(|(space, has_expired)| {
-            if has_expired && space.on_expired == OnExpired::Delete {
-                space.expire_now(key);
-            }
-            space
-        })
+        found.map(View).map_err(|(space, has_expired)| space.after_miss(key, has_expired))
     }
 
-    /// Returns `None` if the key has expired for this operation, and then deletes it if `on_expired` says so. Like
-    /// Redis's `expireIfNeeded`.
+    /// A lookup has found no live key. Deletes an expired one if `on_expired` says so, like Redis's `expireIfNeeded`.
     #[inline(always)]
-    pub(crate) fn drop_expired(&mut self, key: &Key<'_>) -> Option<()> {
-        let (db, at) = (self.db, self.position_of(key));
-        // Only a table with TTLs needs this extra lookup. The caller's own lookup then hits the CPU cache.
-        if self.shards[at].1.dbs[db.index()].tables.of(key.hash).flagged() == 0 || self.on_expired == OnExpired::Obey {
-            return Some(());
-        }
-        self.drop_if_due(key)
-    }
-
-    #[inline(never)]
-    fn drop_if_due(&mut self, key: &Key<'_>) -> Option<()> {
-        let (db, now, policy) = (self.db, self.now, self.on_expired);
-        let table = self.shard(key).dbs[db.index()].tables.of(key.hash);
-        let Some(found) = table.find(key.hash, key.bytes) else { return Some(()) };
-        if !found.flag() || found.expire().is_none_or(|at| !now.is_past(at)) {
-            return Some(());
-        }
-        if policy == OnExpired::Delete {
+    pub(crate) fn after_miss(&mut self, key: &Key<'_>, has_expired: bool) -> &mut Self {
+        if unlikely(has_expired) && self.on_expired == OnExpired::Delete {
             self.expire_now(key);
         }
+        self
+    }
+
+    /// Returns `None` if the key has expired for this operation, and then deletes it if `on_expired` says so.
+    #[inline]
+    pub(crate) fn drop_expired(&mut self, key: &Key<'_>) -> Option<()> {
+        let (db, is_obeyed) = (self.db, self.on_expired == OnExpired::Obey);
+        // Only a table with TTLs needs this extra lookup. The caller's own lookup then hits the CPU cache.
+        if is_obeyed || self.shard(key).db(db).tables.of(key.hash).flagged() == 0 || !self.is_expired(key) {
+            return Some(());
+        }
+        self.after_miss(key, true);
         None
     }
 
     /// Whether the key is stored but has expired. Changes nothing.
     pub fn is_expired(&mut self, key: &Key<'_>) -> bool {
-        let (db, now) = (self.db, self.now);
-        let found = self.shard(key).dbs[db.index()].tables.of(key.hash).find(key.hash, key.bytes);
-        found.is_some_and(|found| found.flag() && found.expire().is_some_and(|at| now.is_past(at)))
-    }
-
-    /// A random number for one LFU increment. Returns 0 under other policies, which do not use it.
-    #[inline]
-    pub(crate) fn toss(&mut self) -> u32 {
-        if !self.clock.lfu {
-            return 0;
-        }
-        // xorshift32 suffices, because predicting it gains nothing. Its state must not be zero, or it would stay zero.
-        let mut x = self.coin.max(1);
-        x ^= x << 13;
-        x ^= x >> 17;
-        x ^= x << 5;
-        self.coin = x;
-        x
+        self.stored(key).is_some_and(|view| view.is_expired(self.now))
     }
 }

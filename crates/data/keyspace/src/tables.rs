@@ -39,10 +39,11 @@ const POSITION_MASK: u64 = (1 << CURSOR_BITS) - 1;
 
 /// See the head of this file.
 #[derive(Default)]
+#[repr(C)]
 pub(crate) struct Tables {
+    slots: Option<Box<Slots>>,
     /// All entries; in cluster mode none, ever.
     one: KeyTable,
-    slots: Option<Box<Slots>>,
 }
 
 struct Slots {
@@ -143,16 +144,20 @@ impl Tables {
         self.of(key.hash).find(key.hash, key.bytes)
     }
 
-    /// Brings the sums up to date, and frees tables that hold nothing any more.
-    #[inline]
-    pub fn settle(&mut self, hidden: &Hidden) {
-        self.one.close_entry();
-        if let Some(slots) = &mut self.slots {
-            slots.settle();
-            if slots.hidden.as_ref().map(Arc::as_ptr) != hidden.as_ref().map(Arc::as_ptr) {
-                slots.hide(hidden.clone());
-            }
+    /// Brings the sums up to date, and frees tables that hold nothing any more. Returns the entries that are not hidden, how many
+    /// of those have an expiry, and the footprint, or 0 if there is no entry at all.
+    #[inline(always)]
+    pub fn settle(&mut self, hidden: &Hidden) -> (usize, usize, usize) {
+        let Some(slots) = &mut self.slots else {
+            self.one.close_entry();
+            return (self.one.len(), self.one.flagged(), if self.one.is_empty() { 0 } else { self.one.footprint() });
+        };
+        slots.settle();
+        if slots.hidden.as_ref().map(Arc::as_ptr) != hidden.as_ref().map(Arc::as_ptr) {
+            slots.hide(hidden);
         }
+        let bytes = if slots.len == 0 { 0 } else { slots.bytes };
+        (slots.len - slots.hidden_len, slots.flagged - slots.hidden_flagged, bytes)
     }
 
     #[inline]
@@ -399,6 +404,7 @@ impl Slots {
         self.places[place].get_or_insert_default()
     }
 
+    #[inline(never)]
     fn settle(&mut self) {
         while let Some(Touched { place, len, flagged, bytes }) = self.touched.pop() {
             let Some(table) = &mut self.places[place] else { continue };
@@ -426,8 +432,8 @@ impl Slots {
     }
 
     #[cold]
-    fn hide(&mut self, hidden: Hidden) {
-        self.hidden = hidden;
+    fn hide(&mut self, hidden: &Hidden) {
+        self.hidden.clone_from(hidden);
         let tables = self.places().filter(|at| self.is_hidden(*at)).map(|at| self.at(at));
         (self.hidden_len, self.hidden_flagged) =
             tables.fold((0, 0), |(len, flagged), table| (len + table.len(), flagged + table.flagged()));

@@ -199,7 +199,7 @@ impl Space<'_> {
     pub fn timed(&mut self, key: &Key<'_>, kind: ElementKind, at: UnixMillis) {
         let db = self.db;
         let shard = self.shard(key);
-        shard.counts.note(db);
+        shard.dbs.note(db);
         shard.dbs[db.index()].timed.lower(key, kind, at.0);
     }
 
@@ -207,7 +207,7 @@ impl Space<'_> {
     pub fn untimed(&mut self, key: &Key<'_>) {
         let db = self.db;
         let shard = self.shard(key);
-        shard.counts.note(db);
+        shard.dbs.note(db);
         shard.dbs[db.index()].timed.forget(key);
     }
 

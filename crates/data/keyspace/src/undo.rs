@@ -386,13 +386,9 @@ impl Space<'_> {
     fn set_head(&mut self, key: &Key<'_>, expire: Option<i64>, access: u32) {
         let (table, mut observers) = self.change(key);
         let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut observers) else { return };
-        found.get_mut().set_expire(expire);
-        found.get_mut().set_mark((access >> 16) as u8);
+        found.set_expire(expire);
+        found.set_mark((access >> 16) as u8);
         found.set_access(access as u16);
-        found.set_flag(expire.is_some());
-        if let Some(at) = expire {
-            found.due(at.max(0) as u64);
-        }
     }
 }
 

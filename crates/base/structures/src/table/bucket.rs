@@ -19,10 +19,10 @@ use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
 /// Entries in one bucket.
 pub(super) const SLOTS: usize = 7;
 
-const HANDED: u64 = 0b11;
+const HANDED: u8 = 0b11;
 const SPILL_SHIFT: u32 = 2;
 const COUNT_SHIFT: u32 = 5;
-const COUNT_ONE: u64 = 1 << COUNT_SHIFT;
+const COUNT_ONE: u8 = 1 << COUNT_SHIFT;
 
 const FLAG: usize = 1;
 const CODE_SHIFT: u32 = 1;
@@ -88,17 +88,32 @@ impl Word {
     }
 }
 
+/// A slot. It is atomic because readers that share the table write access words; every access is relaxed, thus a plain load or store.
+pub(super) struct Slot(AtomicPtr<u8>);
+
+impl Slot {
+    #[inline]
+    pub(super) fn get(&self) -> Word {
+        Word(self.0.load(Relaxed))
+    }
+
+    #[inline]
+    pub(super) fn set(&self, word: Word) {
+        self.0.store(word.0, Relaxed);
+    }
+}
+
 #[repr(C, align(64))]
 pub(super) struct Bucket {
-    meta: u64,
-    /// Atomic because readers that share the table write access words; every access is relaxed, thus a plain load or store.
-    slots: [AtomicPtr<u8>; SLOTS],
+    /// The control byte and the tags.
+    meta: [u8; 1 + SLOTS],
+    slots: [Slot; SLOTS],
 }
 
 impl Bucket {
     #[inline]
     pub(super) fn len(&self) -> usize {
-        (self.meta as u8 >> COUNT_SHIFT) as usize
+        usize::from(self.meta[0] >> COUNT_SHIFT)
     }
 
     #[inline]
@@ -106,37 +121,48 @@ impl Bucket {
         self.len() == SLOTS
     }
 
-    /// The slots in use whose tag is `tag`.
+    /// The slots in use whose tag is `tag`. After the first, there may be some whose tag differs in the lowest bit.
     #[inline]
     pub(super) fn matches(&self, tag: u8) -> Matches {
-        const LOW: u64 = 0x7f7f_7f7f_7f7f_7f7f;
-        let differing = self.meta ^ (u64::from(tag) * 0x0101_0101_0101_0100);
-        // The high bit of a byte stays set where the byte was zero, that is where the tags are equal.
-        let equal = !(((differing & LOW) + LOW) | differing | LOW);
-        let in_use = u64::MAX >> (8 * (SLOTS - self.len()));
-        Matches(equal & in_use & !0xff)
+        const ONES: u64 = u64::MAX / 0xff;
+        /// The high bit of each tag in use, by their count.
+        const IN_USE: [u64; SLOTS + 1] = {
+            let (mut bits, mut len) = ([0; _], 1);
+            while len <= SLOTS {
+                bits[len] = bits[len - 1] << 8 | 0x80;
+                len += 1;
+            }
+            bits
+        };
+        let differing = (u64::from_le_bytes(self.meta) >> 8) ^ (u64::from(tag) * ONES);
+        // A byte that is zero borrows, which sets its high bit.
+        Matches(differing.wrapping_sub(ONES) & !differing & IN_USE[self.len()])
     }
 
     #[inline]
     pub(super) fn tag(&self, slot: usize) -> u8 {
-        (self.meta >> (8 * (slot + 1))) as u8
+        self.meta[1 + slot]
     }
 
     #[inline]
     fn set_tag(&mut self, slot: usize, tag: u8) {
-        let shift = 8 * (slot + 1);
-        self.meta = self.meta & !(0xff << shift) | u64::from(tag) << shift;
+        self.meta[1 + slot] = tag;
+    }
+
+    #[inline]
+    pub(super) fn slot(&self, slot: usize) -> &Slot {
+        &self.slots[slot]
     }
 
     #[inline]
     pub(super) fn word(&self, slot: usize) -> Word {
-        Word(self.slots[slot].load(Relaxed))
+        self.slots[slot].get()
     }
 
     /// Overwrites a slot, the tag stays.
     #[inline]
     pub(super) fn set_word(&self, slot: usize, word: Word) {
-        self.slots[slot].store(word.0, Relaxed);
+        self.slots[slot].set(word);
     }
 
     /// Adds an entry behind the others and answers its slot.
@@ -146,7 +172,7 @@ impl Bucket {
         debug_assert!(slot < SLOTS);
         self.set_tag(slot, tag);
         self.set_word(slot, word);
-        self.meta += COUNT_ONE;
+        self.meta[0] += COUNT_ONE;
         slot
     }
 
@@ -168,26 +194,26 @@ impl Bucket {
         self.set_word(slot, last_word);
         self.set_tag(last, tag);
         self.set_word(last, word);
-        self.meta -= COUNT_ONE;
+        self.meta[0] -= COUNT_ONE;
         last
     }
 
     #[inline]
     pub(super) fn give_back(&mut self) {
         debug_assert!(!self.is_full());
-        self.meta += COUNT_ONE;
+        self.meta[0] += COUNT_ONE;
     }
 
     /// The spill bits: bit `code` (1 … 3) is set when an entry of this home is at place `code`.
     #[inline]
     pub(super) fn spills(&self) -> u32 {
-        (self.meta as u32 >> SPILL_SHIFT & 0b111) << 1
+        u32::from(self.meta[0] >> SPILL_SHIFT & 0b111) << 1
     }
 
     #[inline]
     pub(super) fn set_spill(&mut self, code: usize, spill: bool) {
         let shift = SPILL_SHIFT as usize + code - 1;
-        self.meta = self.meta & !(1 << shift) | u64::from(spill) << shift;
+        self.meta[0] = self.meta[0] & !(1 << shift) | u8::from(spill) << shift;
     }
 
     /// Whether an entry in use stands here as spill `code` of another bucket.
@@ -198,12 +224,12 @@ impl Bucket {
     /// The handed-over bits as they are stored: to be compared with the table's parity.
     #[inline]
     pub(super) fn handed(&self) -> u8 {
-        (self.meta & HANDED) as u8
+        self.meta[0] & HANDED
     }
 
     #[inline]
     pub(super) fn set_handed(&mut self, handed: u8) {
-        self.meta = self.meta & !HANDED | u64::from(handed) & HANDED;
+        self.meta[0] = self.meta[0] & !HANDED | handed & HANDED;
     }
 }
 
@@ -218,7 +244,7 @@ impl Iterator for Matches {
         if self.0 == 0 {
             return None;
         }
-        let slot = (self.0.trailing_zeros() / 8) as usize - 1;
+        let slot = (self.0.trailing_zeros() / 8) as usize;
         self.0 &= self.0 - 1;
         Some(slot)
     }

@@ -4,18 +4,37 @@
 //! home only when their spill bits say that there is something. What is found is shown through a small guard that knows the
 //! slot, so that the access word and the flag are at hand without a second lookup.
 
-use super::bucket::{Bucket, Word};
-use super::segment::{PLACES, Segment};
+use super::bucket::{Bucket, Slot, Word};
+use super::segment::Segment;
 use super::snapshot::{Watch, hand_over};
 use super::{OWN_BITS, Table, Thin, peek};
 use std::mem::ManuallyDrop;
 use std::ops::Deref;
 use std::ptr::NonNull;
 
+macro_rules! within {
+    ($guard:ident) => {
+        /// Looks an entry up in whatever owns its table, and gives the owner back if `find` fails. The borrow checker rejects this
+        /// when it is written out, because it keeps the owner borrowed in both cases.
+        #[inline(always)]
+        pub fn within<T, Why: 'static>(
+            owner: &'a mut T,
+            find: impl for<'b> FnOnce(&'b mut T) -> Result<$guard<'b, E>, Why>,
+        ) -> Result<Self, (&'a mut T, Why)> {
+            let owner: *mut T = owner;
+            // SAFETY: it is the reference that was given, which is not used otherwise.
+            match find(unsafe { &mut *owner }) {
+                Ok(found) => Ok(found),
+                // SAFETY: `find` works for any lifetime, so it has not kept its reference, and `Why` borrows nothing.
+                Err(why) => Err((unsafe { &mut *owner }, why)),
+            }
+        }
+    };
+}
+
 /// An entry of a table, to be read.
 pub struct Found<'a, E: Thin> {
-    bucket: &'a Bucket,
-    slot: usize,
+    slot: &'a Slot,
     entry: ManuallyDrop<E>,
 }
 
@@ -24,51 +43,39 @@ impl<'a, E: Thin> Found<'a, E> {
     /// The slot is in use in a bucket of a table of `E` that is borrowed for `'a`.
     #[inline]
     pub(super) unsafe fn new(bucket: &'a Bucket, slot: usize) -> Found<'a, E> {
+        let slot = bucket.slot(slot);
         // SAFETY: the caller's promise.
-        Found { bucket, slot, entry: unsafe { peek(bucket.word(slot)) } }
+        Found { slot, entry: unsafe { peek(slot.get()) } }
     }
 
-    /// Looks an entry up in whatever owns its table, and gives the owner back if `find` fails. The borrow checker rejects this
-    /// when it is written out, because it keeps the owner borrowed in both cases.
-    #[inline(always)]
-    pub fn within<T, Why: 'static>(
-        owner: &'a mut T,
-        find: impl for<'b> FnOnce(&'b mut T) -> Result<Found<'b, E>, Why>,
-    ) -> Result<Found<'a, E>, (&'a mut T, Why)> {
-        let owner: *mut T = owner;
-        // SAFETY: it is the reference that was given, which is not used otherwise.
-        match find(unsafe { &mut *owner }) {
-            Ok(found) => Ok(found),
-            // SAFETY: `find` works for any lifetime, so it has not kept its reference, and `Why` borrows nothing.
-            Err(why) => Err((unsafe { &mut *owner }, why)),
-        }
-    }
+    within!(Found);
 
     /// The access word.
     #[inline]
     pub fn access(&self) -> u16 {
-        self.bucket.word(self.slot).access()
+        self.slot.get().access()
     }
 
     /// Writes the access word. Readers that share the table may do so at the same time: one of them wins.
     #[inline]
     pub fn set_access(&self, access: u16) {
         // A word that stays the same leaves the cache line clean, and shared between cores.
-        if self.access() != access {
-            self.bucket.set_word(self.slot, self.bucket.word(self.slot).with_access(access));
+        let word = self.slot.get();
+        if word.access() != access {
+            self.slot.set(word.with_access(access));
         }
     }
 
     #[inline]
     pub fn flag(&self) -> bool {
-        self.bucket.word(self.slot).flag()
+        self.slot.get().flag()
     }
 
     /// The entry's allocation. What it holds stays in place and unchanged for all of `'a`, longer than this guard lives: so the
     /// owner of `E` may write accessors that lend from it for `'a`.
     #[inline]
     pub fn raw(&self) -> NonNull<u8> {
-        self.bucket.word(self.slot).pointer()
+        self.slot.get().pointer()
     }
 }
 
@@ -96,13 +103,15 @@ pub struct FoundMut<'a, E: Thin> {
 }
 
 impl<'a, E: Thin> FoundMut<'a, E> {
-    #[inline]
+    #[inline(always)]
     fn new(table: &'a mut Table<E>, place: Place) -> FoundMut<'a, E> {
         let Place { at, segment, index, slot } = place;
         // SAFETY: the place was found in this table, which is borrowed mutably.
         let entry = unsafe { peek(segment.bucket(index).word(slot)) };
         FoundMut { table, at, segment, index, slot, lent: false, entry }
     }
+
+    within!(FoundMut);
 
     #[inline]
     fn word(&self) -> Word {
@@ -150,8 +159,9 @@ impl<'a, E: Thin> FoundMut<'a, E> {
 
     #[inline]
     pub fn set_access(&mut self, access: u16) {
-        if self.access() != access {
-            self.set_word(self.word().with_access(access));
+        let word = self.word();
+        if word.access() != access {
+            self.set_word(word.with_access(access));
         }
     }
 
@@ -292,7 +302,7 @@ impl<E: Thin> Table<E> {
     }
 
     /// The entry of `key` to be changed, or the place where it can be inserted.
-    #[inline]
+    #[inline(always)]
     pub fn probe<W: Watch<E>>(&mut self, hash: u64, key: &[u8], watch: &mut W) -> Probe<'_, E> {
         self.probe_by(hash, having(key), watch)
     }
@@ -361,33 +371,28 @@ impl<E: Thin> Table<E> {
         let (home, tag) = segment.home(hash);
         // SAFETY: a segment of the directory is alive, and `&self` keeps it unchanged.
         let bucket = unsafe { segment.bucket(home) };
-        if let Some(slot) = slot_of::<E>(bucket, tag, is) {
-            return Some((segment, home, slot));
-        }
-        let spills = bucket.spills();
-        if spills == 0 {
-            return None;
-        }
-        self.locate_spilled(segment, home, tag, is, spills)
+        let (index, slot) = match bucket.matches(tag).next() {
+            Some(slot) if holds(bucket, slot, is) => (home, slot),
+            None if bucket.spills() == 0 => return None,
+            _ => self.search(segment, home, tag, is).map(|(index, slot)| (index.into(), slot.into()))?,
+        };
+        Some((segment, index, slot))
     }
 
+    /// The rest of a lookup: the home bucket after its first match, and the places of its spills. Returns the bucket and the slot.
     #[inline(never)]
-    fn locate_spilled(
-        &self,
-        segment: Segment,
-        home: usize,
-        tag: u8,
-        is: impl Fn(&E) -> bool + Copy,
-        spills: u32,
-    ) -> Option<(Segment, usize, usize)> {
-        for code in (1..PLACES).filter(|code| spills >> code & 1 == 1) {
-            let index = segment.place(home, code);
-            // SAFETY: as in `locate`.
-            if let Some(slot) = slot_of::<E>(unsafe { segment.bucket(index) }, tag, is) {
-                return Some((segment, index, slot));
+    fn search(&self, segment: Segment, home: usize, tag: u8, is: impl Fn(&E) -> bool + Copy) -> Option<(u8, u8)> {
+        // SAFETY: as in `locate_inline`.
+        let bucket = |index| unsafe { segment.bucket(index) };
+        let (mut index, mut spills, mut slots) = (home, bucket(home).spills(), bucket(home).matches(tag));
+        slots.next();
+        loop {
+            if let Some(slot) = slots.find(|slot| holds(bucket(index), *slot, is)) {
+                return Some((index as u8, slot as u8));
             }
+            index = segment.place(home, spills.lowest_one()? as usize);
+            (slots, spills) = (bucket(index).matches(tag), spills & (spills - 1));
         }
-        None
     }
 }
 
@@ -396,11 +401,10 @@ fn having<E: Thin>(key: &[u8]) -> impl Fn(&E) -> bool + Copy {
     move |entry: &E| entry.has_key(key)
 }
 
+/// Whether a slot that [`Bucket::matches`] has returned holds the entry that `is` accepts.
 #[inline(always)]
-fn slot_of<E: Thin>(bucket: &Bucket, tag: u8, is: impl Fn(&E) -> bool) -> Option<usize> {
-    bucket.matches(tag).find(|&slot| {
-        // SAFETY: the slot is in use, and the bucket is borrowed for as long as the copy lives.
-        let entry = unsafe { peek::<E>(bucket.word(slot)) };
-        is(&entry)
-    })
+fn holds<E: Thin>(bucket: &Bucket, slot: usize, is: impl Fn(&E) -> bool) -> bool {
+    // SAFETY: the slot is in use, and the bucket is borrowed for as long as the copy lives.
+    let entry = unsafe { peek::<E>(bucket.word(slot)) };
+    is(&entry)
 }

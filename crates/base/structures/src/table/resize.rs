@@ -69,7 +69,7 @@ impl<E: Thin> Table<E> {
         let mut n = larger(segment.buckets());
         while let Some(size) = n {
             let target = Segment::new(size, segment.depth(), self.parity);
-            if self.distribute(&[at], &[target]).is_some() {
+            if self.distribute(&[at], [target]).is_some() {
                 self.install(at, target);
                 self.release(segment);
                 return;
@@ -89,7 +89,7 @@ impl<E: Thin> Table<E> {
         let mut n = 32;
         loop {
             let targets = [Segment::new(n, depth, self.parity), Segment::new(n, depth, self.parity)];
-            if let Some(tallies) = self.distribute(&[at], &targets) {
+            if let Some(tallies) = self.distribute(&[at], targets) {
                 let earliest = self.tallies[at].earliest;
                 let mut at = at;
                 if depth > self.depth {
@@ -203,7 +203,7 @@ impl<E: Thin> Table<E> {
         for size in smaller_sizes(self.tallies[at].len as usize).filter(|size| *size < segment.buckets()) {
             self.hand_over_segment(segment, watch);
             let target = Segment::new(size, segment.depth(), self.parity);
-            if self.distribute(&[at], &[target]).is_some() {
+            if self.distribute(&[at], [target]).is_some() {
                 self.install(at, target);
                 self.release(segment);
                 return;
@@ -245,7 +245,7 @@ impl<E: Thin> Table<E> {
         let (first, second) = (at.min(other_at), at.max(other_at));
         for size in smaller_sizes(len) {
             let target = Segment::new(size, depth, self.parity);
-            if let Some([mut tally, _]) = self.distribute(&[first, second], &[target]) {
+            if let Some([mut tally]) = self.distribute(&[first, second], [target]) {
                 tally.earliest = self.tallies[first].earliest.min(self.tallies[second].earliest);
                 self.deepest -= 2 * usize::from(segment.depth() == self.depth);
                 self.tallies[first] = tally;
@@ -263,13 +263,13 @@ impl<E: Thin> Table<E> {
 
     /// Copies the entries of the segments at `sources` (neighbours, in order) into `targets` (one or two neighbours that cover
     /// the same hashes), and answers their tallies without bounds; `None` if they do not fit.
-    fn distribute(&self, sources: &[usize], targets: &[Segment]) -> Option<[Tally; 2]> {
-        let mut tallies = [Tally::EMPTY; 2];
+    fn distribute<const N: usize>(&self, sources: &[usize], targets: [Segment; N]) -> Option<[Tally; N]> {
+        let mut tallies = [Tally::EMPTY; N];
         let depth = targets[0].depth();
         let needed = depth + targets[0].bits();
         for &at in sources {
             let fits = self.each_hash(at, needed, |hash, word| {
-                let which = if targets.len() == 2 { (hash << (depth - 1) >> 63) as usize } else { 0 };
+                let which = if N == 2 { (hash << (depth - 1) >> 63) as usize } else { 0 };
                 tallies[which].len += 1;
                 tallies[which].flagged += word.flag() as u32;
                 let (home, tag) = targets[which].home(hash);
@@ -286,6 +286,7 @@ impl<E: Thin> Table<E> {
 
     /// Calls `f` with every entry of the segment at `at` and its hash, of which at least the top `needed` bits are right;
     /// stops and answers false when `f` does.
+    #[inline]
     pub(super) fn each_hash(&self, at: usize, needed: u32, mut f: impl FnMut(u64, Word) -> bool) -> bool {
         let segment = self.segments[at];
         let prefix = self.prefix(at);

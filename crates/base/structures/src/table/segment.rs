@@ -143,17 +143,13 @@ impl Segment {
     /// The bucket that is place `code` of `home`.
     #[inline]
     pub(super) fn place(self, home: usize, code: usize) -> usize {
-        let n = self.buckets();
-        let index = home + self.offset(code);
-        if index >= n { index - n } else { index }
+        wrapped(home + self.offset(code), self.buckets())
     }
 
     /// The home whose place `code` is bucket `index`.
     #[inline]
     pub(super) fn home_of(self, index: usize, code: usize) -> usize {
-        let n = self.buckets();
-        let offset = self.offset(code);
-        if index >= offset { index - offset } else { index + n - offset }
+        wrapped(index + self.buckets() - self.offset(code), self.buckets())
     }
 
     /// # Safety
@@ -252,25 +248,24 @@ impl Segment {
                 len += 1;
             }
         }
-        let roots = len;
+        let (roots, n, offsets) = (len, self.buckets(), [0, 1, 2, 3].map(|code| self.offset(code)));
         while next < len {
             let index = usize::from(queue[next].index);
             // Entries of one bucket with the same code have the same places: one of them stands for all.
-            let mut slots = [None; PLACES];
+            let mut slots = [u8::MAX; PLACES];
             for slot in 0..SLOTS {
                 // SAFETY: queued indexes are places, below the number of buckets, and full; nothing is borrowed mutably here.
-                slots[unsafe { self.bucket(index) }.word(slot).code()] = Some(slot);
+                slots[unsafe { self.bucket(index) }.word(slot).code()] = slot as u8;
             }
-            for (own_code, slot) in slots.into_iter().enumerate() {
-                let Some(slot) = slot else { continue };
-                let other_home = self.home_of(index, own_code);
-                for code in 0..PLACES {
-                    let target = self.place(other_home, code);
+            for own_code in (0..PLACES).filter(|code| slots[*code] != u8::MAX) {
+                let (slot, other_home) = (slots[own_code], wrapped(index + n - offsets[own_code], n));
+                for (code, offset) in offsets.iter().enumerate() {
+                    let target = wrapped(other_home + offset, n);
                     if seen >> target & 1 == 1 {
                         continue;
                     }
                     seen |= 1 << target;
-                    queue[len] = Step { index: target as u8, code: code as u8, from: next as u8, slot: slot as u8 };
+                    queue[len] = Step { index: target as u8, code: code as u8, from: next as u8, slot };
                     // SAFETY: as above.
                     if !unsafe { self.bucket(target) }.is_full() {
                         // SAFETY: the chain ends in a bucket with room; the caller's promise covers the rest.
@@ -331,6 +326,12 @@ impl Segment {
         }
         (tag, word)
     }
+}
+
+/// `index % n`, for an index below `2 * n`.
+#[inline]
+fn wrapped(index: usize, n: usize) -> usize {
+    index.checked_sub(n).unwrap_or(index)
 }
 
 /// A bucket that a search for room has met, and the move that would put an entry into it: the one in `slot` of the bucket of

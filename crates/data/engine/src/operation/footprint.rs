@@ -4,12 +4,11 @@
 //! describe, it counts as reading and writing all of its shards.
 
 use command::context::Env;
-use command::row::Flags;
+use command::row::{Flags, Row};
 use command::traits::Traits;
 use keyspace::{Key, Space};
+use resp::args::Args;
 use structures::trim::Trim;
-
-use super::Call;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum Extent {
@@ -49,19 +48,19 @@ impl Footprint {
 
     /// Traces a command that has run. `logged`: it added records, if only for keys that it found expired.
     #[inline(never)]
-    pub(super) fn trace_call(&mut self, space: &Space<'_>, call: &Call<'_>, logged: bool) {
-        if call.row.traits.intersects(Traits::READS_BY_PATTERN.union(Traits::FOLLOWS_LINKS)) {
+    pub(super) fn trace_call(&mut self, space: &Space<'_>, row: &Row, args: &Args<'_>, logged: bool) {
+        if row.traits.intersects(Traits::READS_BY_PATTERN.union(Traits::FOLLOWS_LINKS)) {
             return self.cover_shards();
         }
-        let writes = logged || call.row.has(Flags::WRITE);
+        let writes = logged || row.has(Flags::WRITE);
         if !space.known_keys().is_empty() {
             return space.known_keys().iter().for_each(|key| self.trace(space, key.hash, writes));
         }
-        let keys = call.row.keys_of(&call.args).unwrap_or_default();
+        let keys = row.keys_of(args).unwrap_or_default();
         if keys.is_empty() {
             self.cover_shards();
         }
-        keys.iter().for_each(|at| self.trace(space, space.key(call.args.at(at.index as usize)).hash, writes));
+        keys.iter().for_each(|at| self.trace(space, space.key(args.at(at.index as usize)).hash, writes));
     }
 
     /// Traces a key that has expired or was evicted.

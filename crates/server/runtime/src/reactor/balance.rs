@@ -11,7 +11,8 @@
 //!
 //! After long or frequent slow commands the threads stay apart for a while, since the next one would delay the other
 //! loops until it is noticed. While busy threads wait for CPUs, only commands of [`LONGEST_PREEMPTION`] count, because
-//! a command is also slow if its thread was preempted.
+//! a command is also slow if its thread was preempted. For the same reason, several busy threads are taken to be stalled
+//! by shorter commands only once a window has shown that so many get their CPUs.
 
 mod backoff;
 mod split;
@@ -134,6 +135,8 @@ pub(super) struct Balance {
     /// The splits that are in force, oldest first.
     splits: Vec<Split>,
     is_light: bool,
+    /// So many threads were in use in the last window, or 1 if they were busy and waited for CPUs.
+    with_cpus: usize,
     last_slow_command: Option<Duration>,
     /// Another slow command is expected until then.
     alert_until: Duration,
@@ -154,6 +157,7 @@ impl Balance {
             saturated: Average::default(),
             splits: Vec::new(),
             is_light: true,
+            with_cpus: 1,
             last_slow_command: None,
             alert_until: Duration::ZERO,
             no_merge_before: Duration::ZERO,
@@ -224,6 +228,11 @@ impl Balance {
         for thread in 0..self.seen.len() {
             let Some(seen) = self.seen[thread] else { continue };
             let Some(stall) = seen.stall(now) else { continue };
+            // Another thread would be preempted too, and each move would cause the next.
+            let may_be_preempted = !self.is_light && self.in_use().len() > self.with_cpus;
+            if may_be_preempted && seen.work.event_loop.is_some() && stall < LONGEST_PREEMPTION {
+                continue;
+            }
             let waiting: Vec<usize> = self.loops_of(thread).filter(|it| Some(*it) != seen.work.event_loop).collect();
             // The rest of a stall is unknown, so it is taken to be as long as its past.
             let cost = ROUND_TRIP * waiting.iter().map(|it| connections(*it) as u32).sum::<u32>();
@@ -236,7 +245,7 @@ impl Balance {
 
     /// Splits or merges threads at the end of a window.
     pub(super) fn adapt(&mut self, now: Duration, load: &Load) {
-        let is_starved = self.record(now, load);
+        let (is_starved, measured) = (self.record(now, load), self.in_use().len());
         for thread in self.in_use() {
             if self.connections_of(thread, load) > MOST_SHARED {
                 let leaving: Vec<usize> = self.loops_of(thread).skip(1).step_by(2).collect();
@@ -244,6 +253,7 @@ impl Balance {
             }
         }
         let is_preempted = load.cpu_wait >= STARVED_WAIT * self.in_use().len() as f32 && load.work() > FITS;
+        self.with_cpus = if is_preempted { 1 } else { measured };
         let may_merge = now >= if is_preempted { self.firm_hold_until } else { self.no_merge_before };
         if let Some(pair) = self.lightest_pair(load) {
             let fits = pair.iter().map(|thread| self.load_of(*thread, load)).sum::<f32>() <= FITS;

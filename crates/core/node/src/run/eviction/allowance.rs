@@ -8,7 +8,7 @@
 //! | Nearer, and the policy evicts | [`slack`] | Keys are evicted that much later or earlier |
 //! | Otherwise | None: each write compares | None |
 
-use keyspace::{Ledger, Mark};
+use keyspace::{Ledger, Mark, Shard, Space};
 
 use crate::control::Control;
 use crate::server::Server;
@@ -41,10 +41,15 @@ impl Allowance {
         control.env.max_memory == 0 || self.0.is_some()
     }
 
-    /// Whether such a write may still start.
+    /// Whether such a write may still start, after the one that has just run in `space`. Without a limit, a group declares
+    /// its memory only once, at its end.
     #[inline(always)]
-    pub fn lasts(&self, control: &Control, ledger: &Ledger) -> bool {
-        control.env.max_memory == 0 || self.spent(ledger).is_some_and(|(spent, bytes)| spent <= bytes)
+    pub fn lasts(&self, control: &Control, ledger: &Ledger, space: &mut Space<'_>) -> bool {
+        if control.env.max_memory == 0 {
+            return true;
+        }
+        space.for_shards_of_command(Shard::publish_counts);
+        self.spent(ledger).is_some_and(|(spent, bytes)| spent <= bytes)
     }
 
     /// Whether enough is left for a whole group.

@@ -66,37 +66,23 @@ impl Executor<'_> {
 
     #[inline(never)]
     fn lock_group(&mut self, client: &mut Client, control: &Control, cursor: &mut Cursor<'_>) {
-        let (server, map, leader) = (self.server, self.server.engine.map, &cursor.requests[0]);
+        let (server, leader, rest) = (self.server, &cursor.requests[0], cursor.requests[1..].iter());
         let (is_new, first_key) = (cursor.in_group == 0, leader.keys.0);
-        let fits = |next: &&Planned<'_>| !matches!(next.role, Role::Alone) && next.keys.1 - first_key <= MOST_KEYS;
-        let most = if is_new { 1 + cursor.requests[1..].iter().take_while(fits).count() } else { cursor.in_group };
-        let requests = &cursor.requests[..most];
-        if is_new {
-            let keys = &cursor.keys[leader.keys.1..requests[most - 1].keys.1];
-            keys.iter().for_each(|key| server.engine.shards.prefetch_lock(map.of(key.hash)));
-        }
-        let mut admission = self.admission_of_followers(client, control, leader);
+        let admission = self.admission_of_followers(client, control, leader);
+        let most = match admission {
+            _ if is_new => rest
+                .take_while(|next| !matches!(next.role, Role::Alone) && next.keys.1 - first_key <= MOST_KEYS)
+                .count(),
+            Some(_) => rest.take(cursor.in_group - 1).take_while(|next| !matches!(next.role, Role::Member(_))).count(),
+            None => return,
+        };
+        let requests = &cursor.requests[..=most];
         // A command that is queued in a transaction has not locked its own shards.
-        let (mut locked, mut followers) = (usize::from(client.multi.is_none()), 0);
-        'requests: for next in &requests[locked..] {
-            if admission.is_none() && !is_new {
-                break;
-            }
-            let (keys, mut is_awaited) = (cursor.keys_of(next), false);
-            for key in keys {
-                let Some(shard) = self.lease.lock_ahead(map.of(key.hash), &mut client.request.attempt) else {
-                    break 'requests;
-                };
-                is_awaited |= !shard.waiting.is_empty();
-            }
-            locked += 1;
-            let Some(admitted) = &mut admission else { continue };
-            if !admitted.admits(self, client, control, (next, keys), is_awaited) {
-                admission = None;
-            } else if admitted.transaction == Stage::Outside {
-                followers = locked - 1;
-            }
-        }
+        let from = if client.multi.is_some() { first_key } else { leader.keys.1 };
+        let end = from + self.lock_keys(client, &cursor.keys[from..requests[most].keys.1]);
+        let locked = requests.iter().rposition(|next| next.keys.1 <= end).map_or(0, |last| last + 1);
+        let followers =
+            admission.map_or(0, |mut admitted| admitted.followers(self, client, control, cursor, &requests[1..locked]));
         // Keys are frozen, or kept by a long script, under their shard's lock.
         if server.frozen.is_empty() && server.busy.queue.is_idle() {
             cursor.followers = followers;
@@ -112,6 +98,28 @@ impl Executor<'_> {
             self.turn.last_end = Some(now);
             cursor.begin_group(locked, now);
         }
+    }
+
+    /// Locks the shards of these keys, up to the first that is taken. Returns the number of keys before that.
+    #[inline(never)]
+    fn lock_keys(&mut self, client: &mut Client, keys: &[Key<'_>]) -> usize {
+        let (shards, map, db) = (&*self.server.engine.shards, self.server.engine.map, client.db);
+        // With one shard, the first key stands for all.
+        let distinct = if map.shards() == 1 { &keys[..keys.len().min(1)] } else { keys };
+        distinct.iter().for_each(|key| shards.prefetch_lock(map.of(key.hash)));
+        let is_taken = |key: &Key<'_>| {
+            let shard = self.lease.lock_ahead(map.of(key.hash), &mut client.request.attempt);
+            shard.inspect(|shard| shard.prefetch(db)).is_none()
+        };
+        distinct.iter().position(is_taken).unwrap_or(keys.len())
+    }
+
+    /// Prefetches the locked shards of a write. Returns false if clients are blocked in one, because serving them may need others.
+    #[inline]
+    fn prepare_write(&self, db: DbIndex, keys: &[Key<'_>]) -> bool {
+        let map = self.server.engine.map;
+        let shards = keys.iter().filter_map(|key| self.lease.shard_of_group(map.of(key.hash)));
+        map.shards() == 1 || shards.inspect(|shard| shard.prefetch_for_write(db)).all(|shard| shard.waiting.is_empty())
     }
 
     /// `None` if the commands after this leader need more than a look at their row.
@@ -227,28 +235,50 @@ struct Admitted {
 }
 
 impl Admitted {
-    /// Whether a request can run at once. `is_awaited`: clients are blocked on keys of its shards, which are locked.
+    /// How many of these requests, whose shards are locked, can run at once.
+    #[inline(never)]
+    fn followers(
+        &mut self,
+        executor: &Executor<'_>,
+        client: &Client,
+        control: &Control,
+        cursor: &Cursor<'_>,
+        requests: &[Planned<'_>],
+    ) -> usize {
+        let mut followers = 0;
+        for (before, next) in requests.iter().enumerate() {
+            if !self.admits(executor, client, control, cursor, next) {
+                break;
+            }
+            if self.transaction == Stage::Outside {
+                followers = before + 1;
+            }
+        }
+        followers
+    }
+
     #[inline(always)]
     fn admits(
         &mut self,
         executor: &Executor<'_>,
         client: &Client,
         control: &Control,
-        (next, keys): (&Planned<'_>, &[Key<'_>]),
-        is_awaited: bool,
+        cursor: &Cursor<'_>,
+        next: &Planned<'_>,
     ) -> bool {
         let row = match (next.role, self.transaction) {
             (Role::Data(row, _), Stage::Outside) => Some(row),
-            _ => self.step_transaction(control, executor.server.engine.map, next, keys),
+            _ => self.step_transaction(control, executor.server.engine.map, next, cursor.keys_of(next)),
         };
         let (Some(row), Some(id)) = (row, next.id) else { return false };
-        // Serving blocked clients may need their other shards.
-        let needs_more = is_awaited && executor.server.engine.map.shards() > 1;
-        if row.has(Flags::WRITE) && (needs_more || !self.may_write(executor, control)) {
+        if row.has(Flags::WRITE)
+            && !(executor.prepare_write(client.db, cursor.keys_of(next)) && self.may_write(executor, control))
+        {
             return false;
         }
         if self.goes_by_row && (self.rows[0] == id || self.rows.contains(&id)) {
-            self.is_unchecked || self.check_arguments(executor, client, control, (id, row), (next, keys))
+            self.is_unchecked
+                || self.check_arguments(executor, client, control, (id, row), (next, cursor.keys_of(next)))
         } else {
             self.judge(executor, client, control, (id, row), next)
         }

@@ -142,7 +142,7 @@ impl<'c> Running<'c> {
             || client.info.is(Flag::CloseAsap)
             || cursor.gives_way(end, || engine.is_wanted(operation.space.shard_ids()))
             || !operation.end_command(writes, hooks)
-            || writes && !allowance.lasts(control, &engine.ledger)
+            || writes && !allowance.lasts(control, &engine.ledger, &mut operation.space)
         {
             return false;
         }

@@ -24,7 +24,7 @@ use command::context::{Env, Handler};
 use command::row::{Flags, Row};
 use command::traits::Traits;
 use engine::lease::Scope;
-use engine::operation::{Call as OperationCall, Operation, expiry_policy};
+use engine::operation::{Operation, expiry_policy};
 use keyspace::{Deletion, Key, Lookup as Trace, OnExpired, Space};
 use resp::args::Args;
 use session::{Client, Flag};
@@ -200,14 +200,13 @@ impl Executor<'_> {
                 running.open_transaction(client, &hooks, cursor, finished);
             }
             let result = loop {
-                let Ready { row, args, .. } = running.ready;
+                let Ready { row, ref args, .. } = running.ready;
                 let env = if finished.as_ref().is_some_and(Finished::is_in_transaction) {
                     &*control.env_no_block
                 } else {
                     env
                 };
-                let call = OperationCall { row, handler, args, env };
-                let result = operation.call_with(&call, cursor.current_keys(), &mut client.out);
+                let result = operation.call_with((row, handler), args, cursor.current_keys(), env, &mut client.out);
                 if writes && !obeys && control.is_replica() {
                     note_local_write(self.server, &operation.space, row, args);
                 }
@@ -269,10 +268,10 @@ impl Executor<'_> {
 
 /// A client has written to a writable replica: remembers that, and the keys that it has given an expiry.
 #[cold]
-fn note_local_write(server: &Server, space: &Space<'_>, row: &Row, args: Args<'_>) {
+fn note_local_write(server: &Server, space: &Space<'_>, row: &Row, args: &Args<'_>) {
     server.replication.note_local_write();
     server.persistence.recovery.end(persistence::recovery::Cause::Unjournaled);
-    for at in row.keys_of(&args).into_iter().flatten() {
+    for at in row.keys_of(args).into_iter().flatten() {
         let name = args.at(at.index as usize);
         if space.glance(&space.key(name)).is_some_and(|view| view.expire().is_some()) {
             server.replication.add_local_expiry(space.db, name);

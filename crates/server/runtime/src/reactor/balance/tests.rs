@@ -251,6 +251,19 @@ fn a_stalled_thread_loses_its_other_loops() {
 }
 
 #[test]
+fn a_preempted_thread_keeps_its_loops() {
+    // The threads in use after one of two busy threads has made no progress for so long.
+    let after_stall = |cpus: f32, millis: u64| {
+        let mut balance = Balance::new(8, 9);
+        run_with(&mut balance, 0..60, &[1.0; 8], cpus, |_, _| 1000.0);
+        assert_eq!(balance.in_use().len(), 2);
+        check(&mut balance, 60 + millis, Some(Work { event_loop: Some(0), began: ms(60), client: 1 }), 10);
+        balance.in_use().len()
+    };
+    assert_eq!([after_stall(1.2, 4), after_stall(1.2, 50), after_stall(8.0, 4)], [2, 3, 3]);
+}
+
+#[test]
 fn a_long_iteration_is_a_stall_only_without_progress() {
     for (last, millis) in [(99, 2), (0, 8)] {
         let mut balance = Balance::new(2, 3);
