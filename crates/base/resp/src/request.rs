@@ -423,6 +423,19 @@ mod tests {
     }
 
     #[test]
+    fn any_byte_in_a_short_length_means_what_it_does_to_the_full_parser() {
+        let limits = RequestLimits::default();
+        for request in [&b"*1\r\n$3\r\nabc\r\n"[..], b"*1\r\n$10\r\n0123456789\r\n"] {
+            for (at, byte) in (0..9).flat_map(|at| (0..=255).map(move |byte| (at, byte))) {
+                let mut input = request.to_vec();
+                input[at] = byte;
+                let bytewise = Vec::from_iter(1..input.len());
+                assert_eq!(whole(&input), parse_in_pieces(&input, &bytewise, &limits), "{}", input.escape_ascii());
+            }
+        }
+    }
+
+    #[test]
     fn endless_lines_are_refused() {
         let long = vec![b'A'; MAX_LINE];
         for (start, text) in [

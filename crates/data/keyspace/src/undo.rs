@@ -516,6 +516,26 @@ mod tests {
         proptest::collection::vec((0u8..21, 0usize..4, 0usize..4, any::<u8>()), 0..most)
     }
 
+    #[test]
+    fn an_edit_starts_from_an_expired_value_only_if_it_is_obeyed() {
+        let (map, limits) = (ShardMap::new(1), Limits::default());
+        let key = map.key(b"k");
+        for (policy, is_kept, deletions) in
+            [(OnExpired::Delete, false, 1), (OnExpired::Hide, false, 0), (OnExpired::Obey, true, 0)]
+        {
+            let mut shard = Shard::new(1, map);
+            let mut space = Space::new(map, SmallVec::inline([(ShardId(0), &mut shard)]), DbIndex(0), UnixMillis(10));
+            space.edit_or_create::<Set>(&key).unwrap().add(b"old", &limits);
+            assert!(space.set_expire(&key, Some(UnixMillis(20))));
+            (space.now, space.on_expired) = (UnixMillis(21), policy);
+            assert_eq!(space.set_expire(&key, Some(UnixMillis(19))), is_kept, "{policy:?}");
+            assert_eq!(space.edit::<Set>(&key).unwrap().is_some(), is_kept, "{policy:?}");
+            assert_eq!(space.edit_or_create::<Set>(&key).unwrap().len(), usize::from(is_kept), "{policy:?}");
+            assert_eq!((space.expired.len(), space.expire_of(&key).is_some()), (deletions, is_kept), "{policy:?}");
+            assert_eq!(space.keys_in(DbIndex(0)), 1);
+        }
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..Default::default() })]
 
@@ -523,6 +543,7 @@ mod tests {
         fn a_rollback_restores_every_key(
             by_slot: bool,
             small: bool,
+            hides: bool,
             before in steps(120),
             during in steps(120),
             after in steps(40),
@@ -554,6 +575,7 @@ mod tests {
             }
             let mut space = space_of(&mut shard, map, 100);
             space.undo = Some(Box::default());
+            space.on_expired = if hides { OnExpired::Hide } else { OnExpired::Delete };
             during.iter().for_each(|one| step(&mut space, *one, &limits));
             // Defragmentation may get the shard while a long script holds its keys.
             let undo = space.undo.take();

@@ -169,7 +169,7 @@ impl Id {
         }
         if words::are_digits(text) {
             let word = |at: usize| if len < 8 { read_uint(text) } else { words::word(text, at) };
-            return Id::number(len, word).or_else(|| (len <= MAX_DIGITS).then(|| Id::digits(text)));
+            return Id::number(len, word).or_else(|| (len <= MAX_DIGITS).then(|| Id::decimal(text)));
         }
         if len >= MIN_HEX && len.is_multiple_of(4) {
             let mut id = Id::hex(HEX, text);
@@ -189,6 +189,16 @@ impl Id {
             }
         }
         (len <= UUID_LEN && (is_digit || text[len - 1] == b'Z')).then(|| Id::digits(text))
+    }
+
+    /// [`Id::digits`] for decimal digits alone, which have the values of hex digits. Most are a counter with leading zeros.
+    #[inline(always)]
+    fn decimal(text: &[u8]) -> Id {
+        let len @ 8..=16 = text.len() else { return Id::digits(text) };
+        let rest = u128::from(words::word(text, len - 8)) << (8 * (len - 8));
+        let mut id = Id([DIGITS + len as u8 - 1; _]);
+        id.0[1..9].copy_from_slice(&hex::decode((u128::from(words::word(text, 0)) | rest).to_le_bytes()));
+        id
     }
 
     /// The ID of characters of the last kind.

@@ -92,7 +92,7 @@ fn set(ctx: &mut Context<'_, '_>, base: UnixMillis, millis: i64) -> Done {
     }
     ctx.space.set_expire(&key, Some(at));
     ctx.changed(&key, class::GENERIC, "expire", 1);
-    if base.0 != 0 || millis != 1 {
+    if ctx.effects.is_logged() && (base.0 != 0 || millis != 1) {
         let (db, text) = (ctx.space.db, number::int(at.0));
         let mut words: SmallVec<&[u8], 6> = ctx.args.iter().collect();
         words[0] = b"PEXPIREAT";

@@ -22,6 +22,8 @@ pub(super) fn ltrim(ctx: &mut Context<'_, '_>) -> Done {
     }
     list.trim(from, count, &ctx.env.limits);
     ctx.changed(&key, class::LIST, "ltrim", (len - count) as u64);
-    ctx.delete_if_empty::<List>(&key);
+    if count == 0 {
+        ctx.delete_if_empty::<List>(&key);
+    }
     Ok(())
 }

@@ -90,10 +90,13 @@ fn store(ctx: &mut Context<'_, '_>, value: &[u8], options: &Options<'_>) -> Resu
     if expire.is_some() {
         ctx.notify(&key, class::GENERIC, "expire");
     }
-    propagate(ctx, value, options, expire.map(|at| at.0));
+    if ctx.effects.is_logged() {
+        propagate(ctx, value, options, expire.map(|at| at.0));
+    }
     Ok(true)
 }
 
+#[inline(always)]
 fn holds(ctx: &mut Context<'_, '_>, key: &Key<'_>, condition: Condition<'_>) -> Result<bool, Error> {
     Ok(match condition {
         Condition::Always => true,

@@ -21,7 +21,9 @@ const SHEBANG: &str = r##"EVAL "#!lua\nreturn redis.call('SET', KEYS[1], 1)" 1 k
 
 /// Each way to write `k`: what is sent while writes are still accepted, and what is sent afterwards.
 fn paths() -> Vec<(String, String)> {
-    let mut paths = vec![(String::new(), "GET k\r\nSET k 1\r\nSET k 1".to_owned())];
+    // Unlike inline requests, these form a group.
+    let group = String::from_utf8(super::group::encode(["GET k", "GET k", "SET k 1", "SET k 1"])).expect("text");
+    let mut paths = vec![(String::new(), "GET k\r\nSET k 1\r\nSET k 1".to_owned()), (String::new(), group)];
     for write in ["SET k 1", EVAL, UNDECLARED, SHEBANG, "FCALL put 1 k"] {
         paths.push((String::new(), write.to_owned()));
         paths.push((String::new(), format!("MULTI\r\n{write}\r\nEXEC")));

@@ -50,7 +50,7 @@ const REQUESTS: &[&str] = &[
     "CONFIG SET min-replicas-to-write 0",
 ];
 
-fn encode<'r>(requests: impl IntoIterator<Item = &'r str>) -> Vec<u8> {
+pub(super) fn encode<'r>(requests: impl IntoIterator<Item = &'r str>) -> Vec<u8> {
     let mut bytes = Vec::new();
     requests.into_iter().for_each(|line| resp::encode::command(&mut bytes, &line.split(' ').collect::<Vec<_>>()));
     bytes
@@ -183,6 +183,36 @@ fn a_follower_is_routed_although_its_command_was_admitted_with_other_keys() {
         let (_, replies) = ask(&mut node, &requests);
         let replies: Vec<_> = replies.lines().collect();
         assert_matches!(replies[..], ["+OK", "+OK", third, "+OK"] if third.starts_with(error), "{replies:?}");
+    }
+}
+
+#[test]
+fn a_change_of_the_rules_applies_from_the_next_command_of_a_run() {
+    for (config, change, rest) in [
+        ("", "ACL SETUSER default -incr", "-NOPERM"),
+        ("", "CLIENT PAUSE 100000 WRITE", ""),
+        ("", "CONFIG SET maxmemory 1", "-OOM"),
+        ("cluster-enabled yes", "CLUSTER DELSLOTS 15495", "-CLUSTERDOWN"),
+    ] {
+        let mut node = Node::with_threads(config, 2, 8);
+        if node.server.cluster.is_some() {
+            node.restart_in_cluster("");
+        }
+        node.set_other_memory(1000);
+        let (_, heard) = ask(&mut node, &["INCR a", "INCR a", "INCR a", change, "INCR a", "INCR a", "INCR a"]);
+        let words: Vec<_> = heard.lines().filter_map(|line| line.split(' ').next()).collect();
+        assert_eq!(words.concat(), format!(":1:2:3+OK{}", rest.repeat(3)), "{change}");
+    }
+}
+
+#[test]
+fn the_memory_limit_stops_a_run_at_the_same_write_as_single_requests() {
+    let writes = Vec::from_fn(16, |n| format!("SETRANGE k{n} 200000 x"));
+    let pipeline = [encode(writes.iter().map(String::as_str))];
+    for shards in [1, 8] {
+        let grouped = outcome(&pipeline, "maxmemory 1mb", shards);
+        assert_eq!(grouped, outcome(&pipeline, "maxmemory 1mb\nprefetch-batch-max-size 1", shards));
+        assert!(grouped.concat().contains(":200001\r\n-OOM"), "{grouped:?}");
     }
 }
 
