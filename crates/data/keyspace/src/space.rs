@@ -527,8 +527,8 @@ impl<'a> Space<'a> {
         self.shard_mut(self.map.of(key.hash)).unwrap_or_else(|| not_named(key))
     }
 
-    /// The entry of a key, even if it has expired.
-    fn stored(&self, key: &Key<'_>) -> Option<View<'_>> {
+    /// Like [`Space::stored`], but panics if the shard is not locked.
+    fn named(&self, key: &Key<'_>) -> Option<View<'_>> {
         self.shard_ref(self.map.of(key.hash)).unwrap_or_else(|| not_named(key)).db(self.db).get(key)
     }
 
@@ -619,7 +619,7 @@ impl<'a> Space<'a> {
 
     /// Like [`Space::peek`], but never deletes an expired key, so that several values can be borrowed at once.
     pub fn glance(&self, key: &Key<'_>) -> Option<View<'_>> {
-        self.stored(key).filter(|view| self.on_expired == OnExpired::Obey || !view.is_expired(self.now))
+        self.named(key).filter(|view| self.on_expired == OnExpired::Obey || !view.is_expired(self.now))
     }
 
     /// Whether the key exists and has not expired. Like [`Space::peek`], it does not count as an access, but does
@@ -641,7 +641,7 @@ impl<'a> Space<'a> {
     /// Returns a collection that this operation has already looked up. It takes `&self`, so that several can be
     /// borrowed at once. It does not check the TTL, because the first lookup has handled expiration.
     pub fn read_again<T: Typed>(&self, key: &Key<'_>) -> Option<&T> {
-        match self.stored(key)?.payload() {
+        match self.named(key)?.payload() {
             Payload::Value(value) => T::of(value),
             _ => None,
         }
@@ -710,6 +710,6 @@ impl<'a> Space<'a> {
 
     /// Whether the key is stored but has expired. Changes nothing.
     pub fn is_expired(&mut self, key: &Key<'_>) -> bool {
-        self.stored(key).is_some_and(|view| view.is_expired(self.now))
+        self.named(key).is_some_and(|view| view.is_expired(self.now))
     }
 }
