@@ -89,6 +89,7 @@ impl Word {
 }
 
 /// A slot. It is atomic because readers that share the table write access words; every access is relaxed, thus a plain load or store.
+#[derive(Default)]
 pub(super) struct Slot(AtomicPtr<u8>);
 
 impl Slot {
@@ -255,7 +256,7 @@ mod tests {
     use super::*;
 
     fn empty() -> Bucket {
-        Bucket { meta: 0, slots: Default::default() }
+        Bucket { meta: [0; _], slots: Default::default() }
     }
 
     fn word(address: usize) -> Word {
