@@ -21,7 +21,8 @@
 //!
 //! Where Redis differs: nothing on the wire; the order of checks is Valkey 9.1's, so that a malformed
 //! request earns the same text at the same byte. Only a single request of 4 GiB or more is refused
-//! here (as an invalid bulk length) whatever `proto-max-bulk-len` says.
+//! here (as an invalid bulk length) whatever `proto-max-bulk-len` says, and an inline request with a
+//! NUL byte is refused as in Valkey 9.2, where 9.1 never answers.
 
 use crate::args::ArgRange;
 use crate::error::{Error, common};
@@ -254,16 +255,17 @@ impl Parser {
         if buf.starts_with(TLS_HANDSHAKE) {
             return Parsed::Error(common::TLS_ON_PLAIN_PORT);
         }
-        // A zero byte hides the rest of the line from the peer, so such a line never ends.
         let from = self.searched;
-        let newline = memchr::memchr2(b'\n', 0, buf.get(from..).unwrap_or(&[])).map(|n| from + n);
-        let Some(newline) = newline.filter(|&at| buf[at] == b'\n') else {
+        let Some(newline) = memchr::memchr(b'\n', buf.get(from..).unwrap_or(&[])).map(|n| from + n) else {
             if buf.len() > MAX_LINE {
                 return Parsed::Error(common::TOO_BIG_INLINE);
             }
-            self.searched = newline.unwrap_or(buf.len());
+            self.searched = buf.len();
             return Parsed::Incomplete { need_len: buf.len() + 1 };
         };
+        if buf[..newline].contains(&0) {
+            return Parsed::Error(common::NUL_IN_INLINE);
+        }
         let end = if newline > 0 && buf[newline - 1] == b'\r' { newline - 1 } else { newline };
         *self = Self::default();
         match inline::split(&mut buf[..end], args) {
@@ -403,6 +405,7 @@ mod tests {
             (b"*3\r\n$3\rxSET\r\n", "invalid CRLF in request"),
             (b"*3\r\n$3\r\nSETxx$3\r\n", "invalid CRLF in request"),
             (b"*3\r\n$3\r\nSET\rx$3\r\n", "invalid CRLF in request"),
+            (b"set foo bar\0 ex 100\r\n", "embedded NUL byte in inline request"),
             (b"set foo 'b'a'r\r\n", "unbalanced quotes in request"),
             (b"set foo \"b\"a\"r\r\n", "unbalanced quotes in request"),
         ];
@@ -423,9 +426,6 @@ mod tests {
         ] {
             check_error(&[start, &long].concat(), &RequestLimits::default(), &format!("ERR Protocol error: {text}"));
         }
-        // A zero byte hides the line end behind it.
-        let (requests, error) = whole(b"\0PING\r\nPING\r\n");
-        assert_eq!((requests.len(), error), (0, None));
     }
 
     #[test]

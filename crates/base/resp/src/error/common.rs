@@ -11,6 +11,7 @@ pub const TOO_BIG_BULK_COUNT: Error = Error::fixed("ERR Protocol error: too big 
 pub const INVALID_MULTIBULK_LEN: Error = Error::fixed("ERR Protocol error: invalid multibulk length");
 pub const INVALID_BULK_LEN: Error = Error::fixed("ERR Protocol error: invalid bulk length");
 pub const INVALID_CRLF: Error = Error::fixed("ERR Protocol error: invalid CRLF in request");
+pub const NUL_IN_INLINE: Error = Error::fixed("ERR Protocol error: embedded NUL byte in inline request");
 pub const UNBALANCED_QUOTES: Error = Error::fixed("ERR Protocol error: unbalanced quotes in request");
 pub const UNAUTHENTICATED_MULTIBULK_LEN: Error = Error::fixed("ERR Protocol error: unauthenticated multibulk length");
 pub const UNAUTHENTICATED_BULK_LEN: Error = Error::fixed("ERR Protocol error: unauthenticated bulk length");
