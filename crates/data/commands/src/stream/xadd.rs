@@ -193,7 +193,7 @@ pub(super) fn xadd(ctx: &mut Context<'_, '_>) -> Done {
             xcfgset::journal(ctx, &key, Told::Message(producer, name), id);
         }
     } else if !replaced.is_empty() {
-        journal(ctx, &replaced);
+        journal(ctx, &options, &replaced);
     }
     answer_id(ctx.reply, id);
     Ok(())

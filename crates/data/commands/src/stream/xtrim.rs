@@ -52,6 +52,7 @@ pub(super) struct Options<'a> {
     /// Where the first argument stands that is no option.
     pub(super) end: usize,
     pub(super) no_stream: bool,
+    has_limit: bool,
 }
 
 impl<'a> Options<'a> {
@@ -100,7 +101,7 @@ impl<'a> Options<'a> {
             }
             at += 1;
         }
-        options.end = at;
+        (options.end, options.has_limit) = (at, limit.is_some());
         if is_xadd
             && (limit.is_some() || options.trimming.is_some())
             && let Some(arg) = args.get(at)
@@ -223,8 +224,9 @@ fn unwanted(log: &Log, groups: &Groups, keep: Keep, looks: usize) -> Vec<StreamI
     some.filter(|id| !is_wanted(groups, *id)).take(most).collect()
 }
 
-/// Journals the command with some of its arguments replaced.
-pub(super) fn journal(ctx: &mut Context<'_, '_>, replaced: &[(usize, Vec<u8>)]) {
+/// Journals the command with some of its arguments replaced, and without LIMIT: servers refuse that with `=` from a client, such as
+/// a tool that replays the replication stream.
+pub(super) fn journal(ctx: &mut Context<'_, '_>, options: &Options<'_>, replaced: &[(usize, Vec<u8>)]) {
     if !ctx.effects.is_logged() {
         return;
     }
@@ -233,13 +235,18 @@ pub(super) fn journal(ctx: &mut Context<'_, '_>, replaced: &[(usize, Vec<u8>)]) 
     for (at, word) in replaced {
         words[*at] = word;
     }
+    if options.has_limit {
+        let is_limit = |at: usize| (2..options.end).contains(&at) && is(ctx.args.at(at), "LIMIT");
+        let kept = (0..words.len()).filter(|&at| !is_limit(at) && !is_limit(at.saturating_sub(1)));
+        words = kept.map(|at| words[at]).collect();
+    }
     ctx.effects.rewrite(ctx.space.db, &words);
 }
 
 pub(super) fn xtrim(ctx: &mut Context<'_, '_>) -> Done {
     let options = Options::parse(ctx, false)?;
     let key = ctx.key(1);
-    let (Some(trimming), Some(stream)) = (options.trimming, ctx.space.edit::<Stream>(&key)?) else {
+    let (Some(trimming), Some(stream)) = (&options.trimming, ctx.space.edit::<Stream>(&key)?) else {
         ctx.reply.integer(0);
         return Ok(());
     };
@@ -250,7 +257,7 @@ pub(super) fn xtrim(ctx: &mut Context<'_, '_>) -> Done {
         ctx.changed(&key, class::STREAM, "xtrim", trimmed.count as u64);
         match result {
             _ if options.policy.is_some() => trimmed.journal(ctx, &key),
-            Some(result) => journal(ctx, &result),
+            Some(result) => journal(ctx, &options, &result),
             None => {}
         }
     }
