@@ -161,7 +161,8 @@ impl Session<'_> {
                 if !line.is_empty() {
                     line.push(b' ');
                 }
-                line.extend_from_slice(until_zero(text));
+                // A line break would let a script forge a line of the server's log.
+                line.extend(until_zero(text).iter().map(|&byte| if b"\r\n".contains(&byte) { b' ' } else { byte }));
             }
             if line.len() > run.longest_string() {
                 return Err(run.out_of_memory());

@@ -87,3 +87,13 @@ fn a_library_that_does_not_end_is_refused() {
     let error = libraries.load(b"#!lua name=a\nwhile true do end", false, &mut host);
     assert_eq!(error, Err(text::registration_failed(text::LOAD_TIMEOUT.text())));
 }
+
+#[test]
+fn a_logged_message_stays_on_one_line() {
+    let (libraries, host) = (Libraries::new(engine()), &mut Map::default());
+    let code = br"#!lua name=lib
+        redis.log(redis.LOG_WARNING, 'before\r\nafter')
+        redis.register_function('f', function() end)";
+    libraries.load(code, false, host).unwrap();
+    assert_eq!(host.log[0].1, b"before  after");
+}
