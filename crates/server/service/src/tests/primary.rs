@@ -33,3 +33,16 @@ fn an_empty_line_is_a_sign_of_life() {
     node.send(replica, b"\n");
     assert_eq!(node.server.replication.replicas()[0].lag(node.server.engine.now().0), 0);
 }
+
+#[test]
+fn an_error_for_a_replica_is_logged_without_user_data() {
+    for (hide, is_shown) in [("yes", false), ("no", true)] {
+        let mut node = Node::start(&format!("hide-user-data-from-log {hide}"));
+        let replica = node.connect();
+        node.send(replica, b"PSYNC ? -1\r\n");
+        node.send(replica, b"NOPE secret\r\n");
+        let log = node.notes.log.lock().join("\n");
+        assert!(log.contains("sending an error to its replica"), "{log}");
+        assert_eq!(log.contains("secret"), is_shown, "{log}");
+    }
+}

@@ -111,7 +111,9 @@ impl Executor<'_> {
             _ => "<unknown>",
         };
         if let Some(text) = client.out.error_at(start) {
-            let text = String::from_utf8_lossy(text);
+            // An error may quote the command's arguments.
+            let is_hidden = self.control().config.general.hide_user_data_from_log;
+            let text = String::from_utf8_lossy(if is_hidden { b"*redacted*" } else { text });
             add(&self.counters.unexpected_errors, 1);
             self.server.host.log(LogLevel::Warning, &log_text::primary::error_to_replica(&text, name));
         }
