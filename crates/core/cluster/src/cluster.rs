@@ -105,6 +105,8 @@ pub struct Debug {
     pub close_link_on_drop: bool,
     pub no_reconnect: bool,
     pub no_random_ping: bool,
+    /// Replaces the fixed part of the delay before an election, and removes the random part.
+    pub failover_delay_ms: Option<u32>,
     /// Exports stay `waiting-to-pause`.
     pub prevent_slot_pause: bool,
     /// Imports stay `failover-granted`.

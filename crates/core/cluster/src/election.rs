@@ -170,13 +170,14 @@ impl Cluster {
     }
 
     fn delay_unit(&self) -> i64 {
-        (self.config.timeout_ms() / 30).min(500)
+        self.debug.failover_delay_ms.map_or((self.config.timeout_ms() / 30).min(500), i64::from)
     }
 
     /// Sets the time of a new attempt.
     fn schedule(&mut self, t: &mut Turn<'_>) {
         let unit = self.delay_unit();
-        let random = self.random.modulo(u64::try_from(unit).unwrap_or(0));
+        let spread = if self.debug.failover_delay_ms.is_some() { 0 } else { unit };
+        let random = self.random.modulo(u64::try_from(spread).unwrap_or(0));
         let offset = self.replication.offset;
         let manual = self.manual.is_running();
         let election = &mut self.election;

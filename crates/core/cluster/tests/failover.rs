@@ -231,3 +231,14 @@ fn with_if_empty_only_a_replica_that_has_received_data_takes_over() {
         assert_eq!(net.is_primary(3), takes_over, "{}", net.picture());
     }
 }
+
+#[test]
+fn debug_sets_the_delay_before_an_election() {
+    let mut net = Net::form(6, 3, 8);
+    net.nodes[3].cluster.debug_mut().failover_delay_ms = Some(7000);
+    net.nodes[3].lag = net.nodes[0].offset;
+    net.run(1000);
+    net.nodes[0].frozen = true;
+    // A replica without data waits 500 ms longer.
+    net.until(30_000, "it waits", |net| net.nodes[3].has_logged("delayed for 7500 milliseconds"));
+}

@@ -41,6 +41,30 @@ pub(super) const SUBS: &[Sub] = &[
         set(call, |debug| debug.no_random_ping = on)
     }),
     sub(
+        "cluster-failover-delay",
+        "<milliseconds>",
+        "Set the delay before an election; -1 for the default.",
+        (3, 3),
+        false,
+        |call| {
+            let delay = number::parse_i64(call.args.at(2)).ok_or(error::common::NOT_INTEGER)?;
+            set(call, |debug| debug.failover_delay_ms = u32::try_from(delay).ok())
+        },
+    ),
+    sub(
+        "bio-drain",
+        "<job-type>",
+        "Wait until nodes.conf and the other state files are written.",
+        (3, 3),
+        false,
+        |call| {
+            let _blocking = platform::event_loop::exempt(platform::event_loop::Exemption::Debug);
+            call.executor.server.write_files();
+            call.client.out.ok();
+            Ok(())
+        },
+    ),
+    sub(
         "slotmigration",
         "<PREVENT-PAUSE|PREVENT-FAILOVER> <0|1>",
         "Stop atomic slot migrations before the source pauses, or before the target takes the slots.",
