@@ -128,6 +128,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("current_fork_perc current_save_keys_processed current_save_keys_total", "Progress of the running snapshot."),
         ("rdb_changes_since_last_save", "Changes since the last snapshot."),
         ("rdb_bgsave_in_progress", "1 while a snapshot is being written or streamed to replicas."),
+        ("rdb_current_bgsave_type rdb_last_bgsave_type", "`forkless`, or `none` if there is no such snapshot."),
         ("rdb_last_save_time", "Unix time of the last successful snapshot."),
         ("rdb_last_bgsave_status", "`ok` or `err`."),
         ("unsaved_keys unsaved_key_names",

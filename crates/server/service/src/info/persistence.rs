@@ -28,10 +28,10 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("current_save_keys_total", keys);
     page.field("rdb_changes_since_last_save", server.persistence.unsaved_changes(server.stats.changes()));
     let snapshot = current.filter(|current| current.kind != Kind::Rewrite);
-    page.flag(
-        "rdb_bgsave_in_progress",
-        snapshot.is_some() || is_save_promised || server.persistence.transfers.is_streaming(),
-    );
+    let is_saving = snapshot.is_some() || is_save_promised || server.persistence.transfers.is_streaming();
+    page.flag("rdb_bgsave_in_progress", is_saving);
+    page.field("rdb_current_bgsave_type", if is_saving { "forkless" } else { "none" });
+    page.field("rdb_last_bgsave_type", if saving.last_seconds >= 0 { "forkless" } else { "none" });
     page.field("rdb_last_save_time", saving.last_save);
     page.field("rdb_last_bgsave_status", if saving.last_ok { "ok" } else { "err" });
     // Keys that the last snapshot or rewrite could not hold.

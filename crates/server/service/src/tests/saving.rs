@@ -103,3 +103,18 @@ fn a_save_starts_again_after_a_flush_that_cannot_wait() {
     assert_eq!(node.heard(a), "+OK\r\n");
     assert!(file_has(&node, "later") && !file_has(&node, "flushed"));
 }
+
+#[test]
+fn info_reports_the_type_of_a_background_save() {
+    let mut node = Node::start("");
+    let a = node.connect();
+    let has_types = |node: &mut Node<'_>, current: &str, last: &str| {
+        let fields = format!("rdb_current_bgsave_type:{current}\r\nrdb_last_bgsave_type:{last}\r\n");
+        node.say(a, "INFO persistence").contains(&fields)
+    };
+    assert!(has_types(&mut node, "none", "none"));
+    node.say(a, "BGSAVE");
+    assert!(has_types(&mut node, "forkless", "none"));
+    finish_save(&mut node);
+    assert!(has_types(&mut node, "none", "forkless"));
+}
