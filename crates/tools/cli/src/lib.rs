@@ -72,7 +72,8 @@ use vocabulary::Vocabulary;
 pub fn main(args: &[OsString]) -> i32 {
     let program = args.first().map_or_default(|name| name.to_string_lossy().into_owned());
     let vocabulary = Vocabulary::of(&program);
-    match flags::parse(args.get(1..).unwrap_or_default(), &vocabulary, screen::is_for_people()) {
+    let words: Vec<OsString> = flags_from_environment().chain(args.iter().skip(1).cloned()).collect();
+    match flags::parse(&words, &vocabulary, screen::is_for_people()) {
         Err(line) => {
             complain!("{line}");
             1
@@ -86,6 +87,12 @@ pub fn main(args: &[OsString]) -> i32 {
             }
         }
     }
+}
+
+/// The flags that Valkey's environment variables stand for. Those of the command line follow, and so override them.
+fn flags_from_environment() -> impl Iterator<Item = OsString> {
+    let variables = [("VALKEYCLI_HOST", "-h"), ("VALKEYCLI_PORT", "-p"), ("VALKEYCLI_USER", "--user")];
+    variables.into_iter().filter_map(|(name, flag)| Some([flag.into(), std::env::var_os(name)?])).flatten()
 }
 
 fn run(mut options: Options, vocabulary: Vocabulary, command: Vec<Vec<u8>>) -> Result<i32, Failure> {

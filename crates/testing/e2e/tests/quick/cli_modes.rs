@@ -35,6 +35,9 @@ fn words_come_from_many_places() {
     ok(with(&[("VALKEYCLI_AUTH", "p@ss"), ("REDISCLI_AUTH", "wrong")], &words), "value\n");
     let ended = with(&[("VALKEYCLI_AUTH", "wrong")], &words);
     assert!(ended.err.starts_with("AUTH failed: WRONGPASS"), "{}", ended.err);
+    let variables = [("VALKEYCLI_PORT", port.as_str()), ("VALKEYCLI_USER", "nobody"), ("VALKEYCLI_AUTH", "p@ss")];
+    assert!(with(&variables, &["PING".as_ref()]).err.starts_with("AUTH failed: WRONGPASS"));
+    ok(with(&variables, &["--user", "default", "PING"].map(OsStr::new)), "PONG\n");
     ok(run(&tool, &["-p", &port, "--askpass", "PING"], b"p@ss\n"), "PONG\n");
     ok(
         run(&tool, &["-p", &port, "-4", "-h", "localhost", "-t", "5", "-a", "p@ss", "--no-auth-warning", "PING"], b""),
