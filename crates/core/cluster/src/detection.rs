@@ -22,7 +22,7 @@ use crate::turn::Turn;
 /// How many node timeouts a report counts.
 const REPORT_TIMEOUTS: i64 = 2;
 /// How many node timeouts a failed primary is given to be replaced, once it answers again.
-const UNDO_TIMEOUTS: i64 = 2;
+pub(crate) const UNDO_TIMEOUTS: i64 = 2;
 /// After how many node timeouts a node without an address has failed even without a quorum of reports.
 const NO_ADDRESS_TIMEOUTS: i64 = 2;
 

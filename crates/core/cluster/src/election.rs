@@ -32,6 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::Cluster;
 use crate::codec::header::FORCE_ACK;
 use crate::codec::{Flags, Header, Kind, packet};
+use crate::detection::UNDO_TIMEOUTS;
 use crate::id::Epoch;
 use crate::node::{Key, Node};
 use crate::ping::Audience;
@@ -139,7 +140,7 @@ impl Cluster {
                 self.repeat_unanswered(t);
             }
         } else if !self.election.asked {
-            self.ask_for_votes(t, Epoch(0), self.is_best_ranked());
+            self.ask_for_votes(t, Epoch(0), self.may_force(t.now));
         } else if let Some(epoch) = self.winning_epoch() {
             self.election.won_in = Some(epoch);
             if !self.asks_witnesses(Some(epoch)) {
@@ -274,6 +275,13 @@ impl Cluster {
             && self.nodes[primary].replicas.iter().all(|key| self.nodes[*key].is(Flags::MY_PRIMARY_FAILED))
     }
 
+    /// Whether voters need not know of the failure yet. By the time that they could have cleared a FAIL, one that sees the primary
+    /// as up knows better than this replica, which may be the only node that cannot reach it.
+    fn may_force(&self, now: i64) -> bool {
+        let is_recent = |primary: Key| now - self.nodes[primary].failed_at <= self.config.timeout_ms() * UNDO_TIMEOUTS;
+        self.is_best_ranked() && self.nodes.myself().replica_of.is_some_and(is_recent)
+    }
+
     /// Asks in a new epoch, which is at least `least`. `is_forced`: voters need not know of the primary's failure yet.
     fn ask_for_votes(&mut self, t: &mut Turn<'_>, least: Epoch, is_forced: bool) {
         debug_assert!(
@@ -327,7 +335,7 @@ impl Cluster {
         }
         if let Some(least) = self.election.repeat_in.filter(|_| t.now >= self.election.repeat_at) {
             t.notice(|| format!("The failover election for epoch {epoch} was split. Repeating it."));
-            self.ask_for_votes(t, least, self.is_best_ranked());
+            self.ask_for_votes(t, least, self.may_force(t.now));
         }
     }
 

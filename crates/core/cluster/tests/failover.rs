@@ -242,3 +242,18 @@ fn debug_sets_the_delay_before_an_election() {
     // A replica without data waits 500 ms longer.
     net.until(30_000, "it waits", |net| net.nodes[3].has_logged("delayed for 7500 milliseconds"));
 }
+
+#[test]
+fn a_later_election_does_not_replace_a_primary_that_the_voters_see_again() {
+    let mut net = Net::form(4, 3, 9);
+    write(&mut net, 0);
+    net.nodes[0].frozen = true;
+    (0..3).for_each(|voter| net.nodes[voter].cluster.debug_mut().drop_packets = Some(AUTH_REQUEST));
+    net.until(30_000, "it asks", |net| net.nodes[3].has_logged("Starting a failover election"));
+    net.cut_bus.insert((0, 3));
+    net.nodes[0].frozen = false;
+    net.until(30_000, "the voters see it", |net| (1..3).all(|voter| !net.nodes[voter].text().contains("fail")));
+    (1..3).for_each(|voter| net.nodes[voter].cluster.debug_mut().drop_packets = None);
+    net.run(30_000);
+    assert!(net.nodes[1].has_logged("its primary is up") && !net.is_primary(3), "{}", net.picture());
+}

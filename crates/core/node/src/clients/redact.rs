@@ -29,6 +29,8 @@ pub fn hidden(row: &Row, args: &Args<'_>) -> SmallVec<usize, 4> {
             Some(at) => (at + 1..args.len().min(at + 2)).collect(),
             None => SmallVec::new(),
         },
+        // The option is not supported, but a tool for Valkey 9.2 may send it.
+        "cluster|migrateslots" => (2..args.len()).skip_while(|at| !is(*at, "auth")).skip(1).collect(),
         _ => SmallVec::new(),
     }
 }
@@ -64,6 +66,7 @@ mod tests {
         check("CONFIG SET archive-url s3://me:secret@host/b dir /a@b", "CONFIG SET archive-url (redacted) dir /a@b");
         check("CONFIG SET requirepas secret", "CONFIG SET requirepas (redacted)");
         check("CONFIG SET requirepass purple horse", "CONFIG SET requirepass (redacted) (redacted)");
+        check("CLUSTER MIGRATESLOTS NODE n AUTH me secret", "CLUSTER MIGRATESLOTS NODE n AUTH (redacted) (redacted)");
         check("SET auth secret", "SET auth secret");
     }
 }
