@@ -145,7 +145,10 @@ fn odd_streams_are_answered_alike() {
         for _ in 0..dice.next() % 9 {
             input.extend_from_slice(dice.pick(ODD));
         }
-        let (ours, theirs) = (answer(&input), peer.answer(&input));
+        let answers = [answer(&input), peer.answer(&input)];
+        // Valkey 9.1 stays silent where 9.2 sends this error.
+        let nul = b"-ERR Protocol error: embedded NUL byte in inline request\r\n";
+        let [ours, theirs] = answers.each_ref().map(|answer| answer.strip_suffix(nul).unwrap_or(answer));
         assert_eq!(
             ours.escape_ascii().to_string(),
             theirs.escape_ascii().to_string(),
