@@ -113,7 +113,8 @@ impl Cluster {
         if let Some(link) = link.filter(|link| t.now - link.created > timeout) {
             let unanswered = if node.ping_sent == 0 { 0 } else { t.now - node.ping_sent };
             let silent = unanswered > timeout / 2 && t.now - node.data_received > timeout / 2;
-            let given_up = node.has_failed() && unanswered > timeout;
+            // Only an answer clears these flags, even while the node's own pings arrive.
+            let given_up = node.is(Flags::FAIL | Flags::PFAIL) && unanswered > timeout;
             // Maybe only this connection is dead, or will never stand.
             if !link.up || silent || given_up {
                 self.close_outbound(t, key);

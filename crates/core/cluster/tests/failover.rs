@@ -257,3 +257,14 @@ fn a_later_election_does_not_replace_a_primary_that_the_voters_see_again() {
     net.run(30_000);
     assert!(net.nodes[1].has_logged("its primary is up") && !net.is_primary(3), "{}", net.picture());
 }
+
+#[test]
+fn a_lost_ping_does_not_leave_a_node_suspected_while_its_own_pings_arrive() {
+    let mut net = Net::form(2, 2, 9);
+    let config = Config { node_timeout_ms: 15_000, ..net.config.clone() };
+    net.ask(0, |cluster, now, out| cluster.configure(now, config, out));
+    net.nodes[0].cluster.debug_mut().drop_packets = Some(-2);
+    net.until(30_000, "it suspects the other", |net| net.nodes[0].text().contains("fail?"));
+    net.nodes[0].cluster.debug_mut().drop_packets = None;
+    net.until(30_000, "it asks again", |net| !net.nodes[0].text().contains("fail?"));
+}
