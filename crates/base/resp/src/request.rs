@@ -390,7 +390,7 @@ mod tests {
     #[test]
     fn malformed_requests_earn_the_peers_texts() {
         let limits = RequestLimits::default();
-        let cases: [(&[u8], &str); 16] = [
+        let cases: [(&[u8], &str); 17] = [
             (b"*3000000000\r\n", "invalid multibulk length"),
             (b"*x\r\n", "invalid multibulk length"),
             (b"*\r\n", "invalid multibulk length"),
