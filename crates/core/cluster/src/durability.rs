@@ -151,6 +151,11 @@ impl Cluster {
         std::mem::replace(&mut self.durability.overdue_primary, primary) != primary
     }
 
+    /// Whether a node is known and lacks the flag `nofailover`, for a caller that knows the roster better than the bus does.
+    pub fn allows_failover(&self, replica: &NodeId) -> bool {
+        self.nodes.find(replica).is_some_and(|key| !self.nodes[key].is(Flags::NOFAILOVER))
+    }
+
     /// Whether a replica may be promoted without an operator's command.
     pub fn is_failover_candidate(&self, replica: &NodeId) -> bool {
         self.nodes.find(replica).is_some_and(|key| self.may_stand(key))

@@ -154,9 +154,10 @@ fn successor(server: &Server, wanted: u64) -> Option<NodeId> {
         return None;
     }
     let named = |replica: &Replica| Some((replica.acked(), NodeId::parse(&replica.announced().node_id?)?));
-    let view = server.cluster.as_ref()?.view();
-    let is_known = |id: &NodeId| view.nodes().iter().any(|node| node.id.as_bytes() == id.as_bytes());
-    let best = candidates(server).iter().filter_map(named).filter(|(acked, id)| *acked >= wanted && is_known(id)).max();
+    let node = server.cluster.as_ref()?;
+    let is_willing = |id: &NodeId| node.ask(|cluster| cluster.allows_failover(id));
+    let best =
+        candidates(server).iter().filter_map(named).filter(|(acked, id)| *acked >= wanted && is_willing(id)).max();
     if best.is_none() {
         server.host.log(LogLevel::Notice, log_text::shutdown::NO_HEIR);
     }
@@ -212,11 +213,21 @@ mod tests {
 
     #[test]
     fn a_cluster_primary_does_not_hand_over_to_a_replica_that_is_stopping() {
-        let mut node = primary("save 3600 1\ncluster-enabled yes");
+        assert_no_handover("", " STOPPING 1");
+    }
+
+    #[test]
+    fn a_cluster_primary_does_not_hand_over_to_a_nofailover_replica() {
+        assert_no_handover("cluster-replica-no-failover yes", "");
+    }
+
+    /// The replica announces this node's ID, and so has its flags.
+    fn assert_no_handover(config: &str, ack_options: &str) {
+        let mut node = primary(&format!("save 3600 1\ncluster-enabled yes\n{config}"));
         let a = node.connect();
         let name = node.say(a, "CLUSTER MYID").lines().nth(1).expect("a name").to_owned();
         let replica = attach(&mut node, &format!("version 9.0.0 set-cluster-node-id {name}"));
-        node.say(replica, &format!("REPLCONF ACK {} STOPPING 1", node.server.journal.end()));
+        node.say(replica, &format!("REPLCONF ACK {}{ack_options}", node.server.journal.end()));
         assert_eq!(node.say(a, "SHUTDOWN FAILOVER"), "");
         pass(&mut node, 6);
         assert!(!node.streamed(replica).contains("REPLICAID"));
