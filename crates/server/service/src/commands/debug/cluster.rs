@@ -52,19 +52,6 @@ pub(super) const SUBS: &[Sub] = &[
         },
     ),
     sub(
-        "bio-drain",
-        "<job-type>",
-        "Wait until nodes.conf and the other state files are written.",
-        (3, 3),
-        false,
-        |call| {
-            let _blocking = platform::event_loop::exempt(platform::event_loop::Exemption::Debug);
-            call.executor.server.write_files();
-            call.client.out.ok();
-            Ok(())
-        },
-    ),
-    sub(
         "slotmigration",
         "<PREVENT-PAUSE|PREVENT-FAILOVER> <0|1>",
         "Stop atomic slot migrations before the source pauses, or before the target takes the slots.",
