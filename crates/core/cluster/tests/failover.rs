@@ -231,3 +231,40 @@ fn with_if_empty_only_a_replica_that_has_received_data_takes_over() {
         assert_eq!(net.is_primary(3), takes_over, "{}", net.picture());
     }
 }
+
+#[test]
+fn debug_sets_the_delay_before_an_election() {
+    let mut net = Net::form(6, 3, 8);
+    net.nodes[3].cluster.debug_mut().failover_delay_ms = Some(7000);
+    net.nodes[3].lag = net.nodes[0].offset;
+    net.run(1000);
+    net.nodes[0].frozen = true;
+    // A replica without data waits 500 ms longer.
+    net.until(30_000, "it waits", |net| net.nodes[3].has_logged("delayed for 7500 milliseconds"));
+}
+
+#[test]
+fn a_later_election_does_not_replace_a_primary_that_the_voters_see_again() {
+    let mut net = Net::form(4, 3, 9);
+    write(&mut net, 0);
+    net.nodes[0].frozen = true;
+    (0..3).for_each(|voter| net.nodes[voter].cluster.debug_mut().drop_packets = Some(AUTH_REQUEST));
+    net.until(30_000, "it asks", |net| net.nodes[3].has_logged("Starting a failover election"));
+    net.cut_bus.insert((0, 3));
+    net.nodes[0].frozen = false;
+    net.until(30_000, "the voters see it", |net| (1..3).all(|voter| !net.nodes[voter].text().contains("fail")));
+    (1..3).for_each(|voter| net.nodes[voter].cluster.debug_mut().drop_packets = None);
+    net.run(30_000);
+    assert!(net.nodes[1].has_logged("its primary is up") && !net.is_primary(3), "{}", net.picture());
+}
+
+#[test]
+fn a_lost_ping_does_not_leave_a_node_suspected_while_its_own_pings_arrive() {
+    let mut net = Net::form(2, 2, 9);
+    let config = Config { node_timeout_ms: 15_000, ..net.config.clone() };
+    net.ask(0, |cluster, now, out| cluster.configure(now, config, out));
+    net.nodes[0].cluster.debug_mut().drop_packets = Some(-2);
+    net.until(30_000, "it suspects the other", |net| net.nodes[0].text().contains("fail?"));
+    net.nodes[0].cluster.debug_mut().drop_packets = None;
+    net.until(30_000, "it asks again", |net| !net.nodes[0].text().contains("fail?"));
+}

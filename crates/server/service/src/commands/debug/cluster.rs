@@ -41,6 +41,17 @@ pub(super) const SUBS: &[Sub] = &[
         set(call, |debug| debug.no_random_ping = on)
     }),
     sub(
+        "cluster-failover-delay",
+        "<milliseconds>",
+        "Set the delay before an election; -1 for the default.",
+        (3, 3),
+        false,
+        |call| {
+            let delay = number::parse_i64(call.args.at(2)).ok_or(error::common::NOT_INTEGER)?;
+            set(call, |debug| debug.failover_delay_ms = u32::try_from(delay).ok())
+        },
+    ),
+    sub(
         "slotmigration",
         "<PREVENT-PAUSE|PREVENT-FAILOVER> <0|1>",
         "Stop atomic slot migrations before the source pauses, or before the target takes the slots.",
