@@ -6,7 +6,7 @@
 //!
 //! - [`parse_i64`]: canonical integers only: no `+`, no leading zero, no `-0`, no space. So text -> integer -> text
 //!   is the identity, which is what lets encodings store the integer.
-//! - [`parse_f64`]: decimal or scientific, `inf`/`infinity` in any case, a sign; no spaces, no `nan`, no hexadecimal.
+//! - [`parse_f64`]: decimal, scientific or hexadecimal, `inf`/`infinity` in any case, a sign; no spaces, no `nan`.
 //!   What overflows to infinity or underflows to zero is refused.
 //! - [`int`] and [`double`] write into a [`Text`] on the stack. Doubles that are whole numbers are written as integers
 //!   below 2^62; others by the shortest digits (`shortest`).
@@ -15,6 +15,8 @@
 //! Costs: linear in the digits, no allocation.
 
 use std::ops::Deref;
+
+use crate::extended::Extended;
 
 /// A short text on the stack: the decimal form of a number.
 #[derive(Clone, Copy)]
@@ -112,7 +114,7 @@ pub fn parse_f64(text: &[u8]) -> Option<f64> {
     if let Some(whole) = parse_i64(text) {
         return Some(whole as f64);
     }
-    let value: f64 = std::str::from_utf8(text).ok()?.parse().ok()?;
+    let Ok(value) = std::str::from_utf8(text).ok()?.parse::<f64>() else { return parse_hexadecimal(text) };
     if value.is_nan() {
         return None;
     }
@@ -126,6 +128,14 @@ pub fn parse_f64(text: &[u8]) -> Option<f64> {
         }
     }
     Some(value)
+}
+
+/// Reads what C's `strtod` accepts and Rust's parser does not, such as `0x1.8p3`.
+#[cold]
+fn parse_hexadecimal(text: &[u8]) -> Option<f64> {
+    let exact = Extended::parse(text)?;
+    let is_zero = !exact.exceeds(exact.negated()) && !exact.negated().exceeds(exact);
+    Some(exact.to_f64()).filter(|value| value.is_finite() && (is_zero || *value != 0.0))
 }
 
 /// The count of decimal digits of `value`.
@@ -287,12 +297,31 @@ mod tests {
 
     #[test]
     fn doubles_are_read_as_the_peer_reads_them() {
-        for text in
-            ["nan", "-nan", "0x10", " 1", "1 ", "1e", ".", "+", "1e400", "-1e400", "1e-400", "", "1_0", "in", "1e+"]
-        {
+        for text in [
+            "nan",
+            "-nan",
+            "0x",
+            "0x1p9999",
+            "0x1p-9999",
+            " 1",
+            "1 ",
+            "1e",
+            ".",
+            "+",
+            "1e400",
+            "-1e400",
+            "1e-400",
+            "",
+            "1_0",
+            "in",
+            "1e+",
+        ] {
             assert_eq!(parse_f64(text.as_bytes()), None, "{text:?}");
         }
         for (text, value) in [
+            ("0x10", 16.0),
+            ("-0X1.8p1", -3.0),
+            ("0x0", 0.0),
             ("inf", f64::INFINITY),
             ("+inf", f64::INFINITY),
             ("-Inf", f64::NEG_INFINITY),

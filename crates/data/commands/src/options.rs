@@ -118,7 +118,7 @@ pub(crate) fn expired_already(ctx: &Context<'_, '_>, at: UnixMillis) -> bool {
 
 /// The deadline of a blocking command from its timeout in seconds: `None` for 0, which waits for ever.
 pub(crate) fn deadline(ctx: &Context<'_, '_>, arg: &[u8]) -> Result<Option<UnixMillis>, Error> {
-    // What is no ordinary number may be one in hexadecimal, or a very large one.
+    // The number may be beyond the range of a double.
     let seconds = number::parse_f64(arg).or_else(|| Extended::parse(arg).map(Extended::to_f64));
     let seconds = seconds.ok_or(error::common::TIMEOUT_NOT_FLOAT)?;
     let millis = (seconds * 1000.0).ceil();

@@ -18,8 +18,8 @@ pub struct ScoreBound {
 }
 
 impl ScoreBound {
-    /// Reads `1.5`, `(1.5`, `-inf` … Unlike a score, a bound may overflow to infinity, underflow to zero, and be empty, which
-    /// reads as 0: so does the peer.
+    /// Reads `1.5`, `(1.5`, `-inf` … Unlike a score, a bound may overflow to infinity, underflow to zero, start with spaces,
+    /// and be empty, which reads as 0.
     pub fn parse(text: &[u8]) -> Option<Self> {
         let (exclusive, number) = match text {
             [b'(', rest @ ..] => (true, rest),
@@ -28,7 +28,8 @@ impl ScoreBound {
         if number.is_empty() {
             return Some(Self { value: 0.0, exclusive });
         }
-        let value: f64 = std::str::from_utf8(number).ok()?.parse().ok()?;
+        let number = number.trim_ascii_start();
+        let value = std::str::from_utf8(number).ok()?.parse().ok().or_else(|| structures::number::parse_f64(number))?;
         (!value.is_nan()).then_some(Self { value, exclusive })
     }
 
@@ -120,8 +121,9 @@ mod tests {
             ("1e400", Some((f64::INFINITY, false))),
             ("1e-400", Some((0.0, false))),
             ("nan", None),
-            (" 1", None),
-            ("0x1", None),
+            (" 1", Some((1.0, false))),
+            (" ", None),
+            ("0x1", Some((1.0, false))),
             ("((1", None),
         ] {
             let bound = ScoreBound::parse(text.as_bytes());

@@ -64,6 +64,7 @@ fn in_step(seed: u64, protocol: u8, commands: usize) {
             _ if line.contains(" ALPHA") && matches!((&one, &other), (Reply::Array(_), Reply::Array(_))) => {
                 collated(&one) == collated(&other)
             }
+            _ if line.starts_with("XINFO GROUPS") => without_lag(&one) == without_lag(&other),
             _ => one == other,
         };
         assert!(same, "command {number}: {line}\nours:\n{one}\ntheirs:\n{other}");
@@ -82,6 +83,16 @@ fn in_step(seed: u64, protocol: u8, commands: usize) {
             assert!(equal, "after {line}:\n{}", dataset::differences(&ours.server, &theirs.server));
         }
     }
+}
+
+/// Valkey 9.1 counts trimmed entries as lag, which 9.2 and Redis do not. The specs check that field.
+fn without_lag(reply: &Reply) -> String {
+    let text = reply.to_string();
+    let lines = text.lines().zip([""].into_iter().chain(text.lines()));
+    lines
+        .filter(|(line, before)| !line.contains("\"lag\"") && !before.ends_with("\"lag\""))
+        .map(|(line, _)| line)
+        .collect()
 }
 
 /// What Valkey's `SORT ... ALPHA` compares of each element: the bytes before the first zero. It orders equal ones arbitrarily, so

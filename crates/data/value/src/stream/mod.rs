@@ -176,11 +176,15 @@ impl Stream {
         self.len() + self.groups.values().map(|group| 1 + group.consumer_count() + group.pending_count()).sum::<usize>()
     }
 
-    /// How many entries a group has not read, if that can be told.
+    /// How many of the remaining entries a group has not read, if that is known.
     pub fn lag(&self, group: &Group) -> Option<i64> {
         let log = &self.log;
         let read = match group.entries_read {
             _ if log.added == 0 => return Some(0),
+            // Unread entries may have been trimmed.
+            Some(_) if !log.has_gap_from(group.last_id) && (self.is_empty() || group.last_id < log.first_id()) => {
+                return Some(self.len() as i64);
+            }
             Some(read) if !log.has_gap_from(group.last_id) => read,
             _ => log.count_up_to(group.last_id)?,
         };
