@@ -78,7 +78,7 @@ impl<'a> Item<'a> {
     }
 
     /// The length of the text.
-    #[inline]
+    #[inline(always)]
     pub fn len(&self) -> usize {
         match *self {
             Self::Int(value) => number::int_len(value),

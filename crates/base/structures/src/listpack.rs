@@ -397,7 +397,8 @@ impl Listpack {
     }
 
     fn insert_at(&mut self, at: usize, item: Item<'_>) -> Pos {
-        let encoded = Encoded::new(item);
+        let mut buffer = None;
+        let encoded = Encoded::new(item, &mut buffer);
         encoded.write(self.splice(at, 0, encoded.size(), 1));
         Pos::at(at)
     }
@@ -425,7 +426,8 @@ impl Listpack {
 
     /// Puts another element in the place of that at `pos`.
     pub fn replace<'a>(&mut self, pos: Pos, item: impl Into<Item<'a>>) {
-        let encoded = Encoded::new(item.into());
+        let mut buffer = None;
+        let encoded = Encoded::new(item.into(), &mut buffer);
         let at = pos.offset();
         let next = decode(self.as_bytes(), at).1;
         encoded.write(self.splice(at, next - at, encoded.size(), 0));

@@ -430,6 +430,7 @@ enum Walk<'a> {
 
 impl Elements<'_> {
     /// The next element.
+    #[inline(always)]
     pub fn next_item(&mut self) -> Option<Item<'_>> {
         match &mut self.walk {
             Walk::Packed(items) => {

@@ -440,8 +440,17 @@ pub(crate) fn is_any(id: &[u8], text: &[u8]) -> bool {
         DIGITS..UUID => text.len() == usize::from(head - DIGITS) + 1 && are_characters(bytes, text),
         UUID => is_uuid(bytes, text, b'a'),
         UPPER_UUID => is_uuid(bytes, text, b'A'),
+        TINY.. => is_tiny(head - TINY, text),
         _ => is_number(id, text),
     }
+}
+
+/// For a value below 16. The number of its digits varies, so only a mismatch takes a branch.
+#[inline(never)]
+fn is_tiny(value: u8, text: &[u8]) -> bool {
+    let (last, has_tens) = (b'0' + value % 10, value >= 10);
+    let first = if has_tens { b'1' } else { last };
+    text.len() == 1 + usize::from(has_tens) && text[0] == first && text[text.len() - 1] == last
 }
 
 /// The last part of 16 digits may overlap the one before.

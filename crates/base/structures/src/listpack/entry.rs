@@ -1,5 +1,6 @@
 //! One entry of a listpack: its bytes written and read. The layout stands on the page of [`super`].
 
+use crate::codec::Text;
 use crate::item::Item;
 
 /// The bytes that surround an element's data.
@@ -7,17 +8,22 @@ pub(super) struct Encoded<'a> {
     head: [u8; 9],
     head_len: usize,
     /// The text, if the head does not hold the element.
-    data: Item<'a>,
+    data: &'a [u8],
     back: [u8; 5],
     back_len: usize,
 }
 
 impl<'a> Encoded<'a> {
-    pub(super) fn new(item: Item<'a>) -> Self {
+    /// `buffer` gets the text of a packed item.
+    pub(super) fn new(item: Item<'a>, buffer: &'a mut Option<Text>) -> Self {
         let mut head = [0; 9];
-        let (head_len, data) = match item.canonical() {
-            Item::Int(value) => (encode_int(value, &mut head), Item::Bytes(&[])),
-            text => (encode_text_len(text.len(), &mut head), text),
+        let (head_len, data): (usize, &[u8]) = match item.canonical() {
+            Item::Int(value) => (encode_int(value, &mut head), &[]),
+            Item::Bytes(text) => (encode_text_len(text.len(), &mut head), text),
+            Item::Packed(packed) => {
+                let text = packed.text_in(buffer.insert(Text::default()));
+                (encode_text_len(text.len(), &mut head), text)
+            }
         };
         let mut back = [0; 5];
         let back_len = encode_back(head_len + data.len(), &mut back);
@@ -32,7 +38,7 @@ impl<'a> Encoded<'a> {
         let (head, rest) = out.split_at_mut(self.head_len);
         let (data, back) = rest.split_at_mut(self.data.len());
         head.copy_from_slice(&self.head[..self.head_len]);
-        self.data.with_bytes(|text| data.copy_from_slice(text));
+        data.copy_from_slice(self.data);
         back[..self.back_len].copy_from_slice(&self.back[..self.back_len]);
     }
 }

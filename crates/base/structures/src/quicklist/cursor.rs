@@ -78,6 +78,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The next element; it is lent until the next step.
+    #[inline(always)]
     pub fn next_item(&mut self) -> Option<Item<'_>> {
         while self.is_exhausted() {
             let node = self.next_node?;

@@ -55,7 +55,7 @@ pub(crate) const TABLE: &[Binding] = &[
 ];
 
 /// Answers an element.
-#[inline]
+#[inline(always)]
 fn answer(reply: &mut Reply, item: Item<'_>) {
     match item {
         Item::Bytes(bytes) => reply.bulk(bytes),

@@ -109,11 +109,12 @@ fn answer_id(reply: &mut Reply, id: StreamId) {
     reply.bulk(&id.text());
 }
 
+#[inline(always)]
 fn answer_text(reply: &mut Reply, item: Item<'_>) {
     match item {
         Item::Bytes(bytes) => reply.bulk(bytes),
         Item::Int(n) => reply.bulk_int(n),
-        Item::Packed(packed) => reply.bulk(&packed.text()),
+        Item::Packed(packed) => reply.bulk(packed.text_in(&mut Default::default())),
     }
 }
 

@@ -141,7 +141,7 @@ fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn take_text<'a>(bytes: &mut &'a [u8]) -> Item<'a> {
     let head = take_number(bytes);
     if head & 1 == 1 {
