@@ -1,6 +1,7 @@
 //! The link of an active-active site, whose peer answers anything.
 
 use bytes::Bytes;
+use node::run::effects::output_gate::OutputGate;
 use platform::links::Network;
 use service::testing::Node;
 use site::LinkId;
@@ -26,7 +27,8 @@ impl Network<LinkId> for Wire {
 pub fn replies(bytes: &[u8]) {
     Node::lend("site-name eu\nsite-peers us=127.0.0.1:1\nsite-serve-stale-data yes\n", 1, 1, |mut node| {
         let (server, client, mut wire) = (node.server, node.connect(), Wire::default());
-        let mut site = SiteLinks::new(server.handle(), &server.features, 1, || {}).expect("it is a site");
+        let mut site =
+            SiteLinks::new(server.handle(), OutputGate::new(server), &server.features, 1, || {}).expect("it is a site");
         for word in lines_of_words(bytes).flatten().take(48) {
             node.say(client, "SETRANGE k 600 v");
             node.pass(200);
