@@ -25,6 +25,7 @@
 //! The crate does no I/O, reads no clock and knows no client: the caller passes `now` and the policy.
 #![forbid(unsafe_code)]
 
+mod access;
 mod bulk;
 mod by_key;
 pub mod compression;

@@ -17,20 +17,18 @@ use structures::record::NameTable;
 use structures::table::{FoundMut, Probe};
 use value::{RawString, StringRef, Value};
 
+use crate::access::Access;
 use crate::compression::note_edit;
 use crate::feed::ChangeKind;
 use crate::packing::id_of;
 use crate::rdb_features::RdbFeatures;
 use crate::shadow;
 use crate::snapshot::Observers;
-use crate::space::toss;
 use crate::tables::KeyTable;
 use crate::timed::first_due;
 use crate::undo::Extent;
 use crate::watched::After;
-use crate::{
-    AccessClock, Among, Changed, DbIndex, Expiry, Key, Lookup, Note, OnExpired, Shard, Space, Typed, UnixMillis,
-};
+use crate::{Among, Changed, DbIndex, Expiry, Key, Note, OnExpired, Shard, Space, Typed, UnixMillis};
 
 /// Strings up to this many bytes are embedded in their entry's allocation.
 pub(crate) const EMBED_MAX: usize = 512;
@@ -593,14 +591,6 @@ impl Space<'_> {
         }
     }
 
-    /// How this write updates the key's LRU or LFU data.
-    #[inline]
-    fn access(&mut self, key: &Key<'_>) -> Access {
-        let (again, coin) =
-            if self.clock.lfu { (self.counted.contains(&key.hash), toss(&mut self.coin)) } else { (false, 0) };
-        Access { clock: self.clock, coin, moves: self.lookup == Lookup::Touch && !again }
-    }
-
     /// Prepares a key for modification, and returns its hash table. First notifies running snapshots, the undo log, and
     /// the shard's `feed`, which reports changed keys to search indexes.
     #[inline(always)]
@@ -749,39 +739,6 @@ impl Space<'_> {
             self.exists(&self.key(&name));
         }
         None
-    }
-}
-
-/// The update of a key's LRU or LFU data by one write.
-#[derive(Clone, Copy)]
-struct Access {
-    clock: AccessClock,
-    coin: u32,
-    moves: bool,
-}
-
-impl Access {
-    /// Records an access to an existing entry.
-    #[inline(always)]
-    fn note(self, found: &mut FoundMut<'_, Entry<Value>>) {
-        if self.moves {
-            let word = u32::from(found.get().mark()) << 16 | u32::from(found.access());
-            Self::write(found, self.clock.touched(word, self.coin));
-        }
-    }
-
-    /// Initializes the LRU or LFU data of a new entry.
-    fn begin(self, found: &mut FoundMut<'_, Entry<Value>>) {
-        Self::write(found, self.clock.fresh());
-    }
-
-    #[inline(always)]
-    fn write(found: &mut FoundMut<'_, Entry<Value>>, word: u32) {
-        let high = (word >> 16) as u8;
-        if found.get().mark() != high {
-            found.set_mark(high);
-        }
-        found.set_access(word as u16);
     }
 }
 

@@ -58,6 +58,7 @@ mod run;
 mod serving;
 mod step;
 mod unsupported;
+mod way_back;
 mod work;
 
 use arguments::{Arguments, Failure};

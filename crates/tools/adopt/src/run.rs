@@ -19,7 +19,7 @@ use crate::recipe::Recipe;
 use crate::record::{FINISHED, Record, State};
 use crate::step::{self, Step};
 use crate::work::Work;
-use crate::{cluster, grow, inherit, last_copy, ours, place, serving, unsupported};
+use crate::{cluster, grow, inherit, last_copy, ours, place, serving, way_back};
 
 /// In the record: clients could read and write after the switchover. A later fault does not cause a rollback.
 const SERVED: &str = "served";
@@ -239,7 +239,7 @@ fn roll_back(mut work: Work, kind: Rollback) -> Result<()> {
     last_copy::before_back(&mut work, force)?;
     // Only after `--shards` does `--force` give up the writes that the old server lacks.
     if !force || work.record.kind != Kind::Grow {
-        unsupported::check_way_back(&work)?;
+        way_back::check(&work)?;
     }
     if work.record.kind == Kind::Grow {
         grow::before_back(&mut work, force)?;
@@ -349,7 +349,7 @@ fn status(work: &mut Work) -> Result<()> {
     }
     text.extend(record.note("pause").map(|pause| format!("writes were paused for {pause} during the switchover\n")));
     let is_open = record.state(FINISHED).is_none();
-    let way_back = if is_open { unsupported::check_way_back(work) } else { Ok(()) };
+    let way_back = if is_open { way_back::check(work) } else { Ok(()) };
     if is_open && way_back.is_ok() {
         let old = last_copy::old_servers(work).unwrap_or_default();
         for old in old.iter().filter(|old| !old.leads() && !old.info.is_linked()) {
