@@ -224,7 +224,8 @@ mod tests {
 
     #[test]
     fn a_site_that_has_received_an_adoption_without_its_record_still_links() {
-        let (first, mut upgraded) = (adopted(1, 20), written(2, 0));
+        let (first, mut upgraded) = (adopted(1, 20), empty(2));
+        upgraded.origins = BySlot::all(Origin::Written(Stamp::NEVER));
         upgraded.vector.merge(&first.vector, &BySlot::all(true));
         assert!(link(&first, &upgraded) && !link(&adopted(3, 20), &upgraded));
     }
