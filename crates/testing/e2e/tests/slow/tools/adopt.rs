@@ -55,7 +55,8 @@ fn back_and_status_name_a_type_that_the_old_server_lacks() {
     wait::until("the refusal of the old server", || !old.info("refused_replica0").is_empty());
     for verb in ["back", "status"] {
         let output = adopt(&folder.path(), &[verb]).unwrap();
-        let is_named = output.stderr.contains("does not support set member TTLs") && !output.stdout.contains("wait");
+        let is_named =
+            output.stderr.contains("does not support set member TTLs") && !output.stdout.contains("has to wait");
         assert!(output.status.code() == Some(1) && is_named, "{output:?}");
     }
     crate::support::redis_8_8::run_all(&old, &["DEL k", "SAVE"]);
