@@ -1,7 +1,10 @@
 //! Changing many shards on several threads: a [`Space`] is divided, and a load builds its entries before it has their shards.
 
+use std::num::NonZeroU16;
+
 use smallvec::SmallVec;
-use structures::entry::{Content, Entry, Payload, PayloadMut};
+use structures::entry::{Content, Entry, PayloadMut};
+use structures::footprint::Footprint;
 use structures::record::Arrival;
 use structures::table::{Probe, Thin};
 use value::{RawString, Value};
@@ -17,10 +20,12 @@ const PREFETCHED: usize = 32;
 
 /// A key with its value that is not in a keyspace yet.
 pub struct NewEntry {
-    pub(crate) entry: Entry<Value>,
+    entry: Entry<Value>,
     hash: u64,
     db: DbIndex,
     access: u32,
+    /// The footprint of an embedded string without a TTL. Storing it then needs no read of memory that another core has written.
+    plain_size: Option<NonZeroU16>,
 }
 
 /// The value of a [`NewEntry`].
@@ -54,9 +59,17 @@ impl NewEntry {
             )),
             NewValue::Value(value) => Content::Value(value),
         };
+        let is_plain = expire.is_none() && !matches!(content, Content::Value(_));
         let mut entry = Entry::packed(key.bytes, content, expire, packer, Arrival::Loaded);
         entry.set_mark((access >> 16) as u8);
-        NewEntry { entry, hash: key.hash, db, access }
+        let plain_size = if is_plain { u16::try_from(entry.footprint()).ok().and_then(NonZeroU16::new) } else { None };
+        NewEntry { entry, hash: key.hash, db, access, plain_size }
+    }
+
+    /// The entry, to change its value.
+    pub(crate) fn entry_mut(&mut self) -> &mut Entry<Value> {
+        self.plain_size = None;
+        &mut self.entry
     }
 
     /// The hash of its key.
@@ -135,7 +148,9 @@ impl Space<'_> {
             let tables: [_; PREFETCHED] = std::array::from_fn(|at| chunk.get(at).and_then(table));
             for (new, table) in chunk.iter().zip(tables.into_iter().flatten()) {
                 table.prefetch_to_insert(new.hash);
-                new.entry.prefetch();
+                if new.plain_size.is_none() {
+                    new.entry.prefetch();
+                }
             }
             chunk.drain(..).for_each(|new| self.insert_new(new));
         }
@@ -143,27 +158,31 @@ impl Space<'_> {
 
     /// Stores one entry.
     #[inline]
-    pub fn insert_new(&mut self, NewEntry { mut entry, hash, db, access }: NewEntry) {
+    pub fn insert_new(&mut self, NewEntry { mut entry, hash, db, access, plain_size }: NewEntry) {
         let selected = self.select(db);
         // The hash is enough to find the shard. The name is unpacked only where it is needed.
         let key = Key::hashed(&[], hash);
-        if let PayloadMut::Value(value) = entry.payload_mut() {
-            self.share_names_of(&key, value);
-        }
-        let (expire, mut is_timed) = (entry.expire(), false);
-        if let Payload::Value(value) = entry.payload() {
-            self.note_features(&key, RdbFeatures::to_remember(value));
-            is_timed = first_due(entry.payload()).is_some();
-        }
+        let (footprint, expire, is_timed) = match plain_size {
+            Some(size) => (usize::from(size.get()), None, false),
+            None => {
+                if let PayloadMut::Value(value) = entry.payload_mut() {
+                    self.share_names_of(&key, value);
+                    self.note_features(&key, RdbFeatures::to_remember(value));
+                }
+                (entry.footprint(), entry.expire(), first_due(entry.payload()).is_some())
+            }
+        };
         let (table, mut observers) = match self.must_prepare(&key) {
             true => self.change(&Key::hashed(&entry.key(), hash)),
             false => self.shard(&key).parts(db, hash),
         };
         let unusual = match table.probe_by(hash, |other| other.has_key(&entry.key()), &mut observers) {
             Probe::Vacant(vacant) if !is_timed => {
-                let mut found = vacant.insert(entry, &mut observers);
+                let mut found = vacant.insert_unread(entry, footprint, &mut observers);
                 found.set_access(access as u16);
-                found.set_expire(expire);
+                if expire.is_some() {
+                    found.set_expire(expire);
+                }
                 None
             }
             _ => Some(entry),

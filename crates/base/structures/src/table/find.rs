@@ -265,6 +265,11 @@ impl<'a, E: Thin> Vacant<'a, E> {
     pub fn insert<W: Watch<E>>(self, entry: E, watch: &mut W) -> FoundMut<'a, E> {
         self.table.insert(self.hash, entry, watch)
     }
+
+    /// The same without reading the entry, whose `footprint` is known.
+    pub fn insert_unread<W: Watch<E>>(self, entry: E, footprint: usize, watch: &mut W) -> FoundMut<'a, E> {
+        self.table.insert_unread(self.hash, entry, footprint, watch)
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -318,9 +323,16 @@ impl<E: Thin> Table<E> {
 
     /// Inserts an entry whose key is absent. Hands over to `watch` what moves or gets a new neighbour.
     pub fn insert<W: Watch<E>>(&mut self, hash: u64, entry: E, watch: &mut W) -> FoundMut<'_, E> {
+        let footprint = entry.footprint();
+        self.insert_unread(hash, entry, footprint, watch)
+    }
+
+    #[inline(always)]
+    fn insert_unread<W: Watch<E>>(&mut self, hash: u64, entry: E, footprint: usize, watch: &mut W) -> FoundMut<'_, E> {
+        debug_assert_eq!(footprint, entry.footprint());
         debug_assert!(self.locate(hash, &entry.key()).is_none(), "the key is present already");
         debug_assert_eq!(hash >> OWN_BITS, entry.hash() >> OWN_BITS);
-        self.entry_bytes += entry.footprint();
+        self.entry_bytes += footprint;
         let word = Word::new(entry.into_raw());
         let parity = self.parity;
         let place = loop {

@@ -11,7 +11,8 @@ use crate::{Heap, NewEntry, Space};
 impl Compression {
     /// Compresses an entry that has been decoded, unless it fits into `room`, the bytes that are left for plain values.
     #[inline(never)]
-    pub fn compress_loaded(&self, NewEntry { entry, .. }: &mut NewEntry, room: &AtomicU64) {
+    pub fn compress_loaded(&self, new: &mut NewEntry, room: &AtomicU64) {
+        let entry = new.entry_mut();
         if let Some(plain) = eligible(entry)
             && room.try_update(Relaxed, Relaxed, |room| room.checked_sub(plain.len() as u64)).is_err()
         {
