@@ -24,6 +24,8 @@ const NO_WRITER: &str = "no server is archiving";
 pub enum Area {
     /// `min-replicas-to-write` cannot be met.
     Fence,
+    /// `moving-from` is set.
+    Closed,
     Memory,
     Disk,
     Certificate,
@@ -108,6 +110,7 @@ pub fn defects(info: &Fields, config: &Fields, primary: Option<&Fields>) -> Vec<
     };
     let mut all = [
         (Area::Fence, is_fenced.then(fence)),
+        (Area::Closed, info.get("moving_from").map(|it| format!("is closed until the move from {it} cuts over"))),
         (Area::Memory, is_full.then(full)),
         (Area::Disk, disk(info)),
         (Area::Certificate, info.is("tls_last_reload_status", "err").then(reload)),
@@ -201,6 +204,7 @@ mod tests {
             (PRIMARY, "min-replicas-to-write:2", ""),
             (PRIMARY, "min-replicas-to-write:3 min-replicas-max-lag:0", ""),
             (PRIMARY, "min-replicas-to-write:3", "refuses writes, as after a switch: min-replicas-to-write is 3"),
+            (PRIMARY, "moving_from:old:1", "is closed until the move from old:1"),
             (PRIMARY, "serving_write_error:MISCONF", "refuses writes with MISCONF"),
             (PRIMARY, "maxmemory:8", "has reached maxmemory, and refuses"),
             (PRIMARY, "maxmemory:8 maxmemory_policy:volatile-lru db0:expires=0", "has reached maxmemory"),

@@ -58,6 +58,7 @@ pub const ISOLATED: Error = Error::fixed(
 
 // --- reads of data that are not the deployment's
 pub const NEVER_SYNCED: Error = Error::fixed("LOADING This replica has not received the data of its primary yet");
+pub const MOVING: Error = Error::fixed("LOADING This server is closed until `rubellite move` has cut over to it");
 pub const SUPERSEDED: Error =
     Error::fixed("MASTERDOWN This server's data are outdated, because a switch or a cut-over has replaced its group");
 

@@ -253,14 +253,25 @@ impl Tracker<'_> {
         }
     }
 
-    /// Tells those who hear of prefixes what has changed in this turn: one message for each prefix, without the names of keys
-    /// that their user may not read.
+    /// Queues the `BCAST` invalidations for this executor's changes.
     pub(crate) fn broadcast(&self) {
-        let Changed { keys, offset } = self.owed.take_changed();
+        self.broadcast_changes_of(self.owed);
+    }
+
+    /// Queues those of all executors, including the ones that have not finished their event loop iteration. Under the global lock,
+    /// every earlier write is then reported before the next reply to a tracking client.
+    pub fn broadcast_all(&self) {
+        self.clients.owed.iter().for_each(|owed| self.broadcast_changes_of(owed));
+    }
+
+    /// Sends one message for each prefix, without the names of keys that the recipient's user may not read.
+    fn broadcast_changes_of(&self, owed: &Owed) {
+        // Locked first, so that `broadcast_all` waits for changes that another thread has taken and not yet queued.
+        let prefixes = self.clients.tracking.prefixes.lock();
+        let Changed { keys, offset } = owed.take_changed();
         // Of several changes of a key the last one counts.
         let changed: BTreeMap<Arc<[u8]>, u64> = keys.into_iter().collect();
         let control = self.control.load();
-        let prefixes = self.clients.tracking.prefixes.lock();
         let mut told: BTreeMap<&Arc<[u8]>, Keys<'_>> = BTreeMap::new();
         for (name, actor) in &changed {
             for prefix in prefixes.of(name) {

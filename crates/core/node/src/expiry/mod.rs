@@ -158,7 +158,7 @@ impl Sweep {
         // The control value cannot change while the shard is held.
         let control = server.control.load();
         let is_held = control.keeps_still() || control.holds_expiry || control.loading;
-        if control.is_replica() || control.config.replication.import_mode || is_held {
+        if control.is_replica() || control.config.replication.is_importing() || is_held {
             return false;
         }
         let Position { table: (db, what), cursor, .. } = self.at;

@@ -44,7 +44,7 @@ pub const GROUP_DEFAULTS: [(&str, &str); 6] = [
 pub const SWITCH_FENCE: u32 = 99;
 /// Before it opens the standby, it sets `min-replicas-max-lag` to this value.
 pub const SWITCHED_LAG: u32 = 9_999;
-/// `rubellite cluster --from` adds this to `min-replicas-to-write`, so that any run can work out the former value.
+/// `rubellite move` adds this to `min-replicas-to-write`, so that any run can work out the former value.
 pub const CUT_OVER_FENCE: u32 = 9_000_000;
 
 /// A member's other ports and its state files depend on these directives.
@@ -138,10 +138,11 @@ impl Config {
     }
 
     /// What `CONFIG REWRITE` is to write. A member keeps its role elsewhere, and the line `group` would make a member
-    /// of a server that is none.
+    /// of a server that is none. A line of a move would outlast the move.
     pub fn for_file(&self) -> Config {
         let mut config = self.clone();
         config.snapshot.dbfilename = self.configured_dbfilename().to_vec();
+        (config.replication.moving_from, config.replication.move_record) = (None, None);
         if self.membership.is_none() {
             config.group.list = None;
         } else if self.group.list.is_some() {

@@ -167,12 +167,30 @@ section! {
     sentinel_guard_ms: u64 = 0 => "sentinel-guard-ms", int(0, LONG_MAX), takes Guard;
     /// Suspend expiration and eviction while a tool imports data (see `CLIENT IMPORT-SOURCE`).
     import_mode: bool = false => "import-mode", YES_NO;
+    /// The address of the source that `rubellite move` is copying. It implies `import-mode`, and closes the server: commands on data
+    /// get `LOADING`, except after `CLIENT IMPORT-SOURCE ON`. `CONFIG REWRITE` does not save it.
+    moving_from: Option<Vec<u8>> = None => "moving-from", optional_text(one_line), [shared];
+    /// Where `rubellite move` records a cut-over, so that a rerun neither repeats nor undoes it. `CONFIG REWRITE` does not save it.
+    move_record: Option<Vec<u8>> = None => "move-record", optional_text(one_line), [shared];
     /// Slow writes down while a replica's output buffer grows.
     repl_throttling_enabled: bool = false => "repl-throttling-enabled", YES_NO,
         accepted "Use `repl-throttle`, which is on by default.";
     /// Send the snapshot of a full sync on a second connection, in the protocol of Redis.
     repl_rdb_channel: bool = true => "repl-rdb-channel", YES_NO, [hidden],
         accepted "Use `dual-channel-replication-enabled`.";
+}
+
+impl Replication {
+    /// Whether expiration and eviction are suspended for an import.
+    #[inline]
+    pub fn is_importing(&self) -> bool {
+        self.import_mode || self.moving_from.is_some()
+    }
+}
+
+/// For a text that `INFO` shows.
+fn one_line(text: &[u8]) -> Result<(), Reason> {
+    (!text.iter().any(u8::is_ascii_control)).ok_or(Reason::fixed("it must not contain control characters"))
 }
 
 fn module_names(names: &[u8]) -> Result<(), Reason> {

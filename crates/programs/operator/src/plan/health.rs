@@ -135,7 +135,7 @@ fn defects(member: &Member) -> Vec<Defect> {
 
 fn problem(member: &Member, defect: &Defect) -> Option<Problem> {
     let cause = match defect.area {
-        Area::Fence | Area::Writes => Cause::WritesRefused,
+        Area::Fence | Area::Closed | Area::Writes => Cause::WritesRefused,
         Area::Memory => Cause::MemoryFull,
         Area::Disk | Area::Backups => Cause::PersistenceFailing,
         Area::Certificate => Cause::PodFailing,

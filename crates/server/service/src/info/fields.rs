@@ -253,6 +253,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("serving_write_error",
             "The code of the error that every write gets now, such as `NOREPLICAS`, `MISCONF` or `READONLY`; or `none`. `OOM` depends on the command, and is not included."),
         ("serving_lease_ms", "For how long no other server can take over from this primary without its knowledge; -1 if it needs no lease."),
+        ("moving_from move_record", "The directives of [`rubellite move`](move.md), if they are set. With the first, the server is closed to clients."),
         ("ready", "What `/readyz` answers: `yes` or `no`; `undecided` for a moment after a primary has started empty."),
         ("ready_reason", "Why it is not ready, or `none`."),
         ("compare_in_progress compare_processed",

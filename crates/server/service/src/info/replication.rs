@@ -47,6 +47,10 @@ pub(super) fn write(page: &mut Page<'_>) {
     let code = error.as_ref().and_then(|error| error.text().split(|byte| *byte == b' ').next());
     put("serving_write_error", String::from_utf8_lossy(code.unwrap_or(b"none")).into_owned());
     put("serving_lease_ms", lease_ms.map_or("-1".to_owned(), |ms| ms.to_string()));
+    let moves = &control.config.replication;
+    for (name, value) in [("moving_from", &moves.moving_from), ("move_record", &moves.move_record)] {
+        value.iter().for_each(|value| put(name, String::from_utf8_lossy(value).into_owned()));
+    }
     let (ready, reason) = match server.readiness() {
         Readiness::Ready => ("yes", "none"),
         Readiness::Undecided => ("undecided", "none"),

@@ -231,6 +231,9 @@ pub fn judge(
     {
         return Refuse(error::common::loading(PRODUCT));
     }
+    if unlikely(control.config.replication.moving_from.is_some()) && is_shut_out(client, row) {
+        return Refuse(error::replication::MOVING);
+    }
     // Replicas are exempt from pauses, so a client must not bypass a pause by registering as a replica.
     if client.info.is(Flag::Replica) && (has(Flags::WRITE) || has(Flags::MAY_REPLICATE) || has(Flags::READONLY)) {
         return Refuse(error::replication::REPLICA_KEYSPACE);
@@ -274,6 +277,7 @@ pub fn judge(
     // Reject reads if this server is known to have missing or outdated keys.
     if let Some(error) = unlikely_some(read_check::read_error(server, control))
         && (read_check::reads_keys(row) || is_exec(row) && queue_has(client, Flags::READONLY))
+        && !(client.info.is(Flag::ImportSource) && control.config.is_superseded())
     {
         return Refuse(error);
     }
@@ -323,6 +327,16 @@ fn ask_shadow_owner(
         Verdict::Refuse(reason) if is_on_data(server, client, row) => Some(Admission::Refuse(error_for(reason))),
         _ => owner.refusal(row, args).map(Admission::Refuse),
     }
+}
+
+/// Whether `moving-from` refuses this command. The commands with which tools inspect a server or manage its slots still work.
+#[cold]
+fn is_shut_out(client: &Client, row: &Row) -> bool {
+    let uses_data = match &client.multi {
+        Some(multi) if is_exec(row) => multi.reveals_data,
+        _ => read_check::reads_keys(row) || row.has(Flags::WRITE) || row.is(Traits::RUNS_SCRIPT),
+    };
+    uses_data && !client.info.is(Flag::ImportSource)
 }
 
 /// Whether a command could overwrite the data files, or a replica's data, with this server's keyspace. If a damaged

@@ -197,7 +197,7 @@ impl Executor<'_> {
             return Room::Enough;
         }
         let may_evict =
-            memory.maxmemory_policy != MaxmemoryPolicy::Noeviction && !control.config.replication.import_mode;
+            memory.maxmemory_policy != MaxmemoryPolicy::Noeviction && !control.config.replication.is_importing();
         let slack = if may_evict { slack(server, limit) } else { 0 };
         let (mark, used) = (server.engine.ledger.mark(), level(server, limit));
         if used <= limit {

@@ -294,7 +294,7 @@ fn own_env(control: &Control, client: &mut Client, ready: &Ready<'_>, usual: &En
 #[inline(always)]
 pub fn prepare(space: &mut Space<'_>, control: &Control, env: &Env, client: &Client, writes: bool) {
     let replica = control.is_replica();
-    let imports = !replica && control.config.replication.import_mode;
+    let imports = !replica && control.config.replication.is_importing();
     // Expired keys of which another server decides are hidden, until a command writes to them here. During the handover of
     // slots, the target would not learn of a deletion.
     let others = !writes && (replica || imports || env.interceptor.is_some() || control.holds_slots());

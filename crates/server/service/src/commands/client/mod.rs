@@ -180,10 +180,12 @@ fn no_touch(call: &mut Call<'_, '_>) -> Done {
     switch(call, Flag::NoTouch)
 }
 
-/// While data are imported from another server, only the connection that brings them sees keys whose time has come.
+/// During an import, only such a connection sees expired keys, and any data under `moving-from`. It may also read a group that a
+/// cut-over has replaced, which `rubellite move` does for its audit.
 fn import_source(call: &mut Call<'_, '_>) -> Done {
     let off = call.args.at(2).eq_ignore_ascii_case(b"off");
-    if !off && !call.executor.control().config.replication.import_mode {
+    let config = &call.executor.control().config;
+    if !off && !config.replication.is_importing() && !config.is_superseded() {
         return Err(error::client::NOT_IMPORTING);
     }
     switch(call, Flag::ImportSource)

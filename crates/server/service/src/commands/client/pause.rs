@@ -25,6 +25,8 @@ pub(super) fn pause(call: &mut Call<'_, '_>) -> Done {
     if millis > 0 {
         node::replication::watched::note_pause(call.executor.server, &call.client.info);
         call.executor.publish_control(|control| control.begin_pause(PauseReason::Client, what, UnixMillis(until)));
+        // `rubellite move` relies on having received the invalidation of every write before the pause.
+        call.executor.server.tracker(call.executor.counters).broadcast_all();
     }
     call.client.out.ok();
     Ok(())

@@ -1,4 +1,4 @@
-//! Whether `rubellite group switch` or `rubellite cluster --from` has stopped the writes of a primary.
+//! Whether `rubellite group switch` or `rubellite move` has stopped the writes of a primary, or closed it.
 
 use config::directives::group::{CUT_OVER_FENCE, SWITCH_FENCE};
 
@@ -9,6 +9,7 @@ use crate::standbys;
 use crate::text::{shell_word, shown};
 
 const NAME: &str = "writes-fenced";
+const CLOSED: &str = "closed-for-move";
 const SWITCH: u64 = SWITCH_FENCE as u64;
 const CUT_OVER: u64 = CUT_OVER_FENCE as u64;
 
@@ -22,6 +23,17 @@ pub const CHECKS: &[Check] = &[Check {
         let fence = fence(server).filter(|_| !server.is_replica())?;
         let case = Case::new(format!("writes get NOREPLICAS, because min-replicas-to-write is {fence}"));
         Some(if fence == SWITCH { switch(case, picture, server) } else { cut_over(case, server) })
+    }),
+}, Check {
+    name: CLOSED,
+    gravity: Danger,
+    title: "A move has closed the deployment",
+    why: "It holds a copy that may be incomplete or outdated, so commands on data get LOADING until the cut-over.",
+    look: Look::Data(|server| {
+        let source = server.info.get("moving_from").filter(|_| !server.is_replica())?;
+        let case = Case::new(format!("moving-from is {source}"));
+        let case = case.say("To finish the move, rerun it with --apply --cut-over. To abandon it, run FLUSHALL on each primary after CLIENT IMPORT-SOURCE ON, and then:");
+        Some(case.tell(server, "CONFIG SET moving-from ''"))
     }),
 }];
 
@@ -45,12 +57,12 @@ fn switch(case: Case, picture: &Picture, server: &Server) -> Case {
 }
 
 fn cut_over(case: Case, server: &Server) -> Case {
-    let member = if server.is_in_cluster() { "MEMBER:PORT".to_owned() } else { shown(&server.address.to_string()) };
-    let command = format!("rubellite cluster LAYOUT --from {} --apply", shell_word(&member));
-    let case = case.say("To resume the cut-over, rerun it with the same options:").run(format!("{command} --cut-over"));
-    match server.is_member() {
-        true => case.say("To abandon it:").run(command),
-        false => case.say("It can no longer be abandoned. If it has finished, stop the former members."),
+    match server.info.get("move_record").and_then(|it| it.strip_prefix("to ")) {
+        Some(target) => case.say(format!("The data have moved to {}. Stop these servers.", shown(target))),
+        None => case.say(
+            "Rerun the `rubellite move` or `rubellite cluster --from` that was interrupted. With --apply --cut-over it \
+             finishes the cut-over, and with --apply alone it lifts the fence, unless the target has opened.",
+        ),
     }
 }
 
@@ -68,6 +80,7 @@ pub fn fold_symptoms(picture: &Picture, findings: &mut Vec<Finding>) {
 pub const EXAMPLES: &[(&str, &str)] = &[
     (NAME, "shared_config_version:3; min-replicas-to-write=99"),
     (NAME, "shared_config_version:3; min-replicas-to-write=9000001"),
+    (CLOSED, "moving_from:old:1"),
 ];
 
 #[cfg(test)]
@@ -91,7 +104,7 @@ mod tests {
     fn a_fenced_group_is_advised_to_resume_or_abandon_its_task() {
         for (fence, commands) in [
             ("99", ["group switch d:1 --apply", "min-replicas-to-write 0"]),
-            ("9000001", ["--from a:1 --apply --cut-over", "--from a:1 --apply\""]),
+            ("9000001", ["--apply --cut-over", "--apply alone"]),
         ] {
             let text = advice(fence);
             assert!(commands.iter().all(|command| text.contains(command)), "{text}");
