@@ -124,6 +124,11 @@ pub static ROWS: &[Row] = &[
         .flags(PEER_READS)
         .syscmd()
         .args(&[integer("protocol"), string("argument").multiple()]),
+    row("ft._definitions", "2.0.0", 1)
+        .summary("Internal: return the commands that create all indexes, aliases, synonyms and dictionaries")
+        .complexity(CATALOG_COST)
+        .flags(PEER_READS)
+        .syscmd(),
     row("ft._delpart", "2.0.0", 5)
         .summary("Internal: delete the documents of an index in some slots of a cluster")
         .complexity(DROP_COST)

@@ -65,7 +65,8 @@ const OPERATIONS: &[Program] = &[
     row("restart", "restart the servers in turn", Own(&operate::RESTART, |it| task("restart", it))),
     row("rotate-password", "change member-password", Own(&operate::ROTATE_PASSWORD, |it| task("rotate-password", it))),
     row("upgrade", "upgrade running servers", Own(&operate::UPGRADE, upgrade)),
-    row("adopt", "migrate from Redis or Valkey", Own(&adopt::GRAMMAR, adopt::main)),
+    row("move", "move in from a running Redis or Valkey", Own(&operate::MOVE, operate::move_main)),
+    row("adopt", "replace a Redis or Valkey at its address", Own(&adopt::GRAMMAR, adopt::main)),
     row("certificates", "create TLS certificates", Own(&certificates::GRAMMAR, certificates::main)),
     row("pod-init", "prepare an operator's pod", Own(&pod_init::GRAMMAR, |it| pod_init::main(it, offline))),
 ];

@@ -8,7 +8,7 @@ use std::process::ExitStatus;
 use client::{Address, os_text};
 use cluster_admin::apply::Stop;
 use cluster_admin::order::DataLoss;
-use discovery::release;
+use discovery::{Refusal, release};
 use inspect::access::Failure;
 use inspect::survey::Gap;
 use inspect::text::shown;
@@ -33,6 +33,9 @@ pub enum Error {
     BadReply { address: Address, command: &'static str },
     #[error("timed out {what} after {seconds} s without progress: {state}")]
     TimedOut { what: String, seconds: u64, state: String },
+    /// A failover, a slot migration or the like is under way, or has happened.
+    #[error("{}", shown(.0))]
+    Changing(String),
     #[error("interrupted")]
     Interrupted,
 
@@ -99,6 +102,9 @@ pub enum Error {
     /// All steps were taken, and the result is not healthy.
     #[error("the task has finished, but {0}. See `rubellite doctor`")]
     Finished(Box<Error>),
+    /// A move has failed after its point of no return.
+    #[error("{0}\nThe target is open, and has taken over from the source.")]
+    Retired(Box<Error>),
 }
 
 impl Error {
@@ -109,6 +115,19 @@ impl Error {
 
     pub fn process(reason: impl Display) -> Error {
         Error::Process(reason.to_string())
+    }
+
+    /// Whether a failover or a restart may be the cause, so that the same step can succeed later.
+    pub(crate) fn may_pass(&self) -> bool {
+        match self {
+            Error::Connect { reason, .. } => reason.is_down(),
+            Error::Connection { .. } | Error::Changing(_) => true,
+            Error::Refused { reply, .. } => {
+                let code = reply.split(' ').next().unwrap_or_default();
+                Refusal::parse(reply.as_bytes()).is_some() || matches!(code, "NOREPLICAS" | "UNBLOCKED" | "BUSY")
+            }
+            _ => false,
+        }
     }
 
     pub fn exit_code(&self) -> i32 {

@@ -1,6 +1,6 @@
 //! Stops the writes of a group with a shared setting, which outlasts failovers and restarts and reaches its replicas.
 //!
-//! `switch` and `--from` both fence a group, wait until the new side has its [`LastWrite`], and only then let that take over.
+//! `switch` and `move` both fence the old side, wait until the new one has its last write, and only then let that take over.
 
 use std::time::Duration;
 
@@ -23,8 +23,8 @@ pub enum Fence {
 /// The values of [`MIN_REPLICAS`] and [`MAX_LAG`].
 #[derive(Clone, Copy, PartialEq)]
 pub struct WriteLimit {
-    replicas: u64,
-    lag: u64,
+    pub replicas: u64,
+    pub lag: u64,
 }
 
 impl WriteLimit {

@@ -9,7 +9,8 @@ use signal_hook::flag;
 
 use crate::error::Error;
 
-/// Whether somebody wants this to end.
+/// Whether the user has asked the tool to stop. The default is never set.
+#[derive(Default)]
 pub struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {

@@ -1,4 +1,4 @@
-//! The frame of the tools that change a running deployment, and four of them. `adopt`, `topology` and the operator build on it.
+//! The frame of the tools that change a running deployment, and five of them. `adopt`, `topology` and the operator build on it.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -12,6 +12,7 @@
 //! | [`upgrade`] | `rubellite upgrade`: a rolling restart |
 //! | `group` | `rubellite group`: the routine tasks of a group, built from the parts of `upgrade` |
 //! | `offset_compare` | `rubellite compare`: whether the copies of each shard hold the same data at one offset |
+//! | `moving` | `rubellite move`: copies a running deployment into another, and cuts over |
 //! | [`cluster`] | `rubellite cluster`: makes a cluster match a layout |
 //!
 //! The exit code of each tool is 0 on success, 1 on a blocker or a failed step, and 2 on bad arguments or an unreachable server.
@@ -28,6 +29,7 @@ pub mod interrupt;
 pub mod link;
 #[cfg(any(test, feature = "mock"))]
 pub mod mock;
+mod moving;
 mod offset_compare;
 mod redial;
 pub mod refusal;
@@ -46,6 +48,7 @@ pub use group::{
     Backups, COMMON as TASK_FLAGS, GRAMMAR as GROUP, Local, RESTART, ROTATE_PASSWORD, SHARDS as SHARD_FLAGS, STATUS,
     WAIT,
 };
+pub use moving::GRAMMAR as MOVE;
 pub use offset_compare::GRAMMAR as COMPARE;
 use upgrade::directory::OpenDirectory;
 pub use upgrade::options::GRAMMAR as UPGRADE;
@@ -78,6 +81,11 @@ pub fn status_of(nodes: &[Local]) -> Result<(), Failure> {
 /// Runs `rubellite cluster`.
 pub fn cluster_main(arguments: Arguments) -> Result<(), Failure> {
     cluster::main(arguments).map_err(failure)
+}
+
+/// Runs `rubellite move`.
+pub fn move_main(arguments: Arguments) -> Result<(), Failure> {
+    moving::main(arguments).map_err(failure)
 }
 
 /// Runs `rubellite compare`.

@@ -1,6 +1,6 @@
 //! The connection to one server. Its errors name the server and the command.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use client::{Address, Client, Value};
 use discovery::Fields;
@@ -30,6 +30,32 @@ impl Link {
             }
             Err(reason) => Err(Error::Connect { address: address.clone(), reason }),
         }
+    }
+
+    /// Like [`Link::open`], for a connection with state that a new one would lack. It is never replaced.
+    pub(crate) fn pinned(access: &Access, address: &Address) -> Result<Link> {
+        Ok(Link { redial: None, ..Link::open(access, address)? })
+    }
+
+    /// How long a reply may take.
+    pub(crate) fn set_timeout(&mut self, timeout: Duration) {
+        // It fails only on a broken socket, which the next command reports.
+        let _ = self.client.stream().set_timeouts(Some(timeout), Some(timeout));
+    }
+
+    /// Adds a command to those that [`Link::flush`] or [`Link::reply`] sends.
+    pub(crate) fn queue(&mut self, words: &[&[u8]]) {
+        self.client.queue(words);
+    }
+
+    /// `command` is for the error.
+    pub(crate) fn flush(&mut self, command: &str) -> Result<()> {
+        self.client.flush().map_err(|reason| self.lost(&[command], reason))
+    }
+
+    /// The reply to the oldest queued command, which may be an error of the server.
+    pub(crate) fn reply(&mut self, command: &str) -> Result<Value> {
+        self.client.reply().map_err(|reason| self.lost(&[command], reason))
     }
 
     /// The reply, unless it is an error.
@@ -116,7 +142,7 @@ impl Link {
 /// The command and its subcommand.
 fn name<S: AsRef<[u8]>>(words: &[S]) -> String {
     let has_subcommand = |word: &[u8]| {
-        let containers: [&[u8]; 5] = [b"CONFIG", b"CLIENT", b"CLUSTER", b"SENTINEL", b"ACL"];
+        let containers: [&[u8]; 6] = [b"CONFIG", b"CLIENT", b"CLUSTER", b"SENTINEL", b"ACL", b"FUNCTION"];
         containers.contains(&word)
     };
     let count = if words.first().is_some_and(|word| has_subcommand(word.as_ref())) { 2 } else { 1 };

@@ -131,7 +131,7 @@ pub fn walk(link: &mut Link, mut visit: impl FnMut(&mut Link, i64, &[Vec<u8>]) -
 }
 
 /// The names of a server's search indexes. A server without search replies with an error.
-fn indexes(link: &mut Link) -> BTreeSet<Vec<u8>> {
+pub(crate) fn indexes(link: &mut Link) -> BTreeSet<Vec<u8>> {
     link.ask(&["FT._LIST"]).iter().flat_map(|names| texts(names.as_array().unwrap_or_default())).collect()
 }
 

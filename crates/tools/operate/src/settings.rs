@@ -328,7 +328,7 @@ fn in_vain(name: &str, config: &Config) -> Option<Finding> {
 }
 
 /// The lines of `ACL LIST` without the rules that are unknown here, and findings about those. No user gains a right.
-fn users(told: &[Vec<u8>]) -> (Vec<Vec<u8>>, Vec<Finding>) {
+pub(crate) fn users(told: &[Vec<u8>]) -> (Vec<Vec<u8>>, Vec<Finding>) {
     let registry = Registry::new(CommandMode::Server);
     let known = Vocabulary { registry: &registry, all_channels: false };
     let (mut lines, mut findings, mut so_far) = (Vec::new(), Vec::new(), Users::default());

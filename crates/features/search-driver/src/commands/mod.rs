@@ -33,6 +33,7 @@ pub const TABLE: &[ControlBinding] = &[
     stepwise("ft._catalog", |call| run(call, sync::serve_catalog)),
     stepwise("ft._createifnx", |call| run(call, |caller| change(caller, Change::Create))),
     stepwise("ft._cursor", |call| run(call, cursor::serve)),
+    stepwise("ft._definitions", |call| run(call, query::definitions)),
     stepwise("ft._delpart", |call| run(call, parts::serve)),
     stepwise("ft._dropifx", |call| run(call, |caller| define::drop_index(caller, true))),
     stepwise("ft._dropindexifx", |call| run(call, |caller| define::drop_index(caller, false))),

@@ -136,6 +136,19 @@ async fn describe(caller: &Arc<Caller>, target: Target) -> Answered {
     caller.reply(|reply| search::engine::write_info(&target.definition, &total, &activity, reply))
 }
 
+/// `FT._DEFINITIONS`, by which `rubellite move` copies the catalog.
+pub async fn definitions(caller: Arc<Caller>) -> Answered {
+    caller.may_access(b"", false).ok_or(error::NO_PERMISSION)?;
+    let commands = sync::newest(&caller).await?.catalog.commands(b"FT.CREATE", b"FT.ALIASADD");
+    caller.reply(|reply| {
+        reply.array(commands.len());
+        for words in &commands {
+            reply.array(words.len());
+            words.iter().for_each(|word| reply.bulk(word));
+        }
+    })
+}
+
 pub async fn list(caller: Arc<Caller>) -> Answered {
     let newest = sync::newest(&caller).await?;
     caller.reply(|reply| {

@@ -1,4 +1,4 @@
-//! Runs chosen rules of the planner on a list of nodes, for `up` and `adopt --shards`. The caller shows the progress.
+//! Runs chosen rules of the planner on a list of nodes, for `up`. The caller shows the progress.
 
 use client::Address;
 use cluster_admin::apply::{self, Network, Stop, Survey};

@@ -9,8 +9,6 @@ mod options;
 mod plan;
 mod print;
 mod run;
-pub mod sizes;
-pub mod traffic;
 
 use std::fs::File;
 use std::io::Read;

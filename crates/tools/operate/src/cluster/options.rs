@@ -9,7 +9,7 @@ use arguments::{Arguments, Flags, Grammar, flag};
 use client::Address;
 use inspect::access::Access;
 
-use super::traffic::Sampling;
+use crate::moving::{Options, Sampling, TRAFFIC_FLAGS};
 use crate::upgrade::options::within;
 
 /// How long a node may take to answer.
@@ -29,6 +29,7 @@ pub struct FromGroup {
     /// Any member of the group.
     pub member: Option<Address>,
     pub cuts_over: bool,
+    pub max_pause: Option<Duration>,
     pub traffic: Sampling,
 }
 
@@ -37,19 +38,13 @@ const OWN: Flags = &[
     flag!("--remove", "Drain, reset and forget the nodes that the layout lacks."),
     flag!("--within", "<seconds>", "How long a step may go without progress (300)."),
     flag!("--print", "Print the layout of the cluster at HOST:PORT."),
-    flag!("--from", "<host:port>", "Copy the group of this member to blank nodes. The group keeps serving."),
-    flag!("--cut-over", "With --from: dissolve the group, and let the cluster take writes. This cannot be undone."),
     flag!(
-        "--sample-seconds",
-        "<seconds>",
-        "With --from: how long to watch the traffic with MONITOR, which slows the group (5). 0 skips it."
+        "--from",
+        "<host:port>",
+        "Form the cluster, and rehearse `rubellite move` from this group, which keeps serving."
     ),
-    flag!(
-        "--cross-slot",
-        "<refuse|split>",
-        "With --from: the cross-slot directive that the proxies will have (refuse)."
-    ),
-    flag!("--allow-failures", "With --from: go on although some of the watched commands would fail."),
+    flag!("--cut-over", "With --from: dissolve the group, and let the cluster take writes."),
+    flag!("--max-pause", "<seconds>", "With --from: give up a cut-over that would hold writes for longer (10)."),
 ];
 
 pub const GRAMMAR: Grammar = Grammar {
@@ -61,7 +56,7 @@ Usage: rubellite cluster LAYOUT [--apply] [--remove] [options]
 Forms, grows, shrinks or repairs a cluster so that it matches LAYOUT, a file with the host:port addresses of one shard on each line.
 It prints its plan, and --apply carries it out. If it is interrupted, rerun the command to resume.
 ",
-    flags: &[OWN, SERVER, LOGIN, TLS],
+    flags: &[OWN, TRAFFIC_FLAGS, SERVER, LOGIN, TLS],
     notes: "\
 Example:
   rubellite cluster shop.shards --user _member --apply
@@ -80,10 +75,14 @@ pub fn read(mut arguments: Arguments) -> Result<(Request, Option<PathBuf>), Stri
     let [apply, may_remove, print, cuts_over] =
         ["--apply", "--remove", "--print", "--cut-over"].map(|flag| arguments.is_set(flag));
     let member = arguments.parsed("--from", "the HOST:PORT of a member", Address::parse)?;
-    let from = FromGroup { member, cuts_over, traffic: Sampling::read(&mut arguments)? };
+    let max_pause = Options::max_pause(&mut arguments)?;
+    let from = FromGroup { member, cuts_over, max_pause, traffic: Sampling::read(&mut arguments)? };
     let within = within(&mut arguments)?;
     if (print || from.member.is_none()) && from != FromGroup::default() {
-        return Err("--cut-over, --sample-seconds, --cross-slot and --allow-failures need a layout and --from".into());
+        return Err(
+            "--cut-over, --max-pause, --sample-seconds, --cross-slot and --allow-failures need a layout and --from"
+                .into(),
+        );
     }
     if print && (apply || may_remove) {
         return Err("--print takes neither --apply nor --remove".to_owned());

@@ -37,6 +37,7 @@ use arguments::Arguments;
 pub use self::archive::Backups;
 pub use self::options::{COMMON, GRAMMAR, RESTART, ROTATE_PASSWORD, SHARDS, STATUS, WAIT};
 use self::options::{Request, Task};
+pub(crate) use self::status::Verdict;
 pub use self::status::{Local, run_local};
 use crate::error::{Error, Result};
 

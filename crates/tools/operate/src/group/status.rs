@@ -38,7 +38,7 @@ pub struct Verdict {
 }
 
 pub fn run(request: &Request) -> Result<()> {
-    let verdict = Verdict::ask(request);
+    let verdict = Verdict::ask(&request.access, &request.listed);
     let head = ["SERVER", "ROLE", "RELEASE", "STATE"].map(str::to_owned);
     verdict.report(&screen::table(&[&[head], &verdict.rows[..]].concat()))
 }
@@ -60,10 +60,10 @@ pub fn run_local(nodes: &[Local]) -> Result<()> {
 }
 
 impl Verdict {
-    pub fn ask(request: &Request) -> Verdict {
+    pub fn ask(access: &Access, listed: &[Address]) -> Verdict {
         // The listed servers are asked too, because the others do not know a blank or forgotten node.
-        let seeds = [&[request.access.server.address()], &request.listed[..]].concat();
-        let mut picture = Surveyor::new(&request.access, DEPTH).survey(&seeds).partial();
+        let seeds = [&[access.server.address()], listed].concat();
+        let mut picture = Surveyor::new(access, DEPTH).survey(&seeds).partial();
         let layout = Layout::of(picture.clone()).ok();
         let is_left_out = |it: &Server| {
             let is_stale = layout.as_ref().is_some_and(|layout| layout.stale.contains(&it.address));
@@ -76,7 +76,7 @@ impl Verdict {
         let names = Vec::from_iter(servers.iter().map(|it| shown(&name(&picture, it).to_string())));
         picture.servers = servers;
         let mut verdict = Verdict::of(layout, picture, &names);
-        verdict.ask_sentinels(&request.access);
+        verdict.ask_sentinels(access);
         verdict
     }
 

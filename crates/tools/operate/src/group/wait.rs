@@ -52,7 +52,7 @@ pub fn run(request: &Request) -> Result<()> {
             !is_standby || server.is_member() && matches!(defect.area, Area::Fence | Area::Writes | Area::Disk)
         })?;
         it.wait("waiting for all servers", |fleet| {
-            let verdict = Verdict::ask(request);
+            let verdict = Verdict::ask(&request.access, &request.listed);
             // A standby may be in a long sync.
             for (at, server) in verdict.picture.servers.iter().enumerate() {
                 fleet.progress.observe(at, &server.info, verdict.picture.primary_of(server).map(|it| &it.info));

@@ -329,11 +329,12 @@ fn ask_shadow_owner(
     }
 }
 
-/// Whether `moving-from` refuses this command. The commands with which tools inspect a server or manage its slots still work.
+/// Whether `moving-from` refuses this command. Those with which tools and other nodes inspect or manage a server still work.
 #[cold]
 fn is_shut_out(client: &Client, row: &Row) -> bool {
     let uses_data = match &client.multi {
         Some(multi) if is_exec(row) => multi.reveals_data,
+        _ if row.has(Flags::ADMIN) => false,
         _ => read_check::reads_keys(row) || row.has(Flags::WRITE) || row.is(Traits::RUNS_SCRIPT),
     };
     uses_data && !client.info.is(Flag::ImportSource)

@@ -13,29 +13,32 @@ const CLOSED: &str = "closed-for-move";
 const SWITCH: u64 = SWITCH_FENCE as u64;
 const CUT_OVER: u64 = CUT_OVER_FENCE as u64;
 
-pub const CHECKS: &[Check] = &[Check {
-    name: NAME,
-    gravity: Danger,
-    title: "A switch or a cut-over has stopped the writes",
-    why: "The task raises min-replicas-to-write, so that only one side accepts writes. The old side stays fenced afterwards, \
+pub const CHECKS: &[Check] = &[
+    Check {
+        name: NAME,
+        gravity: Danger,
+        title: "A switch or a cut-over has stopped the writes",
+        why: "The task raises min-replicas-to-write, so that only one side accepts writes. The old side stays fenced afterwards, \
           and an interrupted task leaves both sides fenced.",
-    look: Look::Member(|picture, server| {
-        let fence = fence(server).filter(|_| !server.is_replica())?;
-        let case = Case::new(format!("writes get NOREPLICAS, because min-replicas-to-write is {fence}"));
-        Some(if fence == SWITCH { switch(case, picture, server) } else { cut_over(case, server) })
-    }),
-}, Check {
-    name: CLOSED,
-    gravity: Danger,
-    title: "A move has closed the deployment",
-    why: "It holds a copy that may be incomplete or outdated, so commands on data get LOADING until the cut-over.",
-    look: Look::Data(|server| {
-        let source = server.info.get("moving_from").filter(|_| !server.is_replica())?;
-        let case = Case::new(format!("moving-from is {source}"));
-        let case = case.say("To finish the move, rerun it with --apply --cut-over. To abandon it, run FLUSHALL on each primary after CLIENT IMPORT-SOURCE ON, and then:");
-        Some(case.tell(server, "CONFIG SET moving-from ''"))
-    }),
-}];
+        look: Look::Member(|picture, server| {
+            let fence = fence(server).filter(|_| !server.is_replica())?;
+            let case = Case::new(format!("writes get NOREPLICAS, because min-replicas-to-write is {fence}"));
+            Some(if fence == SWITCH { switch(case, picture, server) } else { cut_over(case, server) })
+        }),
+    },
+    Check {
+        name: CLOSED,
+        gravity: Danger,
+        title: "A move has closed the deployment",
+        why: "It holds a copy that may be incomplete or outdated, so commands on data get LOADING until the cut-over.",
+        look: Look::Data(|server| {
+            let source = server.info.get("moving_from").filter(|_| !server.is_replica())?;
+            let case = Case::new(format!("moving-from is {source}"));
+            let case = case.say("To finish the move, rerun it with --apply --cut-over. To abandon it, run FLUSHALL on each primary after CLIENT IMPORT-SOURCE ON, and then:");
+            Some(case.tell(server, "CONFIG SET moving-from ''"))
+        }),
+    },
+];
 
 fn fence(server: &Server) -> Option<u64> {
     let is_active = server.shares_config() && !server.config.is("min-replicas-max-lag", "0");

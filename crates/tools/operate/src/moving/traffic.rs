@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use arguments::{Flags, flag};
 use inspect::picture::Server;
 use inspect::text::several;
 use proxy::dry_run::{Affected, DryRun, Effect};
@@ -16,6 +17,16 @@ use crate::link::Link;
 const MOST_COMMANDS: i64 = 200_000;
 /// For each command and effect.
 const MOST_EXAMPLES: usize = 3;
+
+pub const FLAGS: Flags = &[
+    flag!(
+        "--sample-seconds",
+        "<seconds>",
+        "Before a move into a cluster: how long to watch the traffic with MONITOR, which slows the source (5). 0 skips it."
+    ),
+    flag!("--cross-slot", "<refuse|split>", "The cross-slot directive that the cluster's proxies will have (refuse)."),
+    flag!("--allow-failures", "Go on although some of the watched commands would fail in the cluster."),
+];
 
 /// How the traffic is watched and judged.
 #[derive(Debug, PartialEq)]

@@ -1,51 +1,55 @@
-//! Whether the nodes can take the place of the group.
+//! `rubellite cluster --from`: checks that the nodes can take the place of a group, forms the cluster, and runs `rubellite move`.
 
 use client::Address;
 use cluster_admin::NodeId;
 use cluster_admin::capacity::{FULL, Memory};
+use cluster_admin::layout::Layout;
 use inspect::access::Access;
-use inspect::compare::{Difference, differences};
-use inspect::picture::Server;
-use inspect::probe::{Depth, Probe};
-use inspect::text::bytes;
-use proxy::dry_run::DryRun;
+use inspect::compare::{Difference, Drift, differences};
+use inspect::picture::{Server, order};
+use inspect::text::{bytes, shown};
 
-use super::rules;
-use crate::cluster::sizes::estimate;
-use crate::cluster::traffic::{Sample, Sampling};
+use super::options::Request;
+use super::run as ordinary;
 use crate::error::{Error, Result};
 use crate::fence::{MIN_REPLICAS, WriteLimit};
-use crate::finding::Finding;
-use crate::link::Link;
+use crate::finding::{Finding, blocking};
+use crate::moving::{self, Locator, Options};
 use crate::upgrade::release::check_supported;
-use crate::{renames, settings};
+use crate::{renames, screen, settings};
 
-/// `sampling` is given while the nodes are blank. Only then are the traffic and the sizes sampled.
-pub fn run(
-    access: &Access,
-    primary: &Address,
-    lines: &[&[Address]],
-    sampling: Option<&Sampling>,
-) -> Result<Vec<Finding>> {
-    let group = Probe::new(access, primary.clone()).read(Depth { front: false, ..Depth::ALL });
-    group.failure().map_or(Ok(()), |reason| Err(Error::Connect { address: primary.clone(), reason }))?;
-    check_supported([(primary, &group.info)])?;
-    let mut last_database = group.info.numbered("db").filter_map(|(number, _)| number.parse::<u32>().ok()).max();
-    let (mut findings, mut sizes) = (Vec::new(), vec![0; lines.len()]);
-    if let Some(sampling) = sampling {
-        let mut link = Link::open(access, primary)?;
-        sizes = estimate(&mut link, &group, lines.len(), &mut findings)?;
-        // The first shard holds everything until the cut-over.
-        sizes[0] = sizes.iter().sum();
-        let settings = settings::translate(&settings::ask(&mut link, false)?);
-        let dry_run = DryRun::new(settings.registry()).map_err(Error::ProxyRefuses)?;
-        let sample = Sample::take(Link::open(access, primary)?, dry_run, &group, sampling, &mut findings)?;
-        last_database = last_database.max(sample.databases.last().copied());
+pub fn run(request: &Request, layout: &Layout, member: &Address) -> Result<()> {
+    let at = |address: &Address| {
+        let mut access = Access { patience: moving::TIMEOUT, ..request.access.clone() };
+        ((access.server.host, access.server.port), access.server.socket) = (order(address), None);
+        Locator::new(access, None)
+    };
+    let mut addresses = layout.lines.iter().flat_map(|line| &line.addresses);
+    let node = addresses.find_map(|it| settings::read(&request.access, it).ok());
+    let mut source = at(member);
+    // Nothing delays a move that has begun, because the group may be fenced.
+    let has_begun = node.as_ref().is_some_and(|it| it.info.get("moving_from").or(it.info.get("move_record")).is_some());
+    if !has_begun {
+        let findings = check(request, layout, &mut source).map_err(|why| unchanged(&why.to_string()))?;
+        screen::print(&String::from_iter(findings.iter().map(Finding::lines)))?;
+        (blocking(&findings) == 0).ok_or_else(|| unchanged("resolve the blockers above, and rerun"))?;
+        ordinary::run(request, layout)?;
     }
-    // A dissolved group refuses reads.
-    if group.is_member() {
-        findings.extend(rules::between_slots(&mut Link::open(access, primary)?)?);
-    }
+    let Some(node) = node.filter(|_| has_begun || request.apply) else { return Ok(()) };
+    let options = Options::for_new_cluster(request.apply, request.from.cuts_over, request.from.max_pause);
+    moving::run(source, at(&node.address), &options)?;
+    if has_begun && request.apply && request.from.cuts_over { ordinary::run(request, layout) } else { Ok(()) }
+}
+
+fn unchanged(why: &str) -> Error {
+    Error::Check(format!("{}\nNothing was changed.", shown(why)))
+}
+
+fn check(request: &Request, layout: &Layout, source: &mut Locator) -> Result<Vec<Finding>> {
+    let (mut findings, primary, last_database) = moving::for_cluster(source, &request.from.traffic)?;
+    let (access, lines) = (&request.access, Vec::from_iter(layout.lines.iter().map(|line| &line.addresses)));
+    let group = settings::read(access, &primary)?;
+    let size = Memory::of(&group.info).data / lines.len().max(1) as u64;
     let standbys = group.info.text("group_standbys");
     if !standbys.is_empty() {
         findings.push(Finding::warning(
@@ -61,10 +65,10 @@ pub fn run(
     }
     // Nodes with the same file have the same findings, which are shown once.
     let mut shared: Vec<(Finding, Vec<String>)> = Vec::new();
-    for (address, size) in lines.iter().zip(sizes).flat_map(|(line, size)| line.iter().map(move |it| (it, size))) {
+    for address in lines.into_iter().flatten() {
         let node = settings::read(access, address)?;
         check_supported([(address, &node.info)])?;
-        for finding in of_node(&group, &node, size, last_database.unwrap_or(0).into()) {
+        for finding in of_node(&group, &node, size, last_database.into()) {
             match shared.iter_mut().find(|(known, _)| *known == finding) {
                 Some((_, names)) => names.push(address.to_string()),
                 None => shared.push((finding, vec![address.to_string()])),
@@ -89,8 +93,12 @@ fn of_node(group: &Server, node: &Server, size: u64, last_database: u64) -> Vec<
             );
         }
     }
-    if node.config.text("tls-replication") != group.config.text("tls-replication") {
-        block("tls-replication differs from the group's", "the first node replicates the group", "use the same value");
+    if node.keys() > 0 {
+        block(
+            "there are keys",
+            "the cluster may be in use",
+            "to change its layout, omit --from; otherwise wipe all nodes",
+        );
     }
     let [archive, own] = [group, node].map(|it| it.config.text("archive-url").trim_end_matches('/'));
     if !archive.is_empty() && (own.is_empty() || own == archive) {
@@ -112,22 +120,18 @@ fn of_node(group: &Server, node: &Server, size: u64, last_database: u64) -> Vec<
     let has_same_room = (1..=memory.limit).contains(&source.limit) && source.growth_on(memory) == 0;
     if !has_same_room && memory.admit(&NodeId::new(""), size, FULL).is_err() {
         let why = format!("{} exceed {FULL}% of a maxmemory of {}", bytes(size as i64), bytes(memory.limit as i64));
-        block("the data would not fit", &why, "raise maxmemory; the first shard holds all data at first");
+        block("the data would not fit", &why, "raise maxmemory");
     }
     let found = differences(group, node);
     for name in renames::renamed_differently(&found) {
-        block(
-            &format!("{name} has another name"),
-            "the stream and the clients use the group's",
-            "copy its rename-command lines",
-        );
+        block(&format!("{name} has another name"), "the clients use the group's", "copy its rename-command lines");
     }
     let (why, remedy) =
         ("only the group's files have it, so it does not arrive with the data", "copy its line to the nodes");
     findings.extend(found.iter().filter(|it| it.fails_clients()).filter_map(|it| match it {
-        Difference::User { name, .. } if !group.shares("users") => {
+        Difference::User { name, drift, .. } if !group.shares("users") && *drift != Drift::Missing => {
             let (noun, name) = inspect::compare::user_or_role(name);
-            Some(Finding::blocker(format!("the {noun} {name} is missing or differs"), why, remedy))
+            Some(Finding::blocker(format!("the {noun} {name} differs"), why, remedy))
         }
         Difference::Setting { directive, .. } if directive.flags.shared && !group.shares(directive.name) => {
             Some(Finding::warning(format!("{} differs from the group's", directive.name), why, remedy))

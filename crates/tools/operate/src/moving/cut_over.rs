@@ -1,0 +1,244 @@
+//! The cut-over: from stopping the writes of the source to the audit.
+
+use std::time::{Duration, Instant};
+
+use inspect::group;
+use inspect::text::listed;
+
+use super::attempt::{Console, Move, seconds};
+use super::copy::Copier;
+use super::definitions::{self, Changes};
+use super::gate::{self, Gate, Phase};
+use super::hold::{self, Kind, Nodes};
+use super::reader::Reader;
+use super::side::Side;
+use super::topology::Topology;
+use crate::error::{Error, Result};
+use crate::fence::Fence;
+use crate::link::Link;
+use crate::screen::say;
+
+/// How long a source that cannot be fenced must take no write.
+const QUIET: Duration = Duration::from_secs(2);
+
+/// `pass` is how long reading all keys has taken.
+pub fn run(it: &mut Move<'_>, mut copier: Copier, gate: &mut Gate, pass: Duration) -> Result<()> {
+    prepare(it, &mut copier, pass)?;
+    let mut nodes = Nodes::open(&it.source.access, &copier.source.side.topology)?;
+    it.catch_up(&mut copier, pass)?;
+    it.console.screen.switch("cutting over");
+    gate.mark_fencing()?;
+    let start = Instant::now();
+    let (fence, unseen) = match hold_and_drain(it, &mut copier, &mut nodes, start) {
+        Ok(held) => held,
+        Err(error) => {
+            // At once where the connections still work, and then wherever the primaries are now.
+            if nodes.release().is_err() || it.is_stuck {
+                it.release_source().map_err(|cause| Error::Check(format!("{error}\n{cause}")))?;
+            }
+            // The next run would only release the source again.
+            let _ = gate.mark_released();
+            return Err(error);
+        }
+    };
+    it.is_stuck = true;
+    gate.open()?;
+    (gate.phase, it.is_stuck) = (Phase::Done, false);
+    let pause = start.elapsed();
+    copier.stop_tracking();
+    let retired = retire(it, nodes, &copier.source.side.topology, fence);
+    it.console.screen.end(true);
+    let held = if fence.is_some() { format!("Held writes for {}. ", seconds(pause)) } else { String::new() };
+    let name = copier.target.side().map_or_default(|side| side.topology.name());
+    let finished = say(&format!("{held}{name} is open: point your clients at it.")).and(retired).and_then(|state| {
+        let audited = audit(it, &mut copier, unseen.filter(|_| fence.is_none()))?;
+        it.console.screen.end(true);
+        say(&format!("{audited} {state}"))
+    });
+    finished.map_err(|error| Error::Retired(Box::new(error)))
+}
+
+/// All that may take long, or fail, before writes stop.
+fn prepare(it: &mut Move<'_>, copier: &mut Copier, pass: Duration) -> Result<()> {
+    let info = &copier.source.side.info("all")?[0];
+    if group::is_member(info) && info.number("durability_copies") < group::list(info).count() as u64 {
+        return Err(Error::Check(
+            "the cut-over needs every member of the source group in sync, to dissolve it".to_owned(),
+        ));
+    }
+    definitions::copy_indexes(&mut copier.source.side, copier.target.side()?)?;
+    let target = (&it.target, &copier.target.side()?.topology);
+    let unsaved = Changes::plan((&it.source, &copier.source.side.topology), target, it.options)?.apply(target, true)?;
+    for address in unsaved {
+        it.console.screen.tell(&format!(
+            "{address} has no writable configuration file, so a restart loses the copied users and settings"
+        ));
+    }
+    if let Some(hook) = it.options.stop_writers.as_ref().filter(|_| !it.has_stopped_writers) {
+        it.catch_up(copier, pass)?;
+        it.console.screen.switch("stopping the writers");
+        let (address, interrupt) = (copier.source.side.topology.address().clone(), &it.console.interrupt);
+        let goes_on = || {
+            // A lost connection shows in the next round.
+            let _ = copier.keep_alive();
+            !interrupt.came()
+        };
+        let ended = hook.wait(hook.spawn(&address, |command| command)?, &address, Duration::from_secs(2), goes_on);
+        it.has_stopped_writers = true;
+        interrupt.check().and(ended)?;
+    }
+    Ok(())
+}
+
+/// Afterwards the target has every write. Returns the fence, if the source allows one, and [`Copier::unseen_writes`].
+fn hold_and_drain(
+    it: &mut Move<'_>,
+    copier: &mut Copier,
+    nodes: &mut Nodes,
+    start: Instant,
+) -> Result<(Option<Kind>, Option<u64>)> {
+    let limit = it.options.max_pause;
+    // Twice the limit, so that the fence comes before the writes that the pause holds can run.
+    let is_paused = nodes.pause(2 * limit)?;
+    let mut fence = None;
+    if !is_paused {
+        it.is_stuck = true;
+        fence = nodes.fence()?;
+        if fence.is_none() {
+            it.is_stuck = nodes.release().is_err();
+            return await_quiet(it, copier).map(|unseen| (None, unseen));
+        }
+    }
+    let mut last_state = String::new();
+    let mut drain = || {
+        [&mut copier.source.side, copier.target.side()?]
+            .into_iter()
+            .for_each(|side| side.set_timeout(limit.max(QUIET)));
+        let mut progress = |console: &mut Console, state: &str| {
+            (start.elapsed() <= limit).ok_or(Error::Interrupted)?;
+            state.clone_into(&mut last_state);
+            console.progress(state)
+        };
+        let unseen = copier.unseen_writes()?;
+        copier.round(true, &mut |state| progress(&mut it.console, state))?;
+        if is_paused {
+            it.is_stuck = true;
+            fence = nodes.fence()?;
+            fence.ok_or_else(|| Error::Check("the source has refused the fence".to_owned()))?;
+            // The pause may have been ended by another client. Without tracking, a round takes too long to repeat it for nothing.
+            if copier.is_tracking() || copier.unseen_writes()? != unseen {
+                copier.round(true, &mut |state| progress(&mut it.console, state))?;
+            }
+        }
+        copier.complete()?;
+        it.confirm(copier)?;
+        progress(&mut it.console, "opening the target")
+    };
+    match drain() {
+        Err(error) if start.elapsed() > limit && !it.console.interrupt.came() => {
+            let cause = if let Error::Interrupted = error {
+                format!("The last step was: {last_state}")
+            } else {
+                error.to_string()
+            };
+            Err(it.too_long(&format!("the cut-over was given up after {}", seconds(start.elapsed())), &cause))
+        }
+        result => result.map(|()| (fence, None)),
+    }
+}
+
+/// For a source that allows no fence. Returns [`Copier::unseen_writes`].
+fn await_quiet(it: &mut Move<'_>, copier: &mut Copier) -> Result<Option<u64>> {
+    let needs = "the source allows neither CLIENT PAUSE nor CONFIG SET, so the cut-over needs --stop-writers";
+    it.has_stopped_writers.ok_or_else(|| Error::Check(needs.to_owned()))?;
+    let unseen = copier.unseen_writes()?;
+    copier.round(true, &mut |state| it.console.progress(state))?;
+    let start = Instant::now();
+    while start.elapsed() < QUIET {
+        it.console.progress("checking that no client writes")?;
+        copier.keep_alive()?;
+        std::thread::sleep(QUIET / 20);
+    }
+    let written = copier.writes_since_round(&mut |state| it.console.progress(state))?;
+    let is_busy = copier.unseen_writes()? != unseen;
+    if let Some(what) = written.or(is_busy.then(|| "see INFO commandstats, also for stream consumers".to_owned())) {
+        return Err(Error::Check(format!("a client still writes to the source: {what}")));
+    }
+    copier.complete()?;
+    it.confirm(copier).map(|()| unseen)
+}
+
+/// Sends the clients of the source away, and makes its fence last. Returns a description of its state.
+fn retire(it: &mut Move<'_>, mut nodes: Nodes, topology: &Topology, fence: Option<Kind>) -> Result<String> {
+    // The record only serves `doctor`.
+    let _ = gate::note_successor(nodes.first(), &it.target);
+    nodes.disconnect_clients();
+    let state = match fence {
+        Some(Kind::Setting) if topology.is_group() => {
+            // Its group ports close, so a load balancer turns to its backup servers.
+            let source = &mut it.source;
+            Console::default().until_stable(|| {
+                let mut link = Link::open(&source.access, source.find()?.address())?;
+                let Some(limit) = hold::limit(&mut link)? else { return Err(link.bad_reply("CONFIG GET")) };
+                let fence = limit.with(Fence::CutOver).command();
+                link.ask(&[&fence[..], &["group", ""].map(str::to_owned)].concat())
+            })?;
+            "The source group is dissolved: stop its former members."
+        }
+        Some(Kind::Setting) if nodes.save(topology) => "The source refuses writes, also after a restart.",
+        Some(Kind::Setting) => "The source refuses writes until it restarts.",
+        Some(Kind::LongPause) => "The source stays paused until it restarts or fails over.",
+        None => "The source still accepts writes, so keep its clients stopped.",
+    };
+    let unfenced = Vec::from_iter(nodes.unfenced.iter().filter(|_| fence.is_some()).map(ToString::to_string));
+    Ok(match unfenced.is_empty() {
+        true => state.to_owned(),
+        false => format!(
+            "{state} These replicas could not be fenced, and would take writes after a failover: {}.",
+            listed(&unfenced)
+        ),
+    })
+}
+
+/// Reads the source again. `unseen` is given if it is not fenced.
+fn audit(it: &mut Move<'_>, copier: &mut Copier, unseen: Option<u64>) -> Result<&'static str> {
+    it.console.screen.switch("reading the source again");
+    let (source, skip, was_group) = (&mut it.source, &it.options.skip, copier.source.side.topology.is_group());
+    loop {
+        copier.source = it.console.until_stable(|| {
+            let topology = source.find()?;
+            (!topology.is_group()).ok_or_else(|| Error::Changing("the group is being dissolved".to_owned()))?;
+            Reader::new(Side::open(&source.access, topology)?, skip)
+        })?;
+        if was_group && !copier.source.side.link(0).try_ask(&["CLIENT", "IMPORT-SOURCE", "ON"])?.is_ok() {
+            return Ok("A dissolved group of this release cannot be read again.");
+        }
+        let written = copier.audit(&mut |state| it.console.progress(state))?;
+        let is_busy = unseen.is_some() && copier.unseen_writes()? != unseen;
+        if let Some(what) = written.or(is_busy.then(|| "see its INFO commandstats".to_owned())) {
+            return Err(Error::Check(format!("the source has writes that the target lacks: {what}")));
+        } else if it.console.until_stable(|| source.find())?.is_same(&copier.source.side.topology) {
+            return Ok("Read the source again: nothing was missed.");
+        }
+    }
+}
+
+/// A run that finds the target open. An earlier one has copied everything, but may have ended before [`retire`].
+pub fn resume(it: &mut Move<'_>, source: Side, name: &str) -> Result<()> {
+    it.is_stuck = false;
+    let finish = |it: &mut Move<'_>| {
+        let mut nodes = Nodes::open(&it.source.access, &source.topology)?;
+        if !nodes.is_fenced(&it.source.access)? {
+            let advice = "To move again and lose what the target has, run CONFIG SET move-record '', and add --replace";
+            return Err(Error::Check(format!("the source takes writes, and the target may lack some. {advice}")));
+        }
+        let mut state = String::new();
+        if it.options.apply && it.options.cuts_over {
+            let fence = nodes.fence()?;
+            state = retire(it, nodes, &source.topology, fence)?;
+        }
+        it.console.screen.end(true);
+        say(format!("{name} has already taken over from the source, so nothing was copied. {state}").trim_end())
+    };
+    finish(it).map_err(|error| Error::Retired(Box::new(error)))
+}

@@ -1,0 +1,115 @@
+//! The state of a move, which is two directives: `moving-from` closes the target, and `move-record` says how far the cut-over is.
+//!
+//! | `move-record` | Meaning | A rerun |
+//! |---|---|---|
+//! | empty | The source was not touched | Copies again |
+//! | `fencing NUMBER` | The source may be paused or fenced, and the target is closed | Releases the source first |
+//! | `from SOURCE` | The target has opened | Copies nothing |
+//!
+//! Redis and Valkey have neither directive. When one of them is the target, the source keeps the record, which ends as `to TARGET`.
+
+use std::hash::{BuildHasher, RandomState};
+
+use inspect::text::{shell_word, shown};
+
+use super::topology::{Locator, Topology};
+use crate::error::{Error, Result};
+use crate::link::Link;
+
+const MOVING_FROM: &str = "moving-from";
+const RECORD: &str = "move-record";
+pub const DIRECTIVES: [&str; 2] = [MOVING_FROM, RECORD];
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Phase {
+    /// The target serves clients.
+    Open,
+    Closed,
+    /// The target has taken over from this source.
+    Done,
+}
+
+pub struct Gate {
+    /// The primary that has the record.
+    keeper: Link,
+    source_label: String,
+    /// The record of a finished move.
+    done: String,
+    /// Whether the target has `moving-from`.
+    pub is_closable: bool,
+    pub phase: Phase,
+    /// An earlier cut-over has not released the source.
+    pub was_fencing: bool,
+}
+
+impl Gate {
+    pub fn read((source, from): (&Locator, &Topology), (target, to): (&Locator, &Topology)) -> Result<Gate> {
+        let mut keeper = Link::open(&target.access, to.address())?;
+        let closed_for = keeper.setting(MOVING_FROM)?;
+        if closed_for.is_none() {
+            keeper = Link::open(&source.access, from.address())?;
+        }
+        let Some(record) = keeper.setting(RECORD)? else {
+            let need = "it needs Rubellite 0.10 or later, and a login that may run CONFIG";
+            return Err(Error::Check(format!("{} cannot be closed for the move: {need}", to.name())));
+        };
+        let (way, other) = if closed_for.is_some() { ("from ", source) } else { ("to ", target) };
+        let phase = match closed_for.as_deref() {
+            None | Some("") if record.strip_prefix(way).is_some_and(|it| other.has_label(it)) => Phase::Done,
+            None | Some("") => Phase::Open,
+            Some(label) if source.has_label(label) => Phase::Closed,
+            Some(label) => {
+                return Err(Error::Check(format!(
+                    "{} is closed for a move from {}. To replace that copy, run CONFIG SET {MOVING_FROM} {} there",
+                    to.name(),
+                    shown(label),
+                    shell_word(&source.label())
+                )));
+            }
+        };
+        // If the target was opened by hand, the source must stay fenced.
+        let was_fencing = record.starts_with("fencing ") && (phase == Phase::Closed || closed_for.is_none());
+        let (source_label, done) = (source.label(), format!("{way}{}", other.label()));
+        Ok(Gate { keeper, source_label, done, is_closable: closed_for.is_some(), phase, was_fencing })
+    }
+
+    fn set(&mut self, pairs: &[&str]) -> Result<()> {
+        self.keeper.ask(&[&["CONFIG", "SET"], pairs].concat()).map(drop)
+    }
+
+    pub fn close(&mut self) -> Result<()> {
+        self.set(&[MOVING_FROM, &self.source_label.clone(), RECORD, ""])?;
+        self.phase = Phase::Closed;
+        Ok(())
+    }
+
+    /// Undoes [`Gate::close`], before anything was copied.
+    pub fn reopen(&mut self) -> Result<()> {
+        self.set(&[MOVING_FROM, ""])
+    }
+
+    /// Call it before the source is held, and before it is released after an earlier run. The new value supersedes an opening
+    /// that a failover has left unconfirmed.
+    pub fn mark_fencing(&mut self) -> Result<()> {
+        self.set(&[RECORD, &format!("fencing {}", RandomState::new().hash_one(0))])?;
+        if self.is_closable && self.keeper.setting(MOVING_FROM)?.is_none_or(|it| it.is_empty()) {
+            return Err(Error::Check(format!("{} has opened during the move", self.keeper.address)));
+        }
+        Ok(())
+    }
+
+    pub fn mark_released(&mut self) -> Result<()> {
+        self.set(&[RECORD, ""])
+    }
+
+    /// The point of no return. After an error it is unknown whether it has happened.
+    pub fn open(&mut self) -> Result<()> {
+        let done = self.done.clone();
+        if self.is_closable { self.set(&[MOVING_FROM, "", RECORD, &done]) } else { self.set(&[RECORD, &done]) }
+    }
+}
+
+/// Notes on a source where its data have gone, for `doctor` and later moves. Only Rubellite accepts that.
+pub fn note_successor(source: &mut Link, target: &Locator) -> Result<()> {
+    source.try_ask(&["CONFIG", "SET", RECORD, &format!("to {}", target.label())]).map(drop)
+}

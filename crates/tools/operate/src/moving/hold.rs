@@ -1,0 +1,175 @@
+//! Stops the writes of a deployment, for a moment or for good, and lets them go on.
+//!
+//! A *pause* holds writes, and ends by itself. A *fence* lasts: it is `min-replicas-to-write` where `CONFIG` is allowed, and
+//! otherwise a pause of ten years. Replicas are fenced too, because a failover would make one of them take writes.
+
+use std::time::{Duration, Instant};
+
+use client::Address;
+use discovery::Fields;
+use inspect::access::Access;
+
+use super::topology::Topology;
+use crate::error::Result;
+use crate::fence::{Fence, MAX_LAG, MIN_REPLICAS, WriteLimit};
+use crate::link::Link;
+
+const TEN_YEARS: Duration = Duration::from_hours(10 * 365 * 24);
+/// A command that gets no reply for this long, while others do, is held by a pause.
+const PROBE: Duration = Duration::from_millis(500);
+
+/// In the order of their strength.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    LongPause,
+    Setting,
+}
+
+struct Node {
+    link: Link,
+    is_primary: bool,
+    /// It gets its settings from another node.
+    is_following: bool,
+    fence: Option<Kind>,
+}
+
+/// Connections to all nodes of a deployment.
+pub struct Nodes {
+    nodes: Vec<Node>,
+    /// The replicas that do not answer, or that refuse a fence.
+    pub unfenced: Vec<Address>,
+}
+
+impl Nodes {
+    pub fn open(access: &Access, topology: &Topology) -> Result<Nodes> {
+        let node = |link, is_primary, is_following| Node { link, is_primary, is_following, fence: None };
+        let primaries = topology.primaries.iter().map(|it| Ok(node(Link::open(access, &it.address)?, true, false)));
+        let mut all = Nodes { nodes: primaries.collect::<Result<_>>()?, unfenced: Vec::new() };
+        let is_shared = topology.info().get("shared_config_version").is_some();
+        // The replicas of a managed service may have addresses that never answer.
+        std::thread::scope(|scope| {
+            let connect = |address| scope.spawn(move || Link::open(access, address));
+            for (address, thread) in topology.replicas.iter().zip(Vec::from_iter(topology.replicas.iter().map(connect)))
+            {
+                match thread.join().expect("connecting does not panic") {
+                    Ok(link) => all.nodes.push(node(link, false, is_shared)),
+                    Err(_) if is_shared => {}
+                    Err(_) => all.unfenced.push(address.clone()),
+                }
+            }
+        });
+        Ok(all)
+    }
+
+    pub fn first(&mut self) -> &mut Link {
+        &mut self.nodes[0].link
+    }
+
+    /// Holds the writes of all primaries. False if one of them refuses that.
+    pub fn pause(&mut self, time: Duration) -> Result<bool> {
+        let mut primaries = self.nodes.iter_mut().filter(|it| it.is_primary);
+        primaries.try_fold(true, |so_far, it| Ok(so_far && pause(&mut it.link, time)?))
+    }
+
+    /// Returns the weakest fence of a primary, or `None` if one of them allows none.
+    pub fn fence(&mut self) -> Result<Option<Kind>> {
+        for Node { link, is_primary, fence: kind, .. } in self.nodes.iter_mut().filter(|it| !it.is_following) {
+            let result = fence(link);
+            *kind = if *is_primary { result? } else { result.unwrap_or(None) };
+            match kind {
+                None if *is_primary => return Ok(None),
+                None if !self.unfenced.contains(&link.address) => self.unfenced.push(link.address.clone()),
+                _ => {}
+            }
+        }
+        Ok(self.nodes.iter().filter(|it| it.is_primary).filter_map(|it| it.fence).min())
+    }
+
+    /// Whether no primary takes writes.
+    pub fn is_fenced(&mut self, access: &Access) -> Result<bool> {
+        for Node { link, .. } in self.nodes.iter_mut().filter(|it| it.is_primary) {
+            if limit(link)?.is_none_or(|it| it.fence() != Some(Fence::CutOver)) {
+                // A pause holds `PUBLISH` too, which changes nothing and needs no slot.
+                let mut probe = Link::pinned(access, &link.address)?;
+                probe.send(&["PUBLISH", "rubellite-move", ""])?;
+                if probe.next_before(Instant::now() + PROBE)?.is_some() {
+                    return Ok(false);
+                }
+                link.ask(&["PING"])?;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Ends any pause and fence on every node that it can, and returns the first error. True if it has changed a setting.
+    pub fn release(&mut self) -> Result<bool> {
+        let nodes = self.nodes.iter_mut().filter(|it| !it.is_following);
+        let results = Vec::from_iter(
+            nodes.map(|it| release(&mut it.link).or_else(|error| (!it.is_primary).ok_or(error).map(|()| false))),
+        );
+        results.into_iter().try_fold(false, |so_far, result| Ok(result? | so_far))
+    }
+
+    /// Makes the clients reconnect, which is when they look for the new address. A write that a pause holds is dropped.
+    pub fn disconnect_clients(&mut self) {
+        for Node { link, fence, .. } in &mut self.nodes {
+            let mut commands = ["normal", "pubsub"].map(|kind| vec!["CLIENT", "KILL", "TYPE", kind]).to_vec();
+            commands.extend((*fence == Some(Kind::Setting)).then(|| vec!["CLIENT", "UNPAUSE"]));
+            // The fence holds without this.
+            let _ = link.pipeline(&commands);
+        }
+    }
+
+    /// Saves the settings in the configuration files. Returns whether they will outlast a restart on every node.
+    pub fn save(&mut self, topology: &Topology) -> bool {
+        let rewrite = |it: &mut Node| it.link.try_ask(&["CONFIG", "REWRITE"]).is_ok_and(|reply| reply.is_ok());
+        topology.info().get("shared_config_version").is_some()
+            || self.nodes.iter_mut().map(rewrite).filter(|is_saved| !is_saved).count() == 0
+    }
+}
+
+/// `None` if the server refuses `CONFIG GET`.
+pub fn limit(link: &mut Link) -> Result<Option<WriteLimit>> {
+    let found = Fields::of_reply(&link.try_ask(&["CONFIG", "GET", "min-replicas-*"])?);
+    Ok(found.get(MIN_REPLICAS).map(|_| WriteLimit::of(&found)))
+}
+
+pub fn pause(link: &mut Link, time: Duration) -> Result<bool> {
+    is_allowed(link, &["CLIENT", "PAUSE", &time.as_millis().to_string(), "WRITE"])
+}
+
+fn fence(link: &mut Link) -> Result<Option<Kind>> {
+    if let Some(present) = limit(link)? {
+        // Some services accept `CONFIG SET`, and ignore it.
+        if set(link, present, present.with(Fence::CutOver))? && limit(link)?.is_some_and(|it| it.fence().is_some()) {
+            return Ok(Some(Kind::Setting));
+        }
+    }
+    Ok(pause(link, TEN_YEARS)?.then_some(Kind::LongPause))
+}
+
+fn release(link: &mut Link) -> Result<bool> {
+    let fenced = limit(link)?.filter(|it| it.fence() == Some(Fence::CutOver));
+    // Before the end of the pause, so that the writes that it holds succeed.
+    let lifted =
+        fenced.map(|it| link.ask(&["CONFIG", "SET", MIN_REPLICAS, &it.before_cut_over().needed().to_string()]));
+    link.try_ask(&["CLIENT", "UNPAUSE"])?;
+    Ok(lifted.transpose()?.is_some())
+}
+
+/// Redis 6 sets only one directive in a command.
+fn set(link: &mut Link, present: WriteLimit, wanted: WriteLimit) -> Result<bool> {
+    let changes = [(MAX_LAG, present.lag, wanted.lag), (MIN_REPLICAS, present.replicas, wanted.replicas)];
+    let mut changes = changes.into_iter().filter(|(_, present, wanted)| present != wanted);
+    changes.try_fold(true, |so_far, (name, _, value)| {
+        Ok(so_far && is_allowed(link, &["CONFIG", "SET", name, &value.to_string()])?)
+    })
+}
+
+/// Runs a command that the server may refuse for good.
+fn is_allowed(link: &mut Link, words: &[&str]) -> Result<bool> {
+    match link.ask(words) {
+        Err(error) if error.may_pass() => Err(error),
+        result => Ok(result.is_ok()),
+    }
+}
