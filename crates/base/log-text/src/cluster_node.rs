@@ -31,6 +31,11 @@ pub fn refused(file: &str, why: &str) -> String {
     )
 }
 
+/// The file is intact, but is for another release.
+pub fn unsupported(file: &str, why: &str) -> String {
+    format!("{why}. {file} was not changed")
+}
+
 /// The node starts from the previous copy of its file.
 pub fn restored(file: &str, why: &str) -> String {
     format!(

@@ -36,7 +36,6 @@ use crate::recovery::{Loaded, Recovery};
 use crate::role::Followed;
 use crate::seek::Seek;
 use crate::slots::Slots;
-use crate::source::Source;
 use crate::spread::Spread;
 use crate::stats::Stats;
 use crate::successor::Nomination;
@@ -75,7 +74,6 @@ pub struct Cluster {
     pub(crate) stats: Stats,
     pub(crate) replication: Replication,
     pub(crate) followed: Followed,
-    pub(crate) source: Option<Source>,
     pub(crate) upstream: Upstream,
     pub(crate) recovery: Recovery,
     pub(crate) durability: Durability,
@@ -163,7 +161,6 @@ impl Cluster {
                 fitness: Fitness::default(),
             },
             followed: Followed::default(),
-            source: None,
             upstream: Upstream::default(),
             recovery: Recovery::Done,
             durability: Durability::default(),

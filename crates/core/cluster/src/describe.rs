@@ -108,10 +108,7 @@ impl Cluster {
             self.epochs.current,
             self.epochs.last_vote,
             self.synced_at(),
-            &(self.migrations.handovers.vars()
-                + &self.source_var()
-                + &login.unwrap_or_default()
-                + &entries.unwrap_or_default()),
+            &(self.migrations.handovers.vars() + &login.unwrap_or_default() + &entries.unwrap_or_default()),
         )
     }
 
@@ -288,7 +285,6 @@ impl Cluster {
         lines.extend(self.voting_fields().iter().map(|(name, value)| format!("{name}:{value}")));
         lines.extend(self.required_login().map(|level| format!("cluster_bus_login:{level}")));
         lines.extend(self.recording_fields());
-        lines.extend(self.source_info());
         for (counts, way) in [(&self.stats.sent, "sent"), (&self.stats.received, "received")] {
             for (kind, count) in Kind::ALL.iter().zip(counts).filter(|(_, count)| **count > 0) {
                 lines.push(format!("cluster_stats_messages_{}_{way}:{count}", kind.name()));

@@ -48,7 +48,6 @@ mod seek;
 mod sightings;
 mod slot_commands;
 mod slots;
-mod source;
 mod spread;
 mod stats;
 mod successor;
@@ -78,7 +77,7 @@ pub use migration::{
 };
 pub use newtypes::{Slot, SlotSet};
 pub use node::Announced;
-pub use nodes_conf::has_unknown_field;
+pub use nodes_conf::is_unsupported;
 pub use ownership::{SlotLog, SlotOutcome, Ticket};
 pub use recovery::Loaded;
 pub use turn::Now;

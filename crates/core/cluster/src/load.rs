@@ -32,6 +32,9 @@ impl Cluster {
                 Err(error @ nodes_conf::Damage::Unknown(_)) => {
                     return Err(format!("The cluster config file has an {error}, probably of a newer server"));
                 }
+                Err(error @ nodes_conf::Damage::UnfinishedMove(_)) => {
+                    return Err(format!("{error}. Finish the move with Rubellite 0.9.0, or wipe the node"));
+                }
                 Err(error) => {
                     t.warning(|| format!("The {which} copy of the cluster configuration is damaged: {error}"));
                     damage = Some(error);
@@ -86,7 +89,6 @@ impl Cluster {
         }
         self.slots.moved = None;
         self.required = conf.required;
-        self.source.clone_from(&conf.source);
         self.migrations.handovers = conf.handovers.clone();
         (self.ownership.known, self.ownership.is_stale) = (conf.entries.clone(), !conf.entries.is_empty());
         let failed = self.nodes.iter().filter(|(_, node)| node.has_failed()).map(|(key, _)| key).collect();

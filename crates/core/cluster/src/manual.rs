@@ -141,7 +141,7 @@ impl Cluster {
 
     /// One of this primary's replicas asks for the pause.
     pub(crate) fn hear_mfstart(&mut self, t: &mut Turn<'_>, sender: Key, _link: LinkId) {
-        if self.nodes[sender].replica_of != Some(self.nodes.me) || self.has_source() {
+        if self.nodes[sender].replica_of != Some(self.nodes.me) {
             return;
         }
         let timeout = self.manual_timeout();

@@ -3,7 +3,7 @@
 //! ```text
 //!   <id> <ip>:<port>@<bus port>,<hostname>,<name>=<value>,… <flags> <primary or -> <ping> <pong> <epoch> <link> <slots> …
 //!   vars checksum <16 hex digits> [replicaSyncedAt <ms>] [slotsGranted|slotsReceived <handover>]… [slotEntries <entries>]
-//!        [source|promotedFrom <host>:<port>] [busLogin <level>] currentEpoch <n> lastVoteEpoch <n>
+//!        [busLogin <level>] currentEpoch <n> lastVoteEpoch <n>
 //! ```
 //!
 //! Slots are `n`, `n-m`, and on this node's own line `[n->-id]` (being given) and `[n-<-id]` (being taken). The form is
@@ -25,7 +25,6 @@ use crate::login::{self, Level};
 use crate::migration::Handovers;
 use crate::node::{Address, Announced};
 use crate::ownership::{self, Table};
-use crate::source::Source;
 use newtypes::{Slot, SlotSet, UnixMillis};
 use plaintext::Foreign;
 use std::collections::BTreeMap;
@@ -41,7 +40,6 @@ pub(crate) struct NodesConf {
     pub synced_at: Option<UnixMillis>,
     pub handovers: Handovers,
     pub entries: Table,
-    pub source: Option<Source>,
     pub required: Level,
     pub migrating: BTreeMap<Slot, NodeId>,
     pub importing: BTreeMap<Slot, NodeId>,
@@ -81,6 +79,9 @@ pub(crate) enum Damage {
     Twice(NodeId),
     /// The file is intact, but has this unknown field or flag.
     Unknown(String),
+    /// The file is intact, but release 0.9.0 left its node replicating the server outside the cluster at this address. As a primary it
+    /// would take writes beside that server.
+    UnfinishedMove(String),
 }
 
 impl std::fmt::Display for Damage {
@@ -93,6 +94,7 @@ impl std::fmt::Display for Damage {
             Damage::Myself => f.write_str("exactly one node must have the flag 'myself'"),
             Damage::Twice(id) => write!(f, "node {id} is listed twice"),
             Damage::Unknown(name) => write!(f, "unknown field or flag '{name}'"),
+            Damage::UnfinishedMove(source) => write!(f, "This node belongs to an unfinished move from {source}"),
         }
     }
 }
@@ -112,7 +114,6 @@ pub(crate) fn read(file: &[u8], tls: bool) -> Result<NodesConf, Damage> {
         synced_at: None,
         handovers: Handovers::default(),
         entries: Table::default(),
-        source: None,
         required: Level::Nothing,
         migrating: BTreeMap::new(),
         importing: BTreeMap::new(),
@@ -148,9 +149,9 @@ pub(crate) fn read(file: &[u8], tls: bool) -> Result<NodesConf, Damage> {
     conf.unknown.take().map(Damage::Unknown).map_or(Ok(conf), Err)
 }
 
-/// Whether a file is intact, but has a field or flag that this release does not know. An older copy must not replace it.
-pub fn has_unknown_field(file: &[u8]) -> bool {
-    matches!(read(file, false), Err(Damage::Unknown(_)))
+/// Whether a file is intact, but this release cannot run its node. An older copy must not replace it.
+pub fn is_unsupported(file: &[u8]) -> bool {
+    matches!(read(file, false), Err(Damage::Unknown(_) | Damage::UnfinishedMove(_)))
 }
 
 impl NodesConf {
@@ -166,8 +167,9 @@ impl NodesConf {
                 self.last_vote_epoch = Epoch(number(value).ok_or(None)?);
             } else if name == b"replicaSyncedAt" {
                 self.synced_at = number(value).and_then(|ms| i64::try_from(ms).ok()).map(UnixMillis);
-            } else if Source::is_var(name) {
-                self.source = Some(Source::parse(name, value).ok_or(None)?);
+            } else if name == b"source" {
+                // The checksum comes first, and has been verified.
+                return Err(Some(Damage::UnfinishedMove(value.escape_ascii().to_string())));
             } else if name == login::VAR.as_bytes() {
                 self.required = Level::parse(value).ok_or(None)?;
             } else if name == ownership::VAR.as_bytes() {

@@ -111,8 +111,7 @@ impl Cluster {
 
     pub(crate) fn finish_loading(&mut self, t: &mut Turn<'_>, loaded: Loaded<'_>) {
         let Recovery::Loading { synced_at, failed } = std::mem::take(&mut self.recovery) else { return };
-        // A source supplies whatever the files lack.
-        if self.nodes.myself().is_primary() && !self.has_source() {
+        if self.nodes.myself().is_primary() {
             let offset = compare::position(loaded.offset, !loaded.slots.is_empty());
             // Any data set is better than none.
             let outdated = if offset == 0 { BTreeSet::new() } else { failed };

@@ -10,7 +10,6 @@ use crate::codec::Flags;
 use crate::id::{Epoch, NodeId};
 use crate::node::Key;
 use crate::recovery::Recovery;
-use crate::source::Source;
 use crate::turn::Turn;
 use crate::upstream::Upstream;
 use newtypes::{Slot, SlotSet};
@@ -43,7 +42,6 @@ impl Cluster {
         self.nodes[me].flags.put(Flags::MY_PRIMARY_FAILED, failed);
         let shard = self.nodes[primary].shard;
         self.update_shard(t, me, shard);
-        self.source.take_if(|it| it.target().is_some());
         self.followed.resync |= resync;
         self.followed.renewed = true;
         self.durability.forget_candidacy();
@@ -179,7 +177,6 @@ impl Cluster {
             }
         }
         self.blacklist.clear();
-        self.source = None;
         if hard {
             self.epochs = Default::default();
             self.nodes[me].config_epoch = Epoch(0);
@@ -206,7 +203,6 @@ impl Cluster {
             let address = &self.nodes[primary].address;
             (&address.ip, if self.config.tls_replication { address.tls_port } else { address.port })
         });
-        let target = target.or_else(|| self.source.as_ref().and_then(Source::target));
         match target {
             // The role applies even without an address: a primary would expire keys, and so raise its offset.
             Some((ip, port)) if !ip.is_empty() && port != 0 || self.followed.target.is_none() => {

@@ -94,7 +94,7 @@ impl Cluster {
         from_primary: bool,
     ) -> Result<Option<Key>, Error> {
         let me = self.nodes.me;
-        if !from_primary && self.nodes[me].is_replica() || self.has_source() {
+        if !from_primary && self.nodes[me].is_replica() {
             return Err(error::SETSLOT_ON_REPLICA);
         }
         if self.has_unverified_data() {

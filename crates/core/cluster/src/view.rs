@@ -42,7 +42,6 @@ pub struct View {
     pub(crate) ok: bool,
     /// This is a restarted primary whose data set may be older than a replica's. Nothing may rely on its keys.
     pub(crate) has_unverified_data: bool,
-    pub(crate) has_source: bool,
     pub(crate) counts_all_nodes: bool,
     pub(crate) preferred: Endpoint,
 }
@@ -89,7 +88,6 @@ impl View {
             waits: Vec::new(),
             ok: false,
             has_unverified_data: false,
-            has_source: false,
             counts_all_nodes: false,
             preferred: Endpoint::Ip,
         }
@@ -111,11 +109,6 @@ impl View {
     /// Whether the cluster serves: all slots covered (if that is required), and this node among the majority.
     pub fn is_ok(&self) -> bool {
         self.ok
-    }
-
-    /// Whether this node replicates a server outside the cluster.
-    pub fn has_source(&self) -> bool {
-        self.has_source
     }
 
     /// Whether every node of a shard with slots is a voter, and not only its primary.
@@ -352,7 +345,6 @@ impl crate::cluster::Cluster {
             jobs: self.migrations.running_jobs(),
             ok: self.health.ok,
             has_unverified_data: self.has_unverified_data(),
-            has_source: self.has_source(),
             counts_all_nodes: self.voters.counts_all,
             preferred: self.config.preferred_endpoint,
         }

@@ -26,8 +26,6 @@ impl Cluster {
         let primary_up = node.replica_of.is_some_and(|key| !self.nodes[key].is(down) && !has_stepped_down(key));
         let why = if !self.is_ready_to_vote(t.now) {
             ": it is not safe to vote in this moment".to_owned()
-        } else if self.has_source() {
-            ": this node replicates a server outside the cluster".to_owned()
         } else if header.current_epoch < current {
             format!(": reqEpoch ({}) < curEpoch({current})", header.current_epoch)
         } else if self.epochs.last_vote == current {

@@ -687,3 +687,17 @@ fn a_slot_given_by_an_old_order_to_who_is_replaced_goes_on_to_its_successor() {
     net.until(10_000, "all agree who has the slot", |net| net.is_settled());
     assert_eq!(net.owner(reader, slot.number()), Some(owner));
 }
+
+#[test]
+fn the_only_owner_keeps_serving_when_another_node_gets_a_slot() {
+    // Gossip about a node postpones its pings, as this interval does.
+    let mut net = Net::with(2, 1, Config { node_timeout_ms: 1000, ping_interval_ms: 60_000, ..Config::default() });
+    net.nodes[0].cluster.debug_mut().no_random_ping = true;
+    net.give(0, 0..16384);
+    net.meet(1, 0);
+    net.run(5000);
+    let (slot, owner) = (Slot::new(0).unwrap(), SetSlot::Node(net.id(1)));
+    net.ask(0, |cluster, now, out| cluster.set_slot(now, slot, owner, &Data::default(), false, out)).unwrap();
+    net.run(200);
+    assert!(net.nodes[0].cluster.view().is_ok());
+}

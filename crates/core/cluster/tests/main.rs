@@ -11,4 +11,3 @@ mod ownership;
 mod placement;
 mod resign;
 mod restart;
-mod source;

@@ -221,7 +221,7 @@ impl Cluster {
 
     fn check_may_migrate(&self) -> Result<(), Error> {
         match () {
-            () if self.nodes.myself().is_replica() || self.has_source() => Err(error::MIGRATE_ON_REPLICA),
+            () if self.nodes.myself().is_replica() => Err(error::MIGRATE_ON_REPLICA),
             () if !self.slots.importing.is_empty() => Err(error::MIGRATE_MANUAL_IMPORT),
             () if !self.slots.migrating.is_empty() => Err(error::MIGRATE_MANUAL_EXPORT),
             () if self.has_unverified_data() => Err(error::DOWN),

@@ -130,7 +130,7 @@ impl Cluster {
 
     /// Checks a command. `None` if that is all that it needs.
     fn goal_of(&mut self, slot: Slot, what: SetSlot) -> Result<Option<Goal>, Error> {
-        if self.nodes.myself().is_replica() || self.has_source() {
+        if self.nodes.myself().is_replica() {
             return Err(error::SETSLOT_ON_REPLICA);
         }
         self.check_no_job(slot)?;

@@ -125,10 +125,10 @@ impl ClusterNode {
         };
         let (machine, outbox) = match (started, &copies.previous) {
             (Ok(started), _) => started,
-            (Err(why), None) => return Err(refused(&why)),
-            (Err(why), _) if copies.newest.as_deref().is_some_and(::cluster::has_unknown_field) => {
-                return Err(refused(&why));
+            (Err(why), _) if copies.newest.as_deref().is_some_and(::cluster::is_unsupported) => {
+                return Err(log_text::cluster_node::unsupported(&name, &why));
             }
+            (Err(why), None) => return Err(refused(&why)),
             (Err(why), Some(previous)) => {
                 let started = start(Some(previous)).map_err(|_| refused(&why))?;
                 let damage = why.rsplit_once("config file: ").map_or(&*why, |(_, damage)| damage);

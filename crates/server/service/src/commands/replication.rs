@@ -502,17 +502,12 @@ fn refuse_partial(executor: &Executor<'_>, name: &str, wish: Option<(ReplId, Rep
 }
 
 fn replicaof(call: &mut Call<'_, '_>) -> Done {
-    if call.executor.control().cluster.is_some() {
-        return Err(error::replication::REPLICAOF_IN_CLUSTER);
-    }
-    follow(call, 1)
-}
-
-/// Does what `REPLICAOF` does, with the two arguments from index `at` on.
-pub(super) fn follow(call: &mut Call<'_, '_>, at: usize) -> Done {
-    let (host, port) = (call.args.at(at), call.args.at(at + 1));
+    let (host, port) = (call.args.at(1), call.args.at(2));
     let control = call.executor.control();
     let server = call.executor.server;
+    if control.cluster.is_some() {
+        return Err(error::replication::REPLICAOF_IN_CLUSTER);
+    }
     if server.replication.with(|state| state.is_failing_over()) {
         return Err(error::replication::REPLICAOF_FAILING_OVER);
     }

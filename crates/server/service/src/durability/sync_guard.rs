@@ -46,11 +46,10 @@ fn is_strict(server: &Server) -> bool {
     is_on(server) || is_unconfirmed(server)
 }
 
-/// Whether this replica has data that the default rule protects. Sentinels, groups and clusters have their own rules.
+/// Whether this replica has data that the default rule protects. Sentinels and groups have their own rules.
 fn is_covered(server: &Server) -> bool {
     let config = server.control.load().config.clone();
-    let is_managed = config.cluster.enabled
-        || config.group.list.is_some()
+    let is_managed = config.group.list.is_some()
         || server.watched.with(|monitored| monitored.has_sentinels())
         || server.has_sentinel_client();
     (config.aof.appendonly || !config.snapshot.save.is_empty()) && !is_managed && own(server).keys > 0

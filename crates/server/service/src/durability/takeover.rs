@@ -243,8 +243,7 @@ pub(crate) fn configure(executor: &mut Executor<'_>, config: &config::Config) {
     if has_entered && server.cluster.is_none() {
         summon_sentinels(executor);
     }
-    let has_source = control.cluster.as_ref().is_some_and(|view| view.has_source());
-    let is_online = matches!(control.role, Role::Replica { online: true, .. }) && !has_source;
+    let is_online = matches!(control.role, Role::Replica { online: true, .. });
     if is_online && (has_entered || server.durability.with(|state, _| state.needs_full_sync()) == Some(true)) {
         // The next link begins with the handshake.
         server.replication.close_link();

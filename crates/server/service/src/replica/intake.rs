@@ -29,8 +29,6 @@ pub struct Intake<'s> {
     server: &'s Server,
     generation: u64,
     has_greeted: bool,
-    /// The link needs no such handshake, because it leaves the cluster.
-    has_source: bool,
     primary: Arc<ClientInfo>,
     /// Held from an append until the lag and the roster agree with it.
     appending: Mutex<()>,
@@ -38,8 +36,7 @@ pub struct Intake<'s> {
 
 impl<'s> Intake<'s> {
     pub(super) fn new(server: &'s Server, generation: u64, has_greeted: bool, primary: Arc<ClientInfo>) -> Arc<Self> {
-        let has_source = super::verify::has_source(server);
-        Arc::new(Intake { server, generation, has_greeted, has_source, primary, appending: Mutex::new(()) })
+        Arc::new(Intake { server, generation, has_greeted, primary, appending: Mutex::new(()) })
     }
 
     /// Whether this server still follows the link's primary, even if the connection was killed.
@@ -49,9 +46,7 @@ impl<'s> Intake<'s> {
 
     /// Whether the link may continue.
     pub(super) fn is_current(&self) -> bool {
-        self.follows()
-            && !self.primary.is(Flag::CloseAsap)
-            && (self.has_greeted || self.has_source || !self.server.durability.is_on())
+        self.follows() && !self.primary.is(Flag::CloseAsap) && (self.has_greeted || !self.server.durability.is_on())
     }
 
     /// The first operations of the batch have run, and their shards are still locked. Returns their end in the stream.

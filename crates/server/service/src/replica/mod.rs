@@ -273,10 +273,8 @@ impl<'s> Local for Applier<'s> {
         let node_id = self.server.cluster.as_ref().map(|node| node.view().me().id.as_bytes().to_vec());
         let durability = &self.server.durability;
         let keepalive_bytes = self.server.replication.keepalive_bytes();
-        let has_source = verify::has_source(self.server);
         let own = durability.with(|it, at| {
-            (it.member.is_on() && !has_source)
-                .then(|| (it.member.introduction(at, keepalive_bytes), it.needs_full_sync()))
+            it.member.is_on().then(|| (it.member.introduction(at, keepalive_bytes), it.needs_full_sync()))
         });
         let (greeting, needs_full_sync) = own.flatten().unzip();
         self.has_greeted = greeting.is_some();

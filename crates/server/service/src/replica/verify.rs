@@ -34,13 +34,12 @@ pub(super) enum Check {
 impl Check {
     /// Selects the rules for a connection that has just been established.
     pub fn of(server: &Server) -> Check {
-        if server.cluster.is_some() && !has_source(server) {
+        if server.cluster.is_some() {
             return Check::Cluster;
         }
         // The Sentinels of a group find a standby only after some time, and never behind a firewall.
         let has_sentinels = || is_standby(server) || server.has_sentinel_client();
-        let is_monitored =
-            server.cluster.is_none() && server.watched.with(|monitored| monitored.verifies_primary(has_sentinels));
+        let is_monitored = server.watched.with(|monitored| monitored.verifies_primary(has_sentinels));
         let is_guarded = sync_guard::guards_replica(server);
         if (is_monitored || is_guarded) && !server.replication.with(|state| state.is_handing_over()) {
             Check::Data { is_monitored, is_guarded }
@@ -164,12 +163,6 @@ fn discards_own_writes(server: &Server, primary: &Dataset) -> bool {
 /// The primary's answer to the greeting.
 pub(super) fn answer(replies: &[Option<Vec<u8>>]) -> Option<(Greeting, Option<History>)> {
     Greeting::with_history(replies.last()?.as_ref()?)
-}
-
-/// Whether this cluster node replicates a server outside the cluster. That has no node ID, and its roster is not this shard's.
-pub(super) fn has_source(server: &Server) -> bool {
-    // The link may open before the command has informed the cluster's state machine.
-    server.cluster.as_ref().map(|node| node.view()).is_some_and(|view| view.has_source() || view.nodes().len() == 1)
 }
 
 /// Whether this replica has the list of a group, and is no member.

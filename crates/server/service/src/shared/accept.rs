@@ -27,7 +27,7 @@ use super::value::{Value, Version, digest};
 const CONFIRM_MS: u64 = 2000;
 const MAX_PAUSE_MS: u64 = 20;
 
-/// The cluster that orders this node's changes. A node that is alone may be replicating a standalone server.
+/// The cluster that orders this node's changes. A node that is alone orders its own, even without slots.
 pub(super) fn cluster(control: &Control) -> Option<&View> {
     control.cluster.as_deref().filter(|view| view.nodes().len() > 1)
 }

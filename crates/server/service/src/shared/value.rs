@@ -252,7 +252,7 @@ impl Value {
     }
 }
 
-/// False for the list of a group that a cluster has replicated.
+/// False for the `group` item in a cluster, which has it if release 0.9.0 grew it from a group.
 pub(super) fn applies(directive: &str, config: &Config) -> bool {
     !config.cluster.enabled || directive != "group"
 }

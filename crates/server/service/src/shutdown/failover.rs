@@ -44,7 +44,7 @@ pub(super) enum Outcome {
 /// Whether this server is a primary that a cluster or Sentinels can replace.
 pub(super) fn is_possible(server: &Server, control: &Control) -> bool {
     let is_managed = match &control.cluster {
-        Some(view) => view.me().is_primary && !view.has_source(),
+        Some(view) => view.me().is_primary,
         None => !control.is_replica() && server.has_sentinel_client() && !candidates(server).is_empty(),
     };
     is_managed && !control.loading && !server.persistence.is_unrecovered()

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ::cluster::Cluster;
+use ::cluster::{Cluster, Slot};
 use config::Config;
 use node::cluster::ClusterNode;
 use platform::Platform;
@@ -37,4 +37,33 @@ fn a_damaged_file_is_kept_and_never_displaces_the_good_copy() {
     disk.put("nodes.conf.previous", &good[..70]);
     assert!(ClusterNode::join(&config, &platform).is_err_and(|why| why.contains("nodes.conf")));
     assert_eq!(disk.get("nodes.conf").unwrap(), &good[..60]);
+}
+
+#[test]
+fn a_node_of_0_9_0_starts_only_if_its_move_from_a_group_is_finished() {
+    let node = Node::start("");
+    let (config, disk, id) = (Config::default(), &node.disk, "a".repeat(40));
+    let clock = Arc::new(TestClock::default());
+    let platform = Platform { disk: Arc::new(disk.clone()), clock, host: node.server.host.clone() };
+    let file = |variable: &str| {
+        let vars = format!("vars {variable} 192.0.2.1:6379 currentEpoch 1 lastVoteEpoch 0");
+        format!("{id} :1@2 myself,master - 0 0 1 connected 0-16383\n{vars}\n")
+    };
+    let (unfinished, finished) = (file("source"), file("promotedFrom"));
+
+    disk.put("nodes.conf", unfinished.as_bytes());
+    disk.put("nodes.conf.previous", finished.as_bytes());
+    let remedy = "move from 192.0.2.1:6379. Finish the move with Rubellite 0.9.0, or wipe the node";
+    assert!(ClusterNode::join(&config, &platform).is_err_and(|why| why.contains(remedy)));
+    assert_eq!(disk.get("nodes.conf").unwrap(), unfinished.as_bytes());
+    assert_eq!(disk.get("nodes.conf.previous").unwrap(), finished.as_bytes());
+
+    disk.put("nodes.conf", &unfinished.as_bytes()[..60]);
+    disk.put("nodes.conf.previous", unfinished.as_bytes());
+    assert!(ClusterNode::join(&config, &platform).is_err(), "nor does it start from the previous copy");
+
+    disk.put("nodes.conf", finished.as_bytes());
+    let view = ClusterNode::join(&config, &platform).unwrap().view();
+    assert_eq!(view.me().id.as_str(), id);
+    assert!(Slot::all().all(|slot| view.is_mine(slot)));
 }

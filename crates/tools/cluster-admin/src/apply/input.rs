@@ -31,14 +31,9 @@ pub fn bad_layout(survey: &Survey) -> Option<String> {
 pub fn unrelated_data(survey: &Survey) -> Option<Next> {
     numbered(survey).find_map(|(number, member)| {
         let Member { name, report, .. } = member;
-        let problem = match report.info.get("cluster_source") {
-            Some(source) => format!("still follows {source}. Complete that move with --from and --cut-over"),
-            None if report.nodes.len() == 1 && (member.slots() > 0 || report.info.keys() > 0) => {
-                "has slots or keys from elsewhere. A new node must be blank".to_owned()
-            }
-            None => return None,
-        };
-        Some(bad_input(format!("line {number}: {name} {problem}")))
+        let problem = "has slots or keys from elsewhere. A new node must be blank";
+        let is_unrelated = report.nodes.len() == 1 && (member.slots() > 0 || report.info.keys() > 0);
+        is_unrelated.then(|| bad_input(format!("line {number}: {name} {problem}")))
     })
 }
 

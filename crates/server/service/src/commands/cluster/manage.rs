@@ -1,8 +1,6 @@
 //! What changes the cluster's nodes: who belongs to it, who follows whom, epochs.
 
 use ::cluster::FailoverMode;
-use newtypes::HostPort;
-use node::control::Role;
 use node::server::LogLevel;
 use node::slot_keys;
 use resp::error;
@@ -60,29 +58,10 @@ pub(super) fn replicate(call: &mut Call<'_, '_>) -> Done {
             }
             change(call, |machine, now, _, out| machine.replicate_no_one(now, out))?;
         }
-        5 if args.at(2).eq_ignore_ascii_case(b"standalone") => return replicate_standalone(call),
         _ => return syntax(call),
     }
     call.client.out.ok();
     Ok(())
-}
-
-/// `CLUSTER REPLICATE STANDALONE host port | NO ONE`: the owner of all slots replicates a server outside the cluster.
-fn replicate_standalone(call: &mut Call<'_, '_>) -> Done {
-    let host = call.args.at(3);
-    let stops = host.eq_ignore_ascii_case(b"no") && call.args.at(4).eq_ignore_ascii_case(b"one");
-    change(call, |machine, _, _, _| machine.check_source((!stops).then_some(host)))?;
-    crate::commands::replication::follow(call, 3)?;
-    let (control, is_durable) = (call.executor.control(), call.executor.server.durability.is_on());
-    change(call, |machine, now, _, out| {
-        match &control.role {
-            Role::Replica { host, port, .. } => {
-                machine.follow_source(now, HostPort { host, port: *port }, is_durable, out)
-            }
-            Role::Primary => machine.leave_source(now, out),
-        }
-        Ok(())
-    })
 }
 
 pub(super) fn failover(call: &mut Call<'_, '_>) -> Done {
