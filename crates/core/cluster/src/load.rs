@@ -33,7 +33,8 @@ impl Cluster {
                     return Err(format!("The cluster config file has an {error}, probably of a newer server"));
                 }
                 Err(error @ nodes_conf::Damage::UnfinishedMove(_)) => {
-                    return Err(format!("{error}. Finish the move with Rubellite 0.9.0, or wipe the node"));
+                    // `CONFIG CHECK` passes on a message with this prefix.
+                    return Err(format!("Cluster: {error}. Finish the move with Rubellite 0.9.0, or wipe the node"));
                 }
                 Err(error) => {
                     t.warning(|| format!("The {which} copy of the cluster configuration is damaged: {error}"));

@@ -94,7 +94,7 @@ impl std::fmt::Display for Damage {
             Damage::Myself => f.write_str("exactly one node must have the flag 'myself'"),
             Damage::Twice(id) => write!(f, "node {id} is listed twice"),
             Damage::Unknown(name) => write!(f, "unknown field or flag '{name}'"),
-            Damage::UnfinishedMove(source) => write!(f, "This node belongs to an unfinished move from {source}"),
+            Damage::UnfinishedMove(source) => write!(f, "this node belongs to an unfinished move from {source}"),
         }
     }
 }

@@ -53,8 +53,8 @@ fn a_node_of_0_9_0_starts_only_if_its_move_from_a_group_is_finished() {
 
     disk.put("nodes.conf", unfinished.as_bytes());
     disk.put("nodes.conf.previous", finished.as_bytes());
-    let remedy = "move from 192.0.2.1:6379. Finish the move with Rubellite 0.9.0, or wipe the node";
-    assert!(ClusterNode::join(&config, &platform).is_err_and(|why| why.contains(remedy)));
+    let refusal = "Cluster: this node belongs to an unfinished move from 192.0.2.1:6379. Finish the move with";
+    assert!(ClusterNode::join(&config, &platform).is_err_and(|why| why.starts_with(refusal)));
     assert_eq!(disk.get("nodes.conf").unwrap(), unfinished.as_bytes());
     assert_eq!(disk.get("nodes.conf.previous").unwrap(), finished.as_bytes());
 
