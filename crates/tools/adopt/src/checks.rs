@@ -57,23 +57,22 @@ pub fn findings(deployment: &Deployment, request: &Request) -> Vec<Finding> {
         if primary.is_none_or(|primary| old.iter().all(|other| other.address != primary.address)) {
             findings.extend(unsupported::keys(server, &request.access));
         }
-        if server.is_here() || deployment.grows {
+        if server.is_here() {
             findings.extend(configuration(server, &request.access));
             findings.extend(unix_socket(server, request.drops_socket));
             let link = Link::open(&request.access, &server.address);
             let modules = link.map_or_default(|mut link| modules(&mut link));
-            findings.extend((server.program().0 != "Rubellite").then(|| way_back(server, &modules)));
+            findings.push(way_back(server, &modules));
         }
         findings.extend(owner(server));
     }
     let silent = deployment.picture.servers.iter().filter(|server| server.info.is_empty());
     findings.extend(silent.map(|server| silent_one(deployment, server)));
     findings.extend(deployment.picture.data().filter_map(|server| adopted(server, folder)));
-    let growth = &request.growth;
-    let local = old.iter().filter(|server| if deployment.grows { growth.nodes.is_empty() } else { server.is_here() });
+    let local = old.iter().filter(|server| server.is_here());
     let needed = |extra: fn(Memory) -> u64| {
         let sizes = local.clone().map(|server| server.info.number("used_memory") + extra(Memory::of(&server.info)));
-        sizes.sum::<u64>() as i64 * (growth.replicas as i64 + 1)
+        sizes.sum::<u64>() as i64
     };
     // A new server gets the settings of the old one. Its files hold plain values.
     findings.extend(memory(deployment, needed(|old| old.growth_on(old))));

@@ -13,25 +13,20 @@ pub enum Kind {
     Replicas,
     Sentinels,
     Cluster,
-    /// One primary that becomes a cluster.
-    Grow,
 }
 
 /// By name, as it stands in the record.
-const KINDS: [(&str, Kind); 5] = [
+const KINDS: [(&str, Kind); 4] = [
     ("one-server", Kind::One),
     ("primary-replica", Kind::Replicas),
     ("sentinel", Kind::Sentinels),
     ("cluster", Kind::Cluster),
-    ("grow", Kind::Grow),
 ];
 
 /// A deployment that runs.
 pub struct Deployment {
     pub picture: Picture,
     pub kind: Kind,
-    /// The first server is to become a cluster.
-    pub grows: bool,
 }
 
 impl Kind {
@@ -46,7 +41,7 @@ impl Kind {
     /// As people say it.
     pub fn title(self) -> &'static str {
         match self {
-            Kind::One | Kind::Grow => "one server",
+            Kind::One => "one server",
             Kind::Replicas => "a primary with replicas",
             Kind::Sentinels => "a primary with replicas, monitored by Sentinel",
             Kind::Cluster => "a cluster",
@@ -64,15 +59,11 @@ impl Deployment {
             picture if picture.data().count() > 1 => Kind::Replicas,
             _ => Kind::One,
         };
-        Ok(Deployment { picture, kind, grows: false })
+        Ok(Deployment { picture, kind })
     }
 
     /// The servers that an adoption would replace.
     pub fn replaced(&self) -> impl Iterator<Item = &Server> {
-        let is_replaced = move |server: &&Server| match self.grows {
-            true => server.address == self.picture.servers[0].address,
-            false => server.program().0 != "Rubellite",
-        };
-        self.picture.data().filter(is_replaced)
+        self.picture.data().filter(|server| server.program().0 != "Rubellite")
     }
 }

@@ -30,6 +30,8 @@ pub enum Error {
     // Connections.
     #[error("{0} is unreachable. Start it, and rerun the command")]
     Unreachable(Address),
+    #[error("the old server at {0} refuses this user or password. Change them there too, and rerun the command")]
+    OldPassword(Address),
 
     // This host.
     #[error("{host}: {}", os_text(reason))]
@@ -71,6 +73,16 @@ pub enum Error {
         "{cause}\nThe completed steps stay in effect: rerun with --apply to resume, or roll back with `rubellite adopt back {flags}`"
     )]
     Stopped { cause: Box<Error>, flags: String },
+    #[error("{0}\nNothing was changed. Rerun `rubellite adopt finish`, or roll back with `rubellite adopt back`")]
+    FinishNotBegun(Box<Error>),
+    #[error("{0}\nRerun `rubellite adopt finish` to resume")]
+    FinishStopped(Box<Error>),
+    #[error(
+        "`adopt --shards` and `adopt new-node` were removed; nothing was changed. Finish or roll back an unfinished \
+         `--shards` move with Rubellite 0.9.0. To move into a cluster, run `rubellite cluster LAYOUT --apply`, then \
+         `rubellite move`"
+    )]
+    ShardsRemoved,
 
     // Replication and the switchover.
     #[error("{0} reports other ports than this one; a proxy or port mapping is in between")]
@@ -111,9 +123,8 @@ pub enum Error {
     )]
     DataLost(String),
     #[error(
-        "{0} has restarted without the data, and `finish` has begun, so there is no way back. Start it with its files. \
-         With --shards you can instead run CLUSTER FAILOVER TAKEOVER on its replica, and add it as a replica of that \
-         with `--cluster add-node`. Then rerun `rubellite adopt finish`"
+        "{0} has restarted without the data, and `finish` has begun, so there is no way back. Start it with its files, \
+         and rerun `rubellite adopt finish`"
     )]
     DataLostInFinish(String),
     #[error("clients cannot read and write: {0}")]
@@ -134,6 +145,8 @@ pub enum Error {
     UserRefused { address: Address, name: String, refusal: String },
     #[error("{0} is still the old server")]
     NotSwitchedOver(Address),
+    #[error("with these data {0} is at its maxmemory. There was no switchover; raise it there with CONFIG SET")]
+    NodeFull(Address),
 
     // Clusters.
     #[error("all old nodes are unreachable")]
@@ -146,41 +159,6 @@ pub enum Error {
         "slots are migrating: {0}. Wait for the migration, or end it with `rubellite cli --cluster fix`, and rerun the command"
     )]
     SlotsMigrating(String),
-
-    // Growing.
-    #[error("this is a cluster or a proxy already. To add shards, see docs/guide/cluster.md")]
-    AlreadySharded,
-    #[error(
-        "the Sentinels would take the proxy for a failed primary. Point the clients at the primary, and run SENTINEL REMOVE on each Sentinel"
-    )]
-    UnderSentinel,
-    #[error("with these data {0} is at its maxmemory. There was no switchover; raise it there with CONFIG SET")]
-    NodeFull(Address),
-    #[error(
-        "{0}, and rerun the command. Nothing was changed. With --force the old server becomes the primary as it is, without the \
-         writes that only Rubellite has"
-    )]
-    NoWayBack(String),
-    #[error("the old server at {0} refuses this user or password. Change them there too, and rerun the command")]
-    OldPassword(Address),
-    #[error(
-        "the node {0} was lost with its slots. Start it with its files, or run CLUSTER FAILOVER TAKEOVER on its replica"
-    )]
-    ShardLost(String),
-    #[error("{0}. The nodes must reach each other's bus ports; with TLS, each also needs a certificate for clients")]
-    NotJoined(operate::Error),
-    #[error("{0}\nNo slot has moved. Rerun `rubellite adopt finish`, or roll back with `rubellite adopt back`")]
-    FinishNotBegun(Box<Error>),
-    #[error("new-node is for a cluster that `adopt --shards` has finished")]
-    NotGrown,
-    #[error("{0} is a replica. Name its primary")]
-    NotThePrimary(Address),
-    #[error("{0} has keys, slots or other nodes. Use an empty node, or empty it with FLUSHALL and CLUSTER RESET")]
-    NotEmpty(Address),
-    #[error("{0}\nRerun `rubellite adopt finish` to resume")]
-    FinishStopped(Box<Error>),
-    #[error(transparent)]
-    Balance(#[from] cli::BalanceError),
 }
 
 impl Error {

@@ -17,7 +17,7 @@ pub fn is_refusing(info: &Fields) -> bool {
     info.is("repl_sync_guard", "refusing")
 }
 
-pub fn set(link: &mut Link, is_on: bool) -> operate::Result<()> {
+fn set(link: &mut Link, is_on: bool) -> operate::Result<()> {
     link.ask(&["CONFIG", "SET", DIRECTIVE, if is_on { "yes" } else { "no" }]).map(drop)
 }
 
@@ -54,7 +54,7 @@ pub fn lift(work: &mut Work, server: &Address) {
     let lifted = work.connect(server).and_then(|mut link| {
         if link.setting(DIRECTIVE)?.as_deref() == Some("yes") {
             set(&mut link, false)?;
-            // A node of `--nodes` may have no writable file, and then it has not stored the directive either.
+            // The user may run Rubellite without a writable file by now.
             link.try_ask(&["CONFIG", "REWRITE"])?;
         }
         Ok(())

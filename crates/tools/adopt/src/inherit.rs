@@ -17,10 +17,10 @@ use crate::work::Work;
 const COMPATIBLE_WITH: &str = "rdb-compatible-with";
 const REDIS_8_12: &str = "redis-8.12";
 
-/// The settings of an old server, for the Rubellite server that replaces it.
-pub fn settings(work: &Work, old: &Address, is_here: bool) -> Result<Settings> {
+/// The settings of an old server on this host, for the Rubellite server that replaces it.
+pub fn settings(work: &Work, old: &Address) -> Result<Settings> {
     let mut link = work.connect(old)?;
-    let told = ask(&mut link, is_here)?;
+    let told = ask(&mut link, true)?;
     let mut settings = translate(&told);
     // After the switchover the old server is a replica, and Redis does not declare its modules or its version.
     let info = link.info()?;
@@ -47,7 +47,7 @@ pub fn settings(work: &Work, old: &Address, is_here: bool) -> Result<Settings> {
 /// only reported.
 pub fn withdraw_version(work: &mut Work) {
     for pair in work.record.pairs.clone() {
-        let ours = if matches!(work.record.kind, Kind::Cluster | Kind::Grow) { pair.ours() } else { pair.old };
+        let ours = if work.record.kind == Kind::Cluster { pair.ours() } else { pair.old };
         if let Err(error) = work.connect(&ours).and_then(|mut link| withdraw(&mut link)) {
             work.screen.tell(&format!("{error}. If {COMPATIBLE_WITH} is {REDIS_8_12} there, set it to redis"));
         }

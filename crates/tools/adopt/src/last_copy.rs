@@ -23,31 +23,23 @@ use crate::place::seated::Seated;
 use crate::record::{Record, State};
 use crate::step::Step;
 use crate::work::Work;
-use crate::{grow, guard, ours};
+use crate::{guard, ours};
 
 /// In the record: the new server has taken over from an old one that was not running.
 pub const SOURCE_DEAD: &str = "source-dead";
 
 /// The pairs whose servers change places, with their ports.
 fn pairs(record: &Record) -> Vec<(Pair, Vec<Door>)> {
-    let count = match record.kind {
-        Kind::Cluster => 0,
-        Kind::Grow => 1,
-        _ => record.pairs.len(),
-    };
-    record.pairs.iter().take(count).filter_map(|pair| Some((pair.clone(), doors::noted(record, pair)?))).collect()
+    record.pairs.iter().filter_map(|pair| Some((pair.clone(), doors::noted(record, pair)?))).collect()
 }
 
 /// The name of the step in which they do.
-fn switch(record: &Record, pair: &Pair) -> String {
-    if record.kind == Kind::Grow { grow::SWITCH.to_owned() } else { Exchange(pair.clone()).name() }
+fn switch(pair: &Pair) -> String {
+    Exchange(pair.clone()).name()
 }
 
-fn find_ours(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<Seated> {
-    match work.record.kind {
-        Kind::Grow => grow::first_node(work, pair),
-        _ => seat::find(work, pair, doors, Who::Ours)?.ok_or_else(|| Error::Unreachable(pair.ours())),
-    }
+fn find_ours(work: &Work, pair: &Pair, doors: &[Door]) -> Result<Seated> {
+    seat::find(work, pair, doors, Who::Ours)?.ok_or_else(|| Error::Unreachable(pair.ours()))
 }
 
 /// The old servers that run. Fails if one refuses the login.
@@ -68,10 +60,9 @@ pub fn check_ours(work: &mut Work) -> Result<()> {
 
 fn has_lost_data(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<bool> {
     let mut follower = seat::find(work, pair, doors, Who::Old).ok().flatten().filter(|old| !old.leads());
-    let mut link = match work.record.state(&switch(&work.record, pair)) {
+    let mut link = match work.record.state(&switch(pair)) {
         // The user may run Rubellite from other files by now.
-        Some(State::Done) if work.record.kind != Kind::Grow => work.connect(&pair.old)?,
-        Some(State::Done) => find_ours(work, pair, doors)?.link,
+        Some(State::Done) => work.connect(&pair.old)?,
         Some(State::Begun) if follower.is_some() => find_ours(work, pair, doors)?.link,
         _ => return Ok(false),
     };
@@ -83,7 +74,7 @@ fn has_lost_data(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<bool> {
         let progress = format!("{} has restarted {}", pair.name(), info.text("loading_loaded_perc"));
         Ok(if is_open { Seen::NotYet(progress) } else { Seen::Is(info) })
     })?;
-    Ok(info.is("role", "master") && (guard::is_refusing(&info) || info.is_cluster() && grow::is_blank(&mut link)?))
+    Ok(info.is("role", "master") && guard::is_refusing(&info))
 }
 
 /// Fails if `back` would discard the last copy, or needs a new server that has lost the data. With `force` it goes on.
@@ -97,11 +88,10 @@ pub fn before_back(work: &mut Work, force: bool) -> Result<()> {
             continue;
         } else if !force {
             return Err(Error::DataLost(pair.name()));
-        } else if work.record.kind != Kind::Grow {
-            // Before the replicas go back, which need a primary.
-            ours::server(&work.record, &pair).stop()?;
-            Exchange(pair).undo(work)?;
         }
+        // Before the replicas go back, which need a primary.
+        ours::server(&work.record, &pair).stop()?;
+        Exchange(pair).undo(work)?;
     }
     Ok(())
 }
@@ -118,7 +108,7 @@ fn orphan(work: &mut Work) -> Result<Option<Orphan>> {
     // Sentinels replace a dead primary themselves.
     let first = pairs(&work.record).into_iter().next().filter(|_| work.record.kind != Kind::Sentinels);
     let Some((pair, doors)) = first else { return Ok(None) };
-    if work.record.state(&switch(&work.record, &pair)) == Some(State::Done) {
+    if work.record.state(&switch(&pair)) == Some(State::Done) {
         return Ok(None);
     }
     let mut ours = find_ours(work, &pair, &doors)?;
@@ -135,7 +125,7 @@ fn orphan(work: &mut Work) -> Result<Option<Orphan>> {
         None => matches!(work.connect(&pair.old), Err(Common::Connect { reason, .. }) if reason.is_down()),
         // The switchover or the rollback is under way.
         Some(old) if ours.is_public || !old.is_public || !old.leads() => false,
-        Some(_) if work.record.note(grow::NODE_LEADS) == Some("yes") => false,
+        Some(_) if work.record.note(SOURCE_DEAD).is_some() => false,
         Some(old) if guard::is_source(&work.record, &pair, &old.info) => false,
         Some(old) => refuses(work, &mut ours, old)?,
     };
@@ -167,20 +157,15 @@ pub fn before_apply(work: &mut Work, force: bool) -> Result<()> {
     }
     let keys = several(ours.info.keys() as i64, "key");
     work.screen.tell(&format!("{} takes over with its {keys}; any later writes to {} are lost", pair.name(), pair.old));
-    if work.record.kind == Kind::Grow {
-        grow::before_takeover(work, &pair, &doors)?;
-    } else {
-        // An interrupted start must not resume: it would wait at the port that the server is about to leave.
-        work.record.set_state(&Start(pair.clone()).name(), State::Done)?;
-    }
+    // An interrupted start must not resume: it would wait at the port that the server is about to leave.
+    work.record.set_state(&Start(pair.clone()).name(), State::Done)?;
     work.record.set_state(&Compare(pair.clone()).name(), State::Done)?;
-    let (step, is_dead) = (switch(&work.record, &pair), old.is_none());
+    let (step, is_dead) = (switch(&pair), old.is_none());
     work.record.set_state(&step, State::Begun)?;
     seat::take_over(work, &pair, ours, old)?;
     // With an old server, the step has the rest to do.
     if is_dead {
         work.record.set_note(SOURCE_DEAD, "yes")?;
-        work.record.set_note(grow::NODE_LEADS, "yes")?;
         work.record.set_state(&step, State::Done)?;
     }
     Ok(())

@@ -32,7 +32,6 @@
 //! | `mirror`, `link_tls`, `serving` | users and settings at a switchover; TLS on the link; the probe of the address |
 //! | `place/` | standalone, replicated and Sentinel deployments: the new server takes over the old address |
 //! | `cluster/` | clusters: new nodes join as replicas and are promoted |
-//! | `grow/` | `--shards`: one server becomes a cluster behind a proxy |
 //!
 //! To add a kind, write a `recipe::Recipe` and name it in `run::recipe`.
 
@@ -42,7 +41,6 @@ mod checks;
 mod cluster;
 mod deployment;
 mod error;
-mod grow;
 mod guard;
 mod inherit;
 mod last_copy;

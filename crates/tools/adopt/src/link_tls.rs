@@ -10,12 +10,11 @@ use crate::work::Work;
 /// The directive. In the record: its value before the adoption changed it.
 const DIRECTIVE: &str = "tls-replication";
 
-/// Makes the old primary replicate as `adopt` connects: with or without TLS.
+/// Makes the old primary replicate over TLS.
 pub fn set(work: &mut Work, old: &mut Link) -> Result<()> {
-    let tls = if work.access.server.is_secure() { "yes" } else { "no" };
-    if let Some(before) = old.setting(DIRECTIVE)?.filter(|before| before != tls) {
+    if let Some(before) = old.setting(DIRECTIVE)?.filter(|before| before != "yes") {
         work.record.set_note(DIRECTIVE, &before)?;
-        old.ask(&["CONFIG", "SET", DIRECTIVE, tls])?;
+        old.ask(&["CONFIG", "SET", DIRECTIVE, "yes"])?;
     }
     Ok(())
 }

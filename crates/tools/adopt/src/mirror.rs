@@ -1,7 +1,7 @@
 //! Before a switchover, in either direction, the server that takes over gets the users and settings of the other.
 //!
 //! What differs is found by [`inspect::compare`], as for `doctor`. Some differences are intended, such as a default
-//! of Rubellite or the `appendonly` of a new node:
+//! of Rubellite:
 //!
 //! | Direction | Copied |
 //! |---|---|
@@ -22,45 +22,19 @@ use operate::link::Link;
 use operate::renames::renamed_differently;
 use operate::settings::{self, read};
 
-use crate::deployment::Kind;
 use crate::error::{Error, Result};
 use crate::pair::Pair;
-use crate::record::Record;
 use crate::work::Work;
-
-/// In the record: the `run_id` of the first node, if it could not save the users and settings that it was given.
-const UNSAVED: &str = "unsaved-by";
-
-/// Whether a node of a new cluster keeps its own value: its cluster settings, its archive, its size, its AOF, and how
-/// it is protected.
-pub fn is_of_new_node(directive: &Directive) -> bool {
-    directive.flags.per_host
-        || matches!(directive.section(), "cluster" | "archive" | "tls")
-        || matches!(directive.name, "maxmemory" | "protected-mode" | "appendonly")
-}
 
 /// Before the switchover of a pair, whose servers are at these addresses now.
 pub fn to_rubellite(work: &mut Work, pair: &Pair, old: &Address, ours: &Address) -> Result<()> {
     copy(work, old, ours)?;
-    // Only a node of `--nodes` can lack writable files.
-    if work.record.kind == Kind::Grow {
-        let mut link = work.connect(ours)?;
-        let has_file = link.try_ask(&["CONFIG", "REWRITE"])?.as_error().is_none();
-        let info = link.info()?;
-        let is_saved = has_file && !info.is("acl_unsaved", "1");
-        work.record.set_note(UNSAVED, if is_saved { "" } else { info.text("run_id") })?;
-    }
     let intended = differences(&read(&work.access, ours)?, &read(&work.access, old)?);
     work.record.set_note(&note(pair), &intended.iter().filter_map(fingerprint).collect::<Vec<_>>().join(" "))
 }
 
-/// Whether the first node, which has this `INFO`, has lost the users and settings that it was given in a restart.
-pub fn has_lost_settings(record: &Record, info: &Fields) -> bool {
-    record.note(UNSAVED).is_some_and(|id| !id.is_empty() && !info.is("run_id", id))
-}
-
 /// Gives a Rubellite server the users and settings of another server.
-pub fn copy(work: &mut Work, from: &Address, to: &Address) -> Result<()> {
+fn copy(work: &mut Work, from: &Address, to: &Address) -> Result<()> {
     let (source, target) = (read(&work.access, from)?, read(&work.access, to)?);
     let mut found = [differences(&source, &target), surplus_roles(&source, &target)].concat();
     if let Some(name) = renamed_differently(&found).pop() {
@@ -68,19 +42,12 @@ pub fn copy(work: &mut Work, from: &Address, to: &Address) -> Result<()> {
     }
     let mut source_link = work.connect(from)?;
     let taken = settings::translate(&settings::ask(&mut source_link, source.is_here())?);
-    let is_new_node = work.record.kind == Kind::Grow;
-    found.retain(|it| !matches!(it, Difference::Setting { directive, .. } if is_new_node && is_of_new_node(directive)));
     apply(work, &found, &mut source_link, to, |_, directive| Ok(taken.value(directive).map(<[u8]>::to_vec))).map(drop)
 }
 
 /// Before the rollback of a pair. Without a record of the intended differences, only users are copied.
 pub fn to_old(work: &mut Work, pair: &Pair, ours: &Address, old: &Address) -> Result<()> {
-    let server = read(&work.access, ours)?;
-    if has_lost_settings(&work.record, &server.info) {
-        work.screen.tell(&format!("{ours} has lost its users and settings, so the old server keeps its own"));
-        return Ok(());
-    }
-    let target = read(&work.access, old)?;
+    let (server, target) = (read(&work.access, ours)?, read(&work.access, old)?);
     let mut found = [differences(&server, &target), surplus_roles(&server, &target)].concat();
     let intended = work.record.note(&note(pair)).map(|note| note.split(' ').collect::<BTreeSet<_>>());
     found.retain(|difference| match (&intended, difference) {
@@ -261,7 +228,7 @@ fn copy_user(source: &mut Link, target: &mut Link, name: &str, is_whole: bool) -
 }
 
 /// The start of a command that replaces all rules of a role. `reset` is only for users.
-pub fn reset_role(name: &[u8]) -> Vec<&[u8]> {
+fn reset_role(name: &[u8]) -> Vec<&[u8]> {
     vec![b"ACL", b"SETROLE", name, b"resetkeys", b"resetchannels", b"alldbs", b"-@all", b"clearselectors"]
 }
 

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use arguments::login::{LOGIN, SENTINEL, SERVER, TLS};
-use arguments::{Arguments, Flags, Grammar, flag};
-use client::Address;
+use arguments::{Action, Arguments, Flag, Flags, Grammar, flag};
 use inspect::access::Access;
-use operate::cluster::traffic::Sampling;
+
+use crate::error::Error;
 
 /// Where ours live when no folder is named.
 const FOLDER: &str = "rubellite-adopted";
@@ -22,7 +22,6 @@ pub enum Verb {
     Status,
     Back,
     Finish,
-    NewNode,
 }
 
 #[derive(Debug)]
@@ -39,19 +38,6 @@ pub struct Request {
     pub force: bool,
     /// Adopt a server although its Unix socket is not taken over.
     pub drops_socket: bool,
-    /// Without `--shards` it has 0 shards.
-    pub growth: Growth,
-}
-
-/// What `--shards` and its options ask for.
-#[derive(Debug, Default, PartialEq)]
-pub struct Growth {
-    pub shards: usize,
-    /// Per shard.
-    pub replicas: usize,
-    /// Running nodes to use. If there are none, the nodes are started on this host.
-    pub nodes: Vec<Address>,
-    pub traffic: Sampling,
 }
 
 const OWN: Flags = &[
@@ -76,44 +62,27 @@ const OWN: Flags = &[
         "--without-unix-socket",
         "Adopt a server that has a Unix socket. The socket stays with the old server, so its clients must use TCP."
     ),
-    flag!("--shards", "<count>", "Turn one primary into a cluster of this many shards, behind a proxy at its address."),
-    flag!("--replicas", "<count>", "With --shards: the replicas of each shard (0)."),
-    flag!(
-        "--nodes",
-        "<host:port,...>",
-        "With --shards: use these empty cluster nodes, placed by zone, instead of starting nodes on this host."
+    // It takes all remaining words, so that `read` reports the removal whatever follows.
+    Flag::new(
+        &["--shards", "--replicas", "--nodes", "--sample-seconds", "--cross-slot", "--allow-failures"],
+        Some("<value>..."),
+        "Removed. To move into a cluster, use rubellite move.",
+        Action::Words(|it, words| it.store("--shards", "<value>...", words)),
     ),
-    flag!(
-        "--sample-seconds",
-        "<seconds>",
-        "With --shards: how long to watch the traffic with MONITOR, which slows the server (5). 0 skips it."
-    ),
-    flag!(
-        "--cross-slot",
-        "<refuse|split>",
-        "With --shards: whether the proxy splits transactions and blocking pops that span slots (refuse)."
-    ),
-    flag!("--allow-failures", "With --shards: go on although some of the watched commands would fail."),
 ];
 
 pub const GRAMMAR: Grammar = Grammar {
     usage: "\
 Usage: rubellite adopt HOST:PORT [--apply] [options]
-       rubellite adopt HOST:PORT --shards <count> [--replicas <count>] [--apply] [options]
-       rubellite adopt status|back|finish|new-node [--dir <directory>] [options]
+       rubellite adopt status|back|finish [--dir <directory>] [options]
 
 Replaces a running Redis or Valkey deployment with Rubellite: one server, a primary with replicas, Sentinel, or a cluster. It checks the
 deployment and prints a plan. With --apply it starts a Rubellite replica beside each old server, syncs and compares the data, and switches
 over; clients keep their settings. The old servers then replicate from Rubellite, and their configuration files are rewritten to say so.
 
-With --shards, one primary of Redis, Valkey or Rubellite becomes a cluster. --apply moves the data into one shard and puts a proxy at the
-old address; finish adds the other shards.
-
   status    show the completed steps and the Rubellite servers; fails unless clients can read and write
   back      roll back to the old servers, keeping all writes, users and settings
   finish    detach the old servers; they keep their data and refuse writes
-  new-node  after --shards and finish: start an empty node with the cluster's users and settings,
-            or give them to the running node that --nodes names
 
 After an interruption, rerun the command to resume, or roll back.
 ",
@@ -126,11 +95,13 @@ Exit code: 0 on success, or if the plan has no blocker; 1 on a blocker or a fail
 };
 
 pub fn read(mut arguments: Arguments) -> Result<Request, String> {
+    if arguments.is_set("--shards") || arguments.operands.front().is_some_and(|word| word == "new-node") {
+        return Err(Error::ShardsRemoved.to_string());
+    }
     let verb = match arguments.operands.front().and_then(|word| word.to_str()) {
         Some("status") => Verb::Status,
         Some("back") => Verb::Back,
         Some("finish") => Verb::Finish,
-        Some("new-node") => Verb::NewNode,
         _ => Verb::Adopt,
     };
     arguments.operands.retain(|_| verb == Verb::Adopt);
@@ -146,36 +117,11 @@ pub fn read(mut arguments: Arguments) -> Result<Request, String> {
     if force && verb != Verb::Back && !(verb == Verb::Adopt && apply) {
         return Err("--force belongs to `rubellite adopt back` or --apply".to_owned());
     }
-    let growth = read_growth(&mut arguments, verb)?;
     let folder = arguments.path("--dir")?.unwrap_or_else(|| FOLDER.into());
     let base_port = arguments.number("--base-port", 1..=u16::MAX)?.unwrap_or(BASE_PORT);
     arguments.reads_profile = false;
     let access = Access::from_arguments(&mut arguments, Duration::from_secs(10))?;
-    Ok(Request { verb, access, folder, base_port, apply, stops_old, force, drops_socket, growth })
-}
-
-fn read_growth(arguments: &mut Arguments, verb: Verb) -> Result<Growth, String> {
-    let addresses = |list: &str| list.split(',').map(Address::parse).collect();
-    let growth = Growth {
-        shards: arguments.number("--shards", 1..=500)?.unwrap_or(0),
-        replicas: arguments.number("--replicas", 0..=9)?.unwrap_or(0),
-        nodes: arguments.parsed("--nodes", "HOST:PORT addresses, separated by commas", addresses)?.unwrap_or_default(),
-        traffic: Sampling::read(arguments)?,
-    };
-    let Growth { shards, replicas, nodes, .. } = &growth;
-    let (needed, named) = (shards * (replicas + 1), nodes.len());
-    if verb == Verb::NewNode {
-        if named > 1 || growth != (Growth { nodes: nodes.clone(), ..Growth::default() }) {
-            return Err("new-node sets up one node, and takes none of the options of --shards but --nodes".to_owned());
-        }
-    } else if *shards == 0 && growth != Growth::default() {
-        return Err("--replicas, --nodes, --sample-seconds, --cross-slot and --allow-failures need --shards".into());
-    } else if named != 0 && named != needed {
-        return Err(format!(
-            "--shards {shards} with --replicas {replicas} needs {needed} nodes, and --nodes names {named}"
-        ));
-    }
-    Ok(growth)
+    Ok(Request { verb, access, folder, base_port, apply, stops_old, force, drops_socket })
 }
 
 #[cfg(test)]
@@ -200,14 +146,22 @@ mod tests {
             ("db --force", "--apply"),
             ("db --base-port x", "1 to 65535"),
             ("--nosuch", "--nosuch"),
-            ("db --shards 0", "1 to 500"),
-            ("db --replicas 1", "need --shards"),
-            ("db --shards 2 --nodes a:1", "needs 2 nodes"),
-            ("db --shards 1 --nodes a", "HOST:PORT"),
-            ("db --shards 2 --cross-slot yes", "refuse or split"),
-            ("new-node --nodes a:1,b:1", "one node"),
         ] {
             assert!(read(line).unwrap_err().contains(expect), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_command_for_shards_is_told_the_new_way() {
+        for line in [
+            "db:6379 --shards 3",
+            "db:6379 --shards=3 --replicas 1 --apply --allow-failures",
+            "--allow-failures --cross-slot split --shards 3 db:6379",
+            "new-node --dir cluster --base-port 7100",
+            "new-node --nodes a:1",
+        ] {
+            let error = read(line).unwrap_err();
+            assert!(error.contains("with Rubellite 0.9.0") && error.contains("`rubellite move`"), "{line}: {error}");
         }
     }
 }

@@ -11,10 +11,9 @@ use client::Address;
 use operate::config_file::ConfigFile;
 use operate::settings::{ACL_FILE, Settings};
 use operate::wait::Seen;
-use topology::node::{Files, Node, Program};
+use topology::node::{Files, Node};
 use topology::process;
 
-use crate::deployment::Kind;
 use crate::error::{Error, Result};
 use crate::pair::Pair;
 use crate::record::Record;
@@ -23,24 +22,20 @@ use crate::work::Work;
 /// Lines of a log that are shown when a server does not start.
 const LAST_WORDS: usize = 5;
 
-/// A server or the proxy of an adoption.
+/// A server of an adoption.
 pub struct Process {
     pub node: Node,
     pub files: Files,
 }
 
 impl Process {
-    pub fn is_proxy(&self) -> bool {
-        self.node.program == Program::Proxy
-    }
-
     /// Its process ID, if it runs.
     pub fn running(&self) -> Result<Option<i32>> {
         process::running(&self.node, &self.files).map_err(Error::process)
     }
 
     /// Starts it unless it runs, at the port that its configuration has now.
-    pub fn start(&self) -> Result<()> {
+    fn start(&self) -> Result<()> {
         let node = Node { port: self.files.port().unwrap_or(self.node.port), ..self.node.clone() };
         if self.running()?.is_some() {
             return Ok(());
@@ -60,14 +55,8 @@ pub fn server(record: &Record, pair: &Pair) -> Process {
     Process { files: node.files(&record.folder), node }
 }
 
-pub fn proxy(record: &Record) -> Process {
-    let node = Node { program: Program::Proxy, ..Node::new("proxy", 0) };
-    Process { files: node.files(&record.folder), node }
-}
-
 pub fn all(record: &Record) -> impl Iterator<Item = Process> {
-    let servers = record.pairs.iter().map(|pair| server(record, pair));
-    servers.chain((record.kind == Kind::Grow).then(|| proxy(record)))
+    record.pairs.iter().map(|pair| server(record, pair))
 }
 
 /// Starts the server of a pair, unless it runs, and waits until it answers at `address`. `configure` makes the text of its
@@ -129,7 +118,7 @@ pub fn revive(work: &mut Work) -> Result<()> {
 }
 
 /// The configuration file comes last: a start that is resumed takes it for a sign that everything is there.
-pub fn write_config(files: &Files, settings: &Settings) -> Result<()> {
+fn write_config(files: &Files, settings: &Settings) -> Result<()> {
     fs::create_dir_all(&files.folder).map_err(Error::file(&files.folder))?;
     if let Some(users) = &settings.acl_file {
         write_private(&files.folder.join(ACL_FILE), users)?;

@@ -14,15 +14,12 @@ pub struct Pair {
     pub old: Address,
     /// Where ours listens while it copies.
     pub port: u16,
-    /// Its host, if that is not the old server's.
-    pub host: Option<String>,
 }
 
 /// Gives each old server a new one, at a free port.
 pub fn assign(members: Vec<Address>, base_port: u16) -> Result<Vec<Pair>> {
     let mut ports = (base_port..=u16::MAX).filter(|port| TcpListener::bind(("0.0.0.0", *port)).is_ok());
-    let pair =
-        |(number, old)| Ok(Pair { number, old, port: ports.next().ok_or(Error::NoFreePort(base_port))?, host: None });
+    let pair = |(number, old)| Ok(Pair { number, old, port: ports.next().ok_or(Error::NoFreePort(base_port))? });
     (1..).zip(members).map(pair).collect()
 }
 
@@ -31,7 +28,7 @@ impl Pair {
         format!("server-{}", self.number)
     }
 
-    /// The old server's host.
+    /// The host of both servers.
     pub fn host(&self) -> &str {
         match &self.old {
             Address::Tcp { host, .. } => host,
@@ -49,7 +46,7 @@ impl Pair {
 
     /// Ours, while it copies.
     pub fn ours(&self) -> Address {
-        Address::tcp(self.host.as_deref().unwrap_or(self.host()), self.port)
+        Address::tcp(self.host(), self.port)
     }
 }
 

@@ -18,13 +18,9 @@ pub struct Recipe {
     pub rewrites: fn(&Deployment) -> Vec<String>,
     /// For the plan: what a reboot does before the service manager knows Rubellite.
     pub reboot: fn(&Deployment) -> &'static str,
-    /// Restarts the processes of the adoption that have exited.
-    pub revive: fn(&mut Work) -> Result<()>,
     /// What is done up to the hand-over and with it, and undone by `back`, last first.
     pub steps: fn(&Record) -> Vec<Box<dyn Step>>,
-    /// What `finish` does first, and `back` can still undo.
-    pub prepare: fn(&Record) -> Vec<Box<dyn Step>>,
-    /// What `finish` does then. It is never undone.
+    /// What `finish` does. It is never undone.
     pub farewell: fn(&Record) -> Vec<Box<dyn Step>>,
     /// Stops the old servers that still run after `finish`.
     pub stop_old: fn(&mut Work) -> Result<()>,

@@ -3,7 +3,6 @@
 //! ```text
 //!   kind sentinel
 //!   pair 127.0.0.1:6379 7000          the old server, the port of ours beside it
-//!   host 10.0.0.2                     the host of that one, if it is another
 //!   begun start-1
 //!   done start-1
 //!   note moved-1 7001                 what a step has to know later; the last one of a name counts
@@ -64,7 +63,8 @@ impl Record {
     /// One that is on no disk, to see which steps there would be.
     pub fn plan(kind: Kind, pairs: &[Pair]) -> Record {
         let (steps, notes) = (BTreeMap::new(), BTreeMap::new());
-        let unwritten = format!("{HEAD}kind {}\n{}", kind.name(), pairs.iter().map(lines).collect::<String>());
+        let mut unwritten = format!("{HEAD}kind {}\n", kind.name());
+        unwritten.extend(pairs.iter().map(|pair| format!("pair {} {}\n", pair.old, pair.port)));
         Record { folder: PathBuf::new(), kind, pairs: pairs.to_vec(), steps, notes, file: None, unwritten }
     }
 
@@ -86,6 +86,9 @@ impl Record {
         lock(&file, folder)?;
         let mut text = String::new();
         file.read_to_string(&mut text).map_err(failed)?;
+        if text.lines().any(|line| line == "kind grow") {
+            return Err(Error::ShardsRemoved);
+        }
         let whole = text.rfind('\n').map_or(0, |end| end + 1);
         if whole < text.len() {
             file.set_len(whole as u64).map_err(failed)?;
@@ -127,13 +130,6 @@ impl Record {
         fs::remove_file(&path).map_err(Error::file(&path))
     }
 
-    /// Adds a pair, whose number must be the next.
-    pub fn add_pair(&mut self, pair: &Pair) -> Result<()> {
-        self.write(&lines(pair))?;
-        self.pairs.push(pair.clone());
-        Ok(())
-    }
-
     /// `None`: it was never begun.
     pub fn state(&self, step: &str) -> Option<State> {
         self.steps.get(step).copied()
@@ -155,12 +151,7 @@ impl Record {
 
     /// The Sentinels that watch the deployment, as they were seen when it began. `watched` has the names of what they watch.
     pub fn sentinels(&self) -> Vec<Address> {
-        self.addresses("sentinels")
-    }
-
-    /// A note that lists addresses.
-    pub fn addresses(&self, name: &str) -> Vec<Address> {
-        self.note(name).unwrap_or_default().split(' ').filter_map(Address::parse).collect()
+        self.note("sentinels").unwrap_or_default().split(' ').filter_map(Address::parse).collect()
     }
 
     fn add(&mut self, line: &str) -> Result<()> {
@@ -188,15 +179,9 @@ impl Record {
             "kind" => self.kind = Kind::named(rest)?,
             "pair" => {
                 let (old, port) = rest.rsplit_once(' ')?;
-                let pair = Pair {
-                    number: self.pairs.len() + 1,
-                    old: Address::parse(old)?,
-                    port: port.parse().ok()?,
-                    host: None,
-                };
+                let pair = Pair { number: self.pairs.len() + 1, old: Address::parse(old)?, port: port.parse().ok()? };
                 self.pairs.push(pair);
             }
-            "host" => self.pairs.last_mut()?.host = Some(rest.to_owned()),
             "note" => {
                 let (name, value) = rest.split_once(' ')?;
                 self.notes.insert(name.to_owned(), value.to_owned());
@@ -209,11 +194,6 @@ impl Record {
         }
         Some(())
     }
-}
-
-fn lines(pair: &Pair) -> String {
-    let host = pair.host.as_ref().map_or_default(|host| format!("host {host}\n"));
-    format!("pair {} {}\n{host}", pair.old, pair.port)
 }
 
 fn word(state: State) -> &'static str {
@@ -239,12 +219,7 @@ mod tests {
     fn what_was_noted_is_there_after_a_crash() {
         let dir = tempfile::tempdir().unwrap();
         assert!(Record::open(dir.path()).unwrap().is_none());
-        let pair = |number, host: &str| Pair {
-            number,
-            old: Address::tcp(host, 6379),
-            port: 7000 + number as u16,
-            host: (number == 2).then(|| "h".to_owned()),
-        };
+        let pair = |number, host: &str| Pair { number, old: Address::tcp(host, 6379), port: 7000 + number as u16 };
         let pairs = [pair(1, "127.0.0.1"), pair(2, "::1")];
         let mut record = Record::plan(Kind::Sentinels, &pairs).create(dir.path()).unwrap();
         assert!(Record::open(dir.path()).unwrap_err().to_string().contains("another `adopt`"));
@@ -266,6 +241,15 @@ mod tests {
         assert!(Record::is_unfinished(dir.path()));
         record.remove().unwrap();
         assert!(Record::open(dir.path()).unwrap().is_none());
+    }
+
+    #[test]
+    fn the_record_of_a_move_with_shards_is_refused_and_left_as_it_is() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, text) = (dir.path().join(FILE), fs::read_to_string("fixtures/0.7.0/grow").unwrap() + "begun ref");
+        fs::write(&path, &text).unwrap();
+        std::assert_matches!(Record::open(dir.path()), Err(Error::ShardsRemoved));
+        assert_eq!(fs::read_to_string(path).unwrap(), text);
     }
 
     #[test]

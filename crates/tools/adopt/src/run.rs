@@ -19,7 +19,7 @@ use crate::recipe::Recipe;
 use crate::record::{FINISHED, Record, State};
 use crate::step::{self, Step};
 use crate::work::Work;
-use crate::{cluster, grow, inherit, last_copy, ours, place, serving, way_back};
+use crate::{cluster, inherit, last_copy, ours, place, serving, way_back};
 
 /// In the record: clients could read and write after the switchover. A later fault does not cause a rollback.
 const SERVED: &str = "served";
@@ -42,8 +42,6 @@ pub fn run(request: &Request) -> Result<()> {
     let is_finished = record.state(FINISHED) == Some(State::Done);
     match request.verb {
         Verb::Status => status(&mut work(&request.access, record)?),
-        Verb::NewNode if is_finished && record.kind == Kind::Grow => new_node(request, record),
-        Verb::NewNode => Err(Error::NotGrown),
         Verb::Finish if is_finished && request.stops_old => {
             work(&request.access, record).and_then(|mut work| (recipe(work.record.kind).stop_old)(&mut work))
         }
@@ -63,7 +61,6 @@ fn recipe(kind: Kind) -> &'static Recipe {
     match kind {
         Kind::One | Kind::Replicas | Kind::Sentinels => &place::RECIPE,
         Kind::Cluster => &cluster::RECIPE,
-        Kind::Grow => &grow::RECIPE,
     }
 }
 
@@ -73,8 +70,8 @@ fn place(record: &Record) -> String {
 
 /// Looks, tells, and goes on if it is told to.
 fn begin(request: &Request) -> Result<()> {
-    let deployment = Deployment { grows: request.growth.shards > 0, ..Deployment::look(&request.access)? };
-    let recipe = recipe(if deployment.grows { Kind::Grow } else { deployment.kind });
+    let deployment = Deployment::look(&request.access)?;
+    let recipe = recipe(deployment.kind);
     let mut findings = checks::findings(&deployment, request);
     let plan = (recipe.plan)(&deployment, request, &mut findings);
     findings.extend(plan.as_ref().err().map(|error| Finding::blocker(error.to_string(), "", "")));
@@ -90,17 +87,9 @@ fn begin(request: &Request) -> Result<()> {
             first.map(|finding| shown(format!("{}: {}", finding.what, finding.why).trim_end_matches([':', ' '])));
         return Err(Error::Blocked { count: blocking, first: first.unwrap_or_default() });
     };
-    let numbered = |steps: Vec<Box<dyn Step>>| -> String {
-        steps.iter().zip(1..).map(|(step, number)| format!("  {number:>2}. {}\n", shown(&step.plan()))).collect()
-    };
-    let mut text = format!("\nPlan:\n{}", numbered((recipe.steps)(&plan)));
-    if plan.kind == Kind::Grow {
-        let steps = (recipe.prepare)(&plan).into_iter().chain((recipe.farewell)(&plan)).collect();
-        text.push_str(&format!(
-            "Later, with `rubellite adopt finish`. Once it has detached the old server, there is no way back:\n{}",
-            numbered(steps)
-        ));
-    }
+    let mut text = "\nPlan:\n".to_owned();
+    let steps = (recipe.steps)(&plan);
+    text.extend(steps.iter().zip(1..).map(|(step, number)| format!("  {number:>2}. {}\n", shown(&step.plan()))));
     text.push_str(&effects(&deployment, &plan, request));
     text.push_str(
         "Clients notice nothing before the switchover. You can roll back until you run `rubellite adopt finish`.\n\n",
@@ -115,8 +104,7 @@ fn begin(request: &Request) -> Result<()> {
 /// The files that the plan creates and rewrites, and what a reboot does.
 fn effects(deployment: &Deployment, plan: &Record, request: &Request) -> String {
     let (recipe, folder) = (recipe(plan.kind), std::path::absolute(&request.folder).unwrap_or_default());
-    let local = ours::all(plan).filter(|it| request.growth.nodes.is_empty() || it.is_proxy());
-    let created = local.map(|it| {
+    let created = ours::all(plan).map(|it| {
         format!("creates {}: Rubellite's configuration, data, log and PID file", folder.join(it.node.name).display())
     });
     let rewritten = (recipe.rewrites)(deployment).into_iter().map(|line| format!("rewrites {line}"));
@@ -128,9 +116,8 @@ fn effects(deployment: &Deployment, plan: &Record, request: &Request) -> String 
 fn boot_advice(record: &Record) -> String {
     let mut text = "To survive a reboot, disable the old service and have your service manager run:\n".to_owned();
     for it in ours::all(record).filter(|it| it.files.config.exists()) {
-        let program = if it.is_proxy() { "proxy" } else { "server" };
         text.push_str(&format!(
-            "  rubellite {program} {} --daemonize no\n",
+            "  rubellite server {} --daemonize no\n",
             shell_word(&it.files.config.to_string_lossy())
         ));
     }
@@ -154,7 +141,7 @@ fn go_on(request: &Request, record: Record) -> Result<()> {
     if !has_switched(&work.record, &steps) {
         serving::note_before(&mut work)?;
     }
-    let result = (recipe(work.record.kind).revive)(&mut work)
+    let result = ours::revive(&mut work)
         .and_then(|()| last_copy::before_apply(&mut work, request.force))
         .and_then(|()| last_copy::check_ours(&mut work))
         .and_then(|()| step::forward(&mut work, &steps))
@@ -183,20 +170,12 @@ fn go_on(request: &Request, record: Record) -> Result<()> {
         let port = ours::server(&work.record, pair).files.port().unwrap_or(pair.port);
         work.info(&Address::tcp(pair.host(), port)).is_ok_and(|info| info.is("role", "master"))
     };
-    let grown = format!(
-        "The proxy at {} now serves one shard, and the old server is its replica. `finish` adds the other shards; \
-         there is no way back after it.",
-        grow::proxy_address(&work.record)
-    );
-    let state = match work.record.kind {
-        _ if work.record.note(last_copy::SOURCE_DEAD).is_some() => {
-            "Rubellite is now the primary. The old server is down: disable its service, and run `finish`."
-        }
-        Kind::Grow => grown.as_str(),
-        _ if work.record.pairs.iter().any(is_primary) => {
-            "Rubellite is now the primary, and the old servers are its replicas."
-        }
-        _ => "Rubellite has replaced the old servers on this host, which go on running as replicas.",
+    let state = if work.record.note(last_copy::SOURCE_DEAD).is_some() {
+        "Rubellite is now the primary. The old server is down: disable its service, and run `finish`."
+    } else if work.record.pairs.iter().any(is_primary) {
+        "Rubellite is now the primary, and the old servers are its replicas."
+    } else {
+        "Rubellite has replaced the old servers on this host, which go on running as replicas."
     };
     print(&format!(
         "\n{state}\n  rubellite adopt status {words}\n  rubellite adopt back {words}    \
@@ -225,10 +204,9 @@ fn has_switched(record: &Record, steps: &[Box<dyn Step>]) -> bool {
 
 /// Rubellite is stopped only when the old servers serve. Until then it is their replica, and can take over again.
 fn roll_back(mut work: Work, kind: Rollback) -> Result<()> {
-    let (recipe, force) = (recipe(work.record.kind), kind == Rollback::Forced);
-    let steps = (recipe.steps)(&work.record);
+    let (steps, force) = ((recipe(work.record.kind).steps)(&work.record), kind == Rollback::Forced);
     work.keeps_old_settings = kind == Rollback::Automatic;
-    if let Err(error) = (recipe.revive)(&mut work) {
+    if let Err(error) = ours::revive(&mut work) {
         work.screen.tell(&error.to_string());
     }
     // A member cannot give up its port, and the other members may have newer data.
@@ -237,20 +215,12 @@ fn roll_back(mut work: Work, kind: Rollback) -> Result<()> {
         return Err(Error::InGroup(member));
     }
     last_copy::before_back(&mut work, force)?;
-    // Only after `--shards` does `--force` give up the writes that the old server lacks.
-    if !force || work.record.kind != Kind::Grow {
-        way_back::check(&work)?;
-    }
-    if work.record.kind == Kind::Grow {
-        grow::before_back(&mut work, force)?;
-    }
+    way_back::check(&work)?;
     let is_complete = steps.iter().all(|step| work.record.state(&step.name()) == Some(State::Done));
     let before = (is_complete && kind == Rollback::Requested).then(|| serving::probe(&work));
     let was_full = matches!(&before, Some(Err(fault)) if serving::code(fault) == Some(serving::FULL));
 
     let (setup, switchover) = steps.split_at(steps.iter().position(|step| step.is_switchover()).unwrap_or(0));
-    let prepare = (recipe.prepare)(&work.record);
-    step::back(&mut work, &prepare)?;
     step::back(&mut work, switchover)?;
     let serves = match has_switched(&work.record, switchover) {
         true => serving::confirm(&mut work, was_full.then_some(serving::FULL)),
@@ -275,21 +245,16 @@ fn finish(request: &Request, record: Record) -> Result<()> {
     if let Some(step) = (recipe.steps)(&record).iter().find(|step| record.state(&step.name()) != Some(State::Done)) {
         return Err(Error::StepIncomplete(step.plan()));
     }
-    let (prepare, steps) = ((recipe.prepare)(&record), (recipe.farewell)(&record));
+    let steps = (recipe.farewell)(&record);
     let mut work = work(&request.access, record)?;
-    // The other kinds only detach the old servers, and the user may run Rubellite from other files by now.
-    if work.record.kind == Kind::Grow {
-        (recipe.revive)(&mut work)?;
-    }
     let has_begun = work.record.state(FINISHED).is_some();
     last_copy::check_ours(&mut work).map_err(|cause| match cause {
         Error::DataLost(name) if has_begun => Error::DataLostInFinish(name),
         cause => cause,
     })?;
-    // A full server is a reason to add shards.
+    // A full server is no reason to keep the old ones.
     let confirm = |work: &mut Work| serving::confirm(work, Some(serving::FULL));
-    let prepared = last_copy::old_servers(&work).and_then(|_| step::forward(&mut work, &prepare));
-    prepared.and_then(|()| confirm(&mut work)).map_err(|cause| match has_begun {
+    last_copy::old_servers(&work).and_then(|_| confirm(&mut work)).map_err(|cause| match has_begun {
         true => Error::FinishStopped(cause.into()),
         false => Error::FinishNotBegun(cause.into()),
     })?;
@@ -312,17 +277,6 @@ fn finish(request: &Request, record: Record) -> Result<()> {
     print(&(text + &boot_advice(&work.record)))
 }
 
-fn new_node(request: &Request, record: Record) -> Result<()> {
-    let mut work = work(&request.access, record)?;
-    let node = grow::new_node(&mut work, request.growth.nodes.first(), request.base_port)?;
-    let (first, flags) = (work.record.pairs[0].ours(), &request.access.flags);
-    let advice = if request.growth.nodes.is_empty() { boot_advice(&work.record) } else { String::new() };
-    print(&format!(
-        "\n{node} is an empty node with the cluster's users and settings. To add it:\n  \
-         rubellite cli{flags} --cluster add-node {node} {first}\n{advice}"
-    ))
-}
-
 fn status(work: &mut Work) -> Result<()> {
     let record = &work.record;
     let line = |step: &dyn Step| {
@@ -336,7 +290,7 @@ fn status(work: &mut Work) -> Result<()> {
     let recipe = recipe(record.kind);
     let mut steps = (recipe.steps)(record);
     if record.state(FINISHED).is_some() {
-        steps.extend((recipe.prepare)(record).into_iter().chain((recipe.farewell)(record)));
+        steps.extend((recipe.farewell)(record));
     }
     let mut text: String = steps.iter().map(|step| line(step.as_ref())).collect();
     for it in ours::all(record).filter(|it| it.files.config.exists()) {
@@ -373,7 +327,7 @@ mod tests {
     /// Each file is the record of an adoption that 0.7.0 has switched over. Any number of its lines is that of an interrupted one.
     #[test]
     fn an_adoption_that_0_7_0_has_begun_resumes_after_its_last_completed_step() {
-        for kind in [Kind::One, Kind::Replicas, Kind::Sentinels, Kind::Cluster, Kind::Grow] {
+        for kind in [Kind::One, Kind::Replicas, Kind::Sentinels, Kind::Cluster] {
             let text = std::fs::read_to_string(format!("fixtures/0.7.0/{}", kind.name())).unwrap();
             let (directory, begun) = (tempfile::tempdir().unwrap(), text.match_indices("\nbegun "));
             let open = |text: &str| {

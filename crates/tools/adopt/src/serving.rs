@@ -20,9 +20,7 @@ use operate::wait::Seen;
 use crate::cluster::members;
 use crate::deployment::Kind;
 use crate::error::{Error, Result};
-use crate::grow;
 use crate::pair::Pair;
-use crate::record::{Record, State};
 use crate::work::Work;
 
 /// How long the same fault may last. Replicas need a second or two to reconnect after a switchover.
@@ -40,14 +38,10 @@ const NEEDS_TLS: &str = "needs-tls";
 pub fn probe(work: &Work) -> Result<()> {
     let record = &work.record;
     match record.kind {
-        Kind::Grow if is_proxied(record) => {
-            let shards = probe_shards(work, record.pairs.iter().map(Pair::ours))?;
-            probe_proxy(&mut work.connect(&grow::proxy_address(record))?, &shards)
-        }
-        Kind::One | Kind::Grow => read_and_write(&mut work.connect(&record.pairs[0].old)?, &SlotSet::full()),
+        Kind::One => read_and_write(&mut work.connect(&record.pairs[0].old)?, &SlotSet::full()),
         Kind::Cluster => {
             let old = record.pairs.iter().map(|pair| pair.old.clone());
-            probe_shards(work, record.pairs.iter().map(Pair::ours).chain(old)).map(drop)
+            probe_shards(work, record.pairs.iter().map(Pair::ours).chain(old))
         }
         Kind::Replicas | Kind::Sentinels => probe_replicated(work),
     }
@@ -79,17 +73,8 @@ fn is_syncing(info: &Fields, port: u16, primary: impl FnOnce() -> Option<Fields>
         && (info.is("master_sync_in_progress", "1") || info.is("loading", "1") || primary().is_some_and(is_waiting))
 }
 
-/// The proxy has its own connections and slot map, so it can fail on a shard that serves.
-fn probe_proxy(proxy: &mut Link, shards: &[SlotSet]) -> Result<()> {
-    shards.iter().try_for_each(|slots| read_and_write(proxy, slots))
-}
-
-fn is_proxied(record: &Record) -> bool {
-    record.state(grow::SWITCH) == Some(State::Done)
-}
-
-/// Probes every primary that the first seed with a slot map lists, and returns the slots of each.
-fn probe_shards(work: &Work, seeds: impl Iterator<Item = Address>) -> Result<Vec<SlotSet>> {
+/// Probes every primary that the first seed with a slot map lists.
+fn probe_shards(work: &Work, seeds: impl Iterator<Item = Address>) -> Result<()> {
     let mut views = seeds.filter_map(|seed| Some((members::nodes(&mut work.connect(&seed).ok()?).ok()?, seed)));
     let view = views.find(|(nodes, _)| nodes.iter().any(|node| !node.slots.is_empty()));
     let (nodes, seed) = view.ok_or_else(|| Error::Uncovered(SlotSet::full().to_string()))?;
@@ -97,13 +82,11 @@ fn probe_shards(work: &Work, seeds: impl Iterator<Item = Address>) -> Result<Vec
     if !gaps.is_empty() {
         return Err(Error::Uncovered(gaps.to_string()));
     }
-    let primaries = nodes.iter().filter(|node| !node.is_replica() && !node.slots.is_empty());
-    primaries
-        .map(|node| {
-            let address = if node.has_flag("myself") { seed.clone() } else { Address::tcp(&node.host, node.port) };
-            read_and_write(&mut work.connect(&address)?, &node.slots).map(|()| node.slots.clone())
-        })
-        .collect()
+    let mut primaries = nodes.iter().filter(|node| !node.is_replica() && !node.slots.is_empty());
+    primaries.try_for_each(|node| {
+        let address = if node.has_flag("myself") { seed.clone() } else { Address::tcp(&node.host, node.port) };
+        read_and_write(&mut work.connect(&address)?, &node.slots)
+    })
 }
 
 fn read_and_write(link: &mut Link, slots: &SlotSet) -> Result<()> {
@@ -178,15 +161,13 @@ pub fn status(work: &Work) -> Result<String> {
     };
     let record = &work.record;
     let entries: Vec<Address> = match record.kind {
-        Kind::Grow if is_proxied(record) => vec![grow::proxy_address(record)],
         Kind::Cluster => record.pairs.iter().flat_map(|pair| [pair.ours(), pair.old.clone()]).collect(),
         _ => vec![record.pairs[0].old.clone()],
     };
     let is_locked = |entry: &Address| work.info(entry).is_err_and(|error| lacks_login(&error.into()));
-    let has_node = || !is_proxied(record) || record.pairs.iter().any(|pair| is_locked(&pair.ours()));
     match probe(work) {
         Ok(()) => Ok("reads and writes succeed at the clients' address\n".to_owned()),
-        Err(_) if entries.iter().any(is_locked) && has_node() => {
+        Err(_) if entries.iter().any(is_locked) => {
             Ok("a server listens, but reads and writes were not tried: pass its password and TLS flags\n".to_owned())
         }
         Err(fault) => Err(Error::NotServing(fault.to_string())),
@@ -196,7 +177,6 @@ pub fn status(work: &Work) -> Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use operate::mock;
 
     #[test]
     fn a_full_sync_differs_from_a_link_that_is_down() {
@@ -211,18 +191,5 @@ mod tests {
             let found = is_syncing(&Fields::of_lines(own), 7, || Some(Fields::of_lines(primary)));
             assert_eq!(found, expected, "{own} {primary}");
         }
-    }
-
-    #[test]
-    fn a_proxy_that_fails_on_one_shard_is_noticed() {
-        let broken = Slot::of(b"key");
-        let mut proxy = mock::link(move |line| match line.split(' ').nth(1) {
-            Some(key) if Slot::of(key.as_bytes()) == broken => "-CLUSTERDOWN no link\r\n".to_owned(),
-            _ => "+none\r\n".to_owned(),
-        });
-        let shards: [SlotSet; 2] =
-            [Slot::all().filter(|slot| *slot != broken).collect(), std::iter::once(broken).collect()];
-        probe_proxy(&mut proxy, &shards[..1]).unwrap();
-        assert_eq!(code(&probe_proxy(&mut proxy, &shards).unwrap_err()), Some("CLUSTERDOWN"));
     }
 }

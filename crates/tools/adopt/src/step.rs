@@ -1,7 +1,7 @@
 //! The frame in which steps are done and undone.
 //!
 //! ```text
-//!   forward:  begun noted ─► run  ─► done noted       steps that are done are skipped, unless they repeat
+//!   forward:  begun noted ─► run  ─► done noted       steps that are done are skipped
 //!   back:     from the last step that was begun to the first: begun noted ─► undo ─► undone noted
 //! ```
 
@@ -24,11 +24,6 @@ pub trait Step {
         false
     }
 
-    /// Whether each rerun does it again, because what it has established may have been lost since.
-    fn repeats(&self) -> bool {
-        false
-    }
-
     /// Puts everything back as it was before `run`, whatever part of that has happened. The steps of `finish` cannot.
     fn undo(&self, _: &mut Work) -> Result<()> {
         Err(Error::FinishBegun)
@@ -39,7 +34,7 @@ pub trait Step {
 pub fn forward(work: &mut Work, steps: &[Box<dyn Step>]) -> Result<()> {
     for step in steps {
         let name = step.name();
-        if work.record.state(&name) == Some(State::Done) && !step.repeats() {
+        if work.record.state(&name) == Some(State::Done) {
             continue;
         }
         work.interrupt.check()?;

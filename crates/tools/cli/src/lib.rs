@@ -58,7 +58,7 @@ use std::ffi::OsString;
 use arguments::profile::Profile;
 
 pub use crate::input::ask_password;
-pub use crate::manager::{BalanceError, check_spread, slot_memory, spread_by_memory};
+pub use crate::manager::{BalanceError, slot_memory};
 pub use crate::prefixes::{Prefixes, Usage};
 use crate::screen::complain;
 use failure::Failure;

@@ -49,7 +49,7 @@ use serde_json::{Map, Value};
 
 pub use balance_error::BalanceError;
 pub use measure::slot_memory;
-pub use rebalance::{amount, check_spread, spread_by_memory};
+pub use rebalance::amount;
 
 use crate::cluster_request::Request;
 use crate::failure::{Failure, fatal};

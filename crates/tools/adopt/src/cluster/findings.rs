@@ -172,7 +172,7 @@ mod tests {
             server
         };
         let servers = vec![server(1, "master"), server(2, "slave")];
-        Deployment { picture: Picture { servers, ..Picture::default() }, kind: Kind::Cluster, grows: false }
+        Deployment { picture: Picture { servers, ..Picture::default() }, kind: Kind::Cluster }
     }
 
     #[test]

@@ -17,7 +17,7 @@ mod findings;
 mod hand_over;
 mod join;
 pub mod members;
-pub mod start;
+mod start;
 
 use crate::pair;
 use crate::recipe::Recipe;
@@ -34,9 +34,7 @@ pub const RECIPE: Recipe = Recipe {
         "Rubellite does not start at boot until you add it to your service manager. After the switchover the old nodes would \
              come back as replicas without their primaries, and the cluster would be down until you start the Rubellite nodes."
     },
-    revive: crate::ours::revive,
     steps,
-    prepare: |_| Vec::new(),
     farewell: farewell::steps,
     stop_old: farewell::stop_old,
 };

@@ -42,7 +42,7 @@ impl Step for Start {
 
 /// The later line of two wins, so what belongs to the node alone comes behind what was taken over.
 fn configuration(work: &Work, pair: &Pair) -> Result<Settings> {
-    let taken = inherit::settings(work, &pair.old, true)?;
+    let taken = inherit::settings(work, &pair.old)?;
     // It is on the same machine, so whoever reaches the old node there reaches ours.
     let host = work.connect(&pair.old)?.setting("cluster-announce-ip")?.filter(|host| !host.is_empty());
     let host = host.map_or_default(|host| format!("cluster-announce-ip {host}\n"));
@@ -50,7 +50,7 @@ fn configuration(work: &Work, pair: &Pair) -> Result<Settings> {
 }
 
 /// The lines that make a server a cluster node at this port.
-pub fn node_lines(work: &Work, port: u16) -> Result<String> {
+fn node_lines(work: &Work, port: u16) -> Result<String> {
     let bus = bus_port(port).ok_or(Error::NoFreePort(port.saturating_add(BUS_PORT_OFFSET)))?;
     let port = if work.access.server.is_secure() { format!("port 0\ntls-port {port}") } else { format!("port {port}") };
     Ok(format!("{port}\ncluster-enabled yes\ncluster-config-file nodes.conf\ncluster-port {bus}\n"))

@@ -71,7 +71,7 @@ fn configuration(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<Setting
     if work.record.kind == Kind::One && work.access.server.is_secure() {
         link_tls::set(work, &mut link)?;
     }
-    let mut settings = inherit::settings(work, &pair.old, true)?;
+    let mut settings = inherit::settings(work, &pair.old)?;
     for (name, _) in ANNOUNCED {
         // Without a value it is at its default, and so is ours.
         if let Some(value) = link.setting(name)?.filter(|value| !value.is_empty()) {
@@ -132,7 +132,7 @@ impl Step for Compare {
 }
 
 /// Until ours has a whole copy, and its link stands.
-pub fn wait_for_copy(work: &mut Work, pair: &Pair) -> Result<()> {
+fn wait_for_copy(work: &mut Work, pair: &Pair) -> Result<()> {
     let (old, ours) = (pair.old.clone(), pair.ours());
     let mut refused: Option<(String, Instant)> = None;
     let own = work.wait("waiting for the full sync", |work| {

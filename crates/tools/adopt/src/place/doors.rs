@@ -62,7 +62,7 @@ impl Door {
     }
 }
 
-/// The doors of a pair, as they were noted. An old server on another host has none: it stays where it is.
+/// The doors of a pair, as they were noted.
 pub fn noted(record: &Record, pair: &Pair) -> Option<Vec<Door>> {
     record.note(&format!("doors-{}", pair.number))?.split_whitespace().map(Door::read).collect()
 }

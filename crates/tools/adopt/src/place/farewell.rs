@@ -8,6 +8,7 @@ use operate::wait::Seen;
 
 use super::doors::{self, Who};
 use super::seat;
+use super::seated::PROMOTE;
 use crate::deployment::Kind;
 use crate::error::{Error, Result};
 use crate::pair::Pair;
@@ -50,7 +51,7 @@ pub fn stop(work: &mut Work, pair: &Pair) -> Result<()> {
     let old = moved.into_iter().chain([aside]).find_map(|port| {
         let mut link = work.connect(&Address::tcp(pair.host(), port)).ok()?;
         let info = link.info().ok()?;
-        let may_be_old = work.record.kind == Kind::Grow || info.get("rubellite_version").is_none();
+        let may_be_old = info.get("rubellite_version").is_none();
         (config == Some(info.text("config_file")) && may_be_old).then_some(link)
     });
     match old {
@@ -71,9 +72,9 @@ impl Step for Release {
 
     fn run(&self, work: &mut Work) -> Result<()> {
         self.detach(work)?;
-        let ours = if work.record.kind == Kind::Grow { self.0.ours() } else { self.0.old.clone() };
-        guard::lift(work, &ours);
-        if work.record.kind == Kind::One { link_tls::restore(work, &ours) } else { Ok(()) }
+        let ours = &self.0.old;
+        guard::lift(work, ours);
+        if work.record.kind == Kind::One { link_tls::restore(work, ours) } else { Ok(()) }
     }
 }
 
@@ -84,7 +85,7 @@ impl Release {
             work.screen.tell("it is not running, or was detached before");
             return Ok(());
         };
-        if old.is_public && !doors.is_empty() {
+        if old.is_public {
             return Err(Error::NotSwitchedOver(self.0.old.clone()));
         }
         // Before it becomes a primary, so that it never accepts a write to its stale data.
@@ -92,7 +93,7 @@ impl Release {
         for (name, value) in FENCE {
             old.link.ask(&["CONFIG", verb, name, value])?;
         }
-        old.link.ask(&["REPLICAOF", "NO", "ONE"])?;
+        old.link.ask(&PROMOTE)?;
         // A local override is not saved. A shared change no longer reaches the new servers.
         for (name, value) in FENCE {
             old.link.ask(&["CONFIG", "SET", name, value])?;

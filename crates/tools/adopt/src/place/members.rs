@@ -95,7 +95,7 @@ pub fn plain_links(deployment: &Deployment) -> impl Iterator<Item = Finding> {
 }
 
 /// What a switchover needs of an old server.
-pub fn of_server(server: &Server) -> Vec<Finding> {
+fn of_server(server: &Server) -> Vec<Finding> {
     let (mut findings, at) = (Vec::new(), &server.address);
     if !is_at_least(server.info.text("redis_version"), (6, 2)) {
         findings.push(Finding::blocker(
@@ -178,8 +178,7 @@ mod tests {
             server("localhost", 6379, "role:master", true),
             server("10.0.0.2", 6379, follows, false),
         ];
-        let deployment =
-            Deployment { picture: Picture { servers, ..Picture::default() }, kind: Kind::Replicas, grows: false };
+        let deployment = Deployment { picture: Picture { servers, ..Picture::default() }, kind: Kind::Replicas };
         assert_eq!(members(&deployment).unwrap(), [Address::tcp("10.0.0.1", 6379), Address::tcp("10.0.0.1", 6380)]);
         let findings = findings(&deployment);
         assert_eq!(findings.len(), 1, "{findings:?}");
@@ -192,7 +191,7 @@ mod tests {
             let mut server = server("h", 1, "role:master", true);
             server.config.set("tls-replication", tls);
             let picture = Picture { servers: vec![server], ..Picture::default() };
-            assert_eq!(plain_links(&Deployment { picture, kind, grows: false }).count(), count);
+            assert_eq!(plain_links(&Deployment { picture, kind }).count(), count);
         }
     }
 
@@ -202,7 +201,7 @@ mod tests {
             let mut server = server("h", 1, "", true);
             server.info = Fields::of_lines(&format!("role:master\nconfig_file:{file}"));
             let picture = Picture { servers: vec![server], ..Picture::default() };
-            assert!(reboot(&Deployment { picture, kind: Kind::One, grows: false }).contains(expect));
+            assert!(reboot(&Deployment { picture, kind: Kind::One }).contains(expect));
         }
     }
 

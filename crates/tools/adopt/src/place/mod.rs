@@ -22,8 +22,8 @@
 
 pub mod copy;
 pub mod doors;
-pub mod farewell;
-pub mod members;
+mod farewell;
+mod members;
 mod promote;
 pub mod seat;
 pub mod seated;
@@ -45,9 +45,7 @@ pub const RECIPE: Recipe = Recipe {
     },
     rewrites: members::rewrites,
     reboot: members::reboot,
-    revive: crate::ours::revive,
     steps,
-    prepare: |_| Vec::new(),
     farewell: farewell::steps,
     stop_old: |work| work.record.pairs.clone().iter().try_for_each(|pair| farewell::stop(work, pair)),
 };

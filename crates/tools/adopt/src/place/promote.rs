@@ -4,7 +4,7 @@
 //!   leader  CLIENT PAUSE WRITE ─► offsets equal? keys the same?
 //!   leader  leaves its port, and disconnects its clients           the pause may have ended: offsets equal?
 //!   heir    REPLICAOF NO ONE                                       at a port that no client knows
-//!   leader  REPLICAOF ─► does it end where the heir was promoted?  it may have a Unix socket, or be on another host
+//!   leader  REPLICAOF ─► does it end where the heir was promoted?  it may have a Unix socket
 //!   heir    takes the port                                         clients come back, and write
 //! ```
 //!
@@ -19,7 +19,7 @@ use discovery::Fields;
 use operate::link::Link;
 use operate::scan_compare::{self, Key};
 
-use super::seated::{SEND_AWAY, Seated};
+use super::seated::{PROMOTE, SEND_AWAY, Seated, replicaof};
 use crate::error::{Error, Result};
 use crate::work::Work;
 
@@ -50,20 +50,14 @@ impl Succession<'_> {
     pub fn carry_out(mut self, work: &mut Work) -> Result<Duration> {
         self.come_close(work)?;
         let begun = Instant::now();
-        // A proxy finishes its requests before it exits, which it could not do during the pause.
-        if self.leader.proxy.is_some() {
-            self.leader.close()?;
-        }
-        let paused = Instant::now();
         let ready = self.leader.link.ask(&["CLIENT", "PAUSE", &PAUSE.as_millis().to_string(), "WRITE"]);
         let ready = ready
             .map_err(Error::from)
-            .and_then(|_| self.catch_up(paused))
+            .and_then(|_| self.catch_up(begun))
             .and_then(|()| Ok(scan_compare::check_paused(&mut self.leader.link, &mut self.heir.link, &self.busy)?));
         if let Err(why) = ready {
             // The first error is the one to tell.
             let _ = self.leader.link.try_ask(&["CLIENT", "UNPAUSE"]);
-            let _ = self.leader.open();
             return Err(self.aborted(why));
         }
         if let Err(why) = self.change_places() {
@@ -85,9 +79,9 @@ impl Succession<'_> {
             self.leader.doors.iter().map(|door| door.command(door.private(who))).chain(clients).collect();
         self.send_to_leader(&leave)?;
         self.catch_up(Instant::now())?;
-        self.heir.link.ask(&self.heir.replicaof(None))?;
+        self.heir.link.ask(&PROMOTE)?;
         let fork = replication(&mut self.heir.link)?.int("second_repl_offset").map(|next| next - 1);
-        let follow = self.leader.replicaof(Some(&self.heir.upstream));
+        let follow = replicaof(&self.heir.upstream);
         let replies = self.send_to_leader(&[replicas, follow, ["INFO", "replication"].map(str::to_owned).to_vec()])?;
         let end = replies.last().and_then(|info| Fields::of_info(info).int("master_repl_offset"));
         if !matches!((fork, end), (Some(fork), Some(end)) if [0, PING].contains(&(end - fork))) {
@@ -110,7 +104,7 @@ impl Succession<'_> {
         let _ = self.heir.follow(&self.leader.upstream);
         let _ = self.heir.close();
         let _ = self.leader.open();
-        let _ = self.leader.link.try_ask(&self.leader.replicaof(None));
+        let _ = self.leader.link.try_ask(&PROMOTE);
         let _ = self.leader.link.try_ask(&["CLIENT", "UNPAUSE"]);
     }
 
@@ -188,7 +182,7 @@ mod tests {
         });
         let address = Address::tcp(&upstream.0, upstream.1);
         let link = Link::over(address.clone(), Client::connect(&address, &Options::new(Security::Plain)).unwrap());
-        Seated { who, link, info: Fields::default(), is_public: false, doors: Vec::new(), proxy: None, upstream }
+        Seated { who, link, info: Fields::default(), is_public: false, doors: Vec::new(), upstream }
     }
 
     /// The leader is at offset 200, or at `last` once it is a replica. The heir gains 50 bytes, from 100, each time

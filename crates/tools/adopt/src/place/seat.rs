@@ -18,8 +18,7 @@ use operate::wait::Seen;
 use super::copy::{ANNOUNCED, link_door};
 use super::doors::{self, Door, Who};
 use super::promote::{Succession, replication};
-use super::seated::{SEND_AWAY, Seated};
-use crate::deployment::Kind;
+use super::seated::{PROMOTE, SEND_AWAY, Seated};
 use crate::error::{Error, Result};
 use crate::ours;
 use crate::pair::Pair;
@@ -76,13 +75,12 @@ impl Step for Exchange {
 /// Looks for a server at the ports where it may be. It is known by its configuration file: another adoption may have been quicker.
 pub fn find(work: &Work, pair: &Pair, doors: &[Door], who: Who) -> Result<Option<Seated>> {
     let files = ours::server(&work.record, pair).files;
-    let private = doors.iter().find(|door| door.public == pair.old_port()).map(|door| door.private(who));
-    for port in private.into_iter().chain([pair.old_port()]) {
+    let door = doors.iter().find(|door| door.public == pair.old_port());
+    let private = door.ok_or_else(|| Error::NoPorts(pair.old.clone()))?.private(who);
+    for port in [private, pair.old_port()] {
         let mut link = match work.connect(&Address::tcp(pair.host(), port)) {
             Ok(link) => link,
-            Err(Common::Connect { address, reason: Failure::Login(_) })
-                if who == Who::Old && private.is_none_or(|private| private == port) =>
-            {
+            Err(Common::Connect { address, reason: Failure::Login(_) }) if who == Who::Old && port == private => {
                 return Err(Error::OldPassword(address));
             }
             Err(_) => continue,
@@ -93,14 +91,10 @@ pub fn find(work: &Work, pair: &Pair, doors: &[Door], who: Who) -> Result<Option
             Who::Ours => config == files.config.to_string_lossy(),
             Who::Old => work.record.note(&format!("old-{}", pair.number)) == Some(config),
         };
-        if is_it && !info.is_empty() && !info.is_proxy() {
-            // A server that keeps its port is public while it accepts writes.
-            let is_public = port == pair.old_port() && (private.is_some() || info.is("role", "master"));
-            // A cluster node has one port, of the kind by which the old server was named.
-            let grows = work.record.kind == Kind::Grow;
-            let upstream =
-                (pair.host().to_owned(), if grows { pair.old_port() } else { link_door(&mut link, doors)?.public });
-            return Ok(Some(Seated { who, link, info, is_public, doors: doors.to_vec(), proxy: None, upstream }));
+        if is_it && !info.is_empty() {
+            let is_public = port == pair.old_port();
+            let upstream = (pair.host().to_owned(), link_door(&mut link, doors)?.public);
+            return Ok(Some(Seated { who, link, info, is_public, doors: doors.to_vec(), upstream }));
         }
     }
     Ok(None)
@@ -129,7 +123,7 @@ fn seat(work: &mut Work, pair: &Pair, doors: &[Door], heir: Who) -> Result<()> {
 }
 
 /// Makes one of the two what the other was: `heir` has the public ports, and leads if this pair does.
-pub fn exchange(work: &mut Work, pair: &Pair, mut heir: Seated, mut other: Seated) -> Result<()> {
+fn exchange(work: &mut Work, pair: &Pair, mut heir: Seated, mut other: Seated) -> Result<()> {
     // A pause that was left behind would keep what its primary sends from a replica.
     heir.link.ask(&["CLIENT", "UNPAUSE"])?;
 
@@ -208,9 +202,9 @@ pub fn end_connections(link: &mut Link, ports: &[u16]) -> Result<()> {
 }
 
 /// The old server takes its place again though ours is gone.
-pub fn alone(work: &mut Work, pair: &Pair, mut old: Seated, follows_ours: bool) -> Result<()> {
+fn alone(work: &mut Work, pair: &Pair, mut old: Seated, follows_ours: bool) -> Result<()> {
     if !old.leads() && follows_ours {
-        old.link.ask(&["REPLICAOF", "NO", "ONE"])?;
+        old.link.ask(&PROMOTE)?;
         work.screen.tell(
             "Rubellite is not running; the old server has all writes up to the moment it lost its replication link",
         );
@@ -221,10 +215,10 @@ pub fn alone(work: &mut Work, pair: &Pair, mut old: Seated, follows_ours: bool) 
     Ok(())
 }
 
-/// Promotes `heir` without waiting for the old server. If that runs, it becomes a replica, and [`exchange`] has the
+/// Promotes `heir` without waiting for the old server. If that runs, it becomes a replica, and [`Exchange`] has the
 /// rest to do.
 pub fn take_over(work: &mut Work, pair: &Pair, mut heir: Seated, old: Option<Seated>) -> Result<()> {
-    heir.link.ask(&heir.replicaof(None))?;
+    heir.link.ask(&PROMOTE)?;
     let Some(mut old) = old else {
         heir.open()?;
         announce(work, pair, &mut heir, true)?;

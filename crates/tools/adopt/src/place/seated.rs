@@ -2,16 +2,22 @@
 
 use client::Address;
 use discovery::Fields;
-use inspect::picture::order;
 use operate::link::Link;
 
 use super::doors::{Door, Who};
 use crate::error::Result;
-use crate::ours::Process;
 use crate::pair::Pair;
 
 /// The clients that are disconnected at a switchover. Replicas come last.
 pub const SEND_AWAY: [&str; 3] = ["normal", "pubsub", "replica"];
+
+/// The command that makes a server a primary.
+pub const PROMOTE: [&str; 3] = ["REPLICAOF", "NO", "ONE"];
+
+/// The command that makes a server a replica of this address.
+pub fn replicaof((host, port): &(String, u16)) -> Vec<String> {
+    vec!["REPLICAOF".to_owned(), host.clone(), port.to_string()]
+}
 
 /// One of the two, where it is now.
 pub struct Seated {
@@ -20,21 +26,12 @@ pub struct Seated {
     /// As it was when the server was found, or last got a primary.
     pub info: Fields,
     pub is_public: bool,
-    /// The ports that it changes itself.
     pub doors: Vec<Door>,
-    /// The proxy that takes the public ports for it, if it is a cluster node.
-    pub proxy: Option<Process>,
     /// Where its replicas find it when it leads.
     pub upstream: (String, u16),
 }
 
 impl Seated {
-    /// A cluster node, which is public while its proxy runs.
-    pub fn behind(proxy: Process, mut link: Link) -> Result<Seated> {
-        let (info, is_public, upstream) = (link.info()?, proxy.running()?.is_some(), order(&link.address));
-        Ok(Seated { who: Who::Ours, link, info, is_public, doors: Vec::new(), proxy: Some(proxy), upstream })
-    }
-
     pub fn leads(&self) -> bool {
         self.info.is("role", "master")
     }
@@ -49,7 +46,6 @@ impl Seated {
     /// Takes the public ports.
     pub fn open(&mut self) -> Result<()> {
         self.doors.iter().try_for_each(|door| self.link.ask(&door.command(door.public)).map(drop))?;
-        self.proxy.iter().try_for_each(Process::start)?;
         self.is_public = true;
         Ok(())
     }
@@ -57,20 +53,12 @@ impl Seated {
     /// Leaves them.
     pub fn close(&mut self) -> Result<()> {
         self.doors.iter().try_for_each(|door| self.link.ask(&door.command(door.private(self.who))).map(drop))?;
-        self.proxy.iter().try_for_each(Process::stop)?;
         self.is_public = false;
         Ok(())
     }
 
-    /// The command that makes it a replica of this address, or else a primary.
-    pub fn replicaof(&self, primary: Option<&(String, u16)>) -> Vec<String> {
-        let name: &[&str] = if self.proxy.is_some() { &["CLUSTER", "REPLICATE", "STANDALONE"] } else { &["REPLICAOF"] };
-        let primary = primary.map_or(["NO", "ONE"].map(str::to_owned), |(host, port)| [host.clone(), port.to_string()]);
-        name.iter().map(|word| (*word).to_owned()).chain(primary).collect()
-    }
-
     pub fn follow(&mut self, primary: &(String, u16)) -> Result<()> {
-        self.link.ask(&self.replicaof(Some(primary)))?;
+        self.link.ask(&replicaof(primary))?;
         self.info = self.link.info()?;
         Ok(())
     }

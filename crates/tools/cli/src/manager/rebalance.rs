@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use arguments::Server;
 use arguments::number::leading_float;
 use cluster_admin::load::{self, Leveling, Loads};
 use cluster_admin::{NodeId, Plan, Rebalance, Slot, Transfer, Weights, check, fix};
@@ -11,13 +10,9 @@ use super::balance_error::BalanceError;
 use super::cluster::Cluster;
 use super::progress::Style;
 use super::shards::Shards;
-use super::transfer::Event;
-use super::words::Words;
-use super::{Manager, Request, Voice};
+use super::{Manager, Voice};
 use crate::cluster_request::By;
 use crate::failure::Failure;
-use crate::options::Options;
-use crate::vocabulary::Vocabulary;
 
 /// The default threshold for slot counts, in percent.
 const SLOTS_THRESHOLD: f32 = 2.0;
@@ -65,53 +60,6 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
         cluster.transfer_and_show(&transfers, &sizes, Style::Transfers)?;
     }
     Ok(())
-}
-
-/// Spreads the slots of the cluster that `server` belongs to over all primaries, including empty ones, so that each has the same
-/// amount of data. Prints nothing to standard output and asks nothing. After an interruption, another call finishes the work.
-///
-/// `progress` gets the number of slots that have moved and the number that will. Returns the hot slots: those with more data than a
-/// shard's share.
-pub fn spread_by_memory(server: &Server, progress: &mut dyn FnMut(usize, usize)) -> Result<Vec<Slot>, BalanceError> {
-    let manager = silent_manager(server);
-    let (mut cluster, Planned { transfers, shards, sizes, .. }) = plan_spread(&manager)?;
-    let (mut moved, total) = (0, transfers.iter().map(|transfer| transfer.slots.len()).sum());
-    progress(moved, total);
-    cluster.transfer_all(&transfers, &sizes, Voice::Quiet, &mut |event| {
-        if let Event::Moved(slots) = event {
-            moved += slots;
-            progress(moved, total);
-        }
-        Ok(())
-    })?;
-    Ok(shards.map_or_default(|shards| shards.hot_slots()))
-}
-
-/// Fails if [`spread_by_memory`] could not begin: a node is unreachable, or a target lacks the memory for its share.
-pub fn check_spread(server: &Server) -> Result<(), BalanceError> {
-    plan_spread(&silent_manager(server)).map(drop)
-}
-
-fn silent_manager(server: &Server) -> Manager {
-    let vocabulary = Vocabulary::of("rubellite");
-    Manager {
-        options: Options { server: server.clone(), ..Options::new(false) },
-        request: Request { by: By::Memory, ..Request::default() },
-        vocabulary,
-        words: Words::of(&vocabulary),
-        has_colours: false,
-        is_silent: true,
-        without_password: Default::default(),
-    }
-}
-
-fn plan_spread(manager: &Manager) -> Result<(Cluster<'_>, Planned), BalanceError> {
-    let server = &manager.options.server;
-    let unreachable = |_| BalanceError::Unreachable(vec![format!("{}:{}", server.host, server.port)]);
-    let mut cluster = Cluster::load(manager, &server.host, server.port, true).map_err(unreachable)?;
-    cluster.prepare()?;
-    let planned = cluster.plan_by_load(&Weights { named: Vec::new(), use_empty: true, threshold: load::THRESHOLD })?;
-    Ok((cluster, planned))
 }
 
 /// Transfers for which the targets have room.

@@ -4,7 +4,6 @@ mod applications;
 mod deployment;
 mod faults;
 mod features;
-mod growing;
 mod limits;
 mod queues;
 mod tools;

@@ -2,7 +2,7 @@
 
 mod adopt;
 mod adopt_cluster;
-mod adopt_grow;
+mod adopt_faults;
 mod alerts;
 mod benchmark;
 mod check;

@@ -5,8 +5,7 @@ const readline = require("node:readline");
 const timers = require("node:timers/promises");
 
 const url = new URL(process.env.REDIS_URL);
-exports.connection = { host: url.hostname, port: Number(url.port), password: process.env.REDIS_PASSWORD };
-if (process.env.REDIS_CA_FILE) exports.connection.tls = { ca: fs.readFileSync(process.env.REDIS_CA_FILE) };
+exports.connection = { host: url.hostname, port: Number(url.port) };
 exports.prefix = process.env.HASH_TAG ?? "bull";
 exports.isProducer = process.env.ROLE === "producer";
 
