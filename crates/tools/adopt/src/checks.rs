@@ -5,7 +5,6 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use cluster_admin::capacity::Memory;
 use command::row::Row;
 use config::directives::snapshot::RedisVersion;
 use discovery::Fields;
@@ -46,10 +45,6 @@ pub fn findings(deployment: &Deployment, request: &Request) -> Vec<Finding> {
         )));
     }
     for server in &old {
-        findings.extend(server.unsupported_version().map(|version| {
-            let what = format!("{} runs Rubellite {version}", server.address);
-            Finding::blocker(what, "it could not replicate a server of this release", discovery::release::advice())
-        }));
         findings.extend(rights(server));
         findings.extend(commands(server, command::table::rows()));
         findings.extend(scripts(server));
@@ -70,13 +65,9 @@ pub fn findings(deployment: &Deployment, request: &Request) -> Vec<Finding> {
     findings.extend(silent.map(|server| silent_one(deployment, server)));
     findings.extend(deployment.picture.data().filter_map(|server| adopted(server, folder)));
     let local = old.iter().filter(|server| server.is_here());
-    let needed = |extra: fn(Memory) -> u64| {
-        let sizes = local.clone().map(|server| server.info.number("used_memory") + extra(Memory::of(&server.info)));
-        sizes.sum::<u64>() as i64
-    };
-    // A new server gets the settings of the old one. Its files hold plain values.
-    findings.extend(memory(deployment, needed(|old| old.growth_on(old))));
-    findings.extend(disk(needed(|old| old.saved), folder));
+    let needed = local.map(|server| server.info.number("used_memory")).sum::<u64>() as i64;
+    findings.extend(memory(deployment, needed));
+    findings.extend(disk(needed, folder));
     findings.extend(permanence(folder));
     // What holds for several servers is told once.
     let mut told = BTreeSet::new();

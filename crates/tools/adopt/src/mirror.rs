@@ -15,7 +15,6 @@ use client::{Address, Value};
 use cluster_admin::NodeId;
 use cluster_admin::capacity::{BRIM, Memory};
 use config::Directive;
-use discovery::Fields;
 use inspect::compare::{Difference, Drift, differences, surplus_roles, user_or_role};
 use inspect::text::shown_bytes;
 use operate::link::Link;

@@ -14,7 +14,7 @@ use crate::error::{Error, Result};
 use crate::pair::Pair;
 use crate::record::Record;
 use crate::step::Step;
-use crate::work::{Work, local_set};
+use crate::work::Work;
 use crate::{guard, link_tls};
 
 pub struct Release(pub Pair);
@@ -89,15 +89,10 @@ impl Release {
             return Err(Error::NotSwitchedOver(self.0.old.clone()));
         }
         // Before it becomes a primary, so that it never accepts a write to its stale data.
-        let verb = local_set(&mut old.link)?;
-        for (name, value) in FENCE {
-            old.link.ask(&["CONFIG", verb, name, value])?;
-        }
-        old.link.ask(&PROMOTE)?;
-        // A local override is not saved. A shared change no longer reaches the new servers.
         for (name, value) in FENCE {
             old.link.ask(&["CONFIG", "SET", name, value])?;
         }
+        old.link.ask(&PROMOTE)?;
         let mut at = old.link.address.clone();
         if !work.record.sentinels().is_empty() {
             // A Sentinel makes a primary that it does not expect a replica again, as long as it finds it where it was.

@@ -107,8 +107,7 @@ impl Manager {
                      the node's maxmemory, finish these slots with --cluster fix {node}, then move the remaining ones."
                 );
                 self.error(&format!("\n[ERR] Node {error}. {advice}\n"))?;
-                // Without standard output, the reason is all that the user sees.
-                if self.is_silent { format!("{error}. {advice}") } else { error.to_string() }
+                error.to_string()
             }
             Error::Migration(error) => {
                 self.print("\n")?;

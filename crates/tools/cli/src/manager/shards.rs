@@ -46,10 +46,6 @@ impl Shards {
         Shards { by: request.by, rows, hot, total: loads.total() / per, is_even: leveling.is_even }
     }
 
-    pub fn hot_slots(&self) -> Vec<Slot> {
-        self.hot.iter().map(|(slot, ..)| *slot).collect()
-    }
-
     pub fn table(&self) -> String {
         let width = self.rows.iter().map(|row| row.node.address().len()).max().unwrap_or(0);
         let line = |shard: &str, [a, b]: [String; 2], [c, d]: [String; 2]| {

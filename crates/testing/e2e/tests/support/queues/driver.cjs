@@ -1,6 +1,5 @@
 // The JavaScript side of the protocol that `mod.rs` describes.
 const assert = require("node:assert");
-const fs = require("node:fs");
 const readline = require("node:readline");
 const timers = require("node:timers/promises");
 
