@@ -124,7 +124,8 @@ impl Error {
             Error::Connection { .. } | Error::Changing(_) => true,
             Error::Refused { reply, .. } => {
                 let code = reply.split(' ').next().unwrap_or_default();
-                Refusal::parse(reply.as_bytes()).is_some() || matches!(code, "NOREPLICAS" | "UNBLOCKED" | "BUSY")
+                Refusal::parse(reply.as_bytes()).is_some()
+                    || matches!(code, "NOREPLICAS" | "UNBLOCKED" | "UNCONFIRMED" | "BUSY")
             }
             _ => false,
         }

@@ -67,6 +67,18 @@ impl Link {
         }
     }
 
+    /// The reply, or `None` if the server refuses the command for good: it is unknown, or the login may not run it.
+    pub(crate) fn ask_if_allowed(&mut self, words: &[&str]) -> Result<Option<Value>> {
+        match self.ask(words) {
+            Err(error) if error.may_pass() => Err(error),
+            result => Ok(result.ok()),
+        }
+    }
+
+    pub(crate) fn is_allowed(&mut self, words: &[&str]) -> Result<bool> {
+        Ok(self.ask_if_allowed(words)?.is_some())
+    }
+
     /// The answer, which may be an error of the server.
     pub fn try_ask<S: AsRef<[u8]>>(&mut self, words: &[S]) -> Result<Value> {
         let reply = self.ready().and_then(|client| client.call(words)).map_err(|reason| self.lost(words, reason))?;

@@ -57,6 +57,7 @@ pub struct Move<'a> {
     pub target: Locator,
     pub console: Console,
     pub functions: Functions,
+    pub is_checked: bool,
     pub has_stopped_writers: bool,
     /// The source may be fenced, although the target may be closed.
     pub is_stuck: bool,
@@ -68,7 +69,9 @@ impl Move<'_> {
         let source = &mut self.source;
         Console::default().until_stable(|| {
             let topology = source.find()?;
-            Nodes::open(&source.access, &topology)?.release()
+            let mut nodes = Nodes::open(&source.access, &topology)?;
+            // A Sentinel's failover writes the fence to the configuration files.
+            nodes.release().map(|has_changed| has_changed && !topology.replicas.is_empty() && nodes.save())
         })?;
         self.is_stuck = false;
         Ok(())

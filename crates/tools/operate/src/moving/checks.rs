@@ -13,7 +13,7 @@ use proxy::dry_run::DryRun;
 use super::gate::{Gate, Phase};
 use super::options::Options;
 use super::side::{Side, databases};
-use super::topology::{Locator, Primary, Topology};
+use super::topology::{Locator, Primary, Topology, shares};
 use super::traffic::{Sample, Sampling};
 use super::{definitions, hold, series};
 use crate::error::{Error, Result};
@@ -27,7 +27,13 @@ use crate::settings;
 const MAX_CLOCK_DIFFERENCE_MS: u64 = 1000;
 
 /// Why these two must not be touched. Unlike the other checks, it reads no data.
-pub fn guards(source: &mut Side, target: &Topology, gate: &Gate, options: &Options) -> Result<Vec<Finding>> {
+pub fn guards(
+    access: &Access,
+    source: &mut Side,
+    target: &Topology,
+    gate: &Gate,
+    options: &Options,
+) -> Result<Vec<Finding>> {
     let (mut findings, name) = (Vec::new(), target.name());
     let mut block = |what: String, why: &str, remedy: &str| findings.push(Finding::blocker(what, why, remedy));
     let id = |it: &Primary| it.info.get("run_id").map_or(it.address.to_string(), str::to_owned);
@@ -53,8 +59,13 @@ pub fn guards(source: &mut Side, target: &Topology, gate: &Gate, options: &Optio
         let why = "the other sites would serve an incomplete copy";
         block(format!("{name} is an active-active site"), why, "move into it before it becomes one");
     }
-    if target.is_cluster() && gate.is_closable && target.info().get("shared_config_version").is_none() {
-        block(format!("{name} lacks shared-config"), "its nodes could not open together", "move into a named cluster");
+    if gate.is_closable && !shares(target.info()) && (target.is_cluster() || !target.replicas.is_empty()) {
+        let remedy = "move into a group, a named cluster, or a server that gets its replicas afterwards";
+        block(
+            format!("{name} has several nodes, but no shared-config"),
+            "they could not close and open together",
+            remedy,
+        );
     }
     if let Some(origin) = source.topology.info().get("moving_from") {
         block(
@@ -67,25 +78,25 @@ pub fn guards(source: &mut Side, target: &Topology, gate: &Gate, options: &Optio
         let remedy = "with --apply, the move first lets the source take writes again";
         findings.push(Finding::warning("a cut-over was interrupted", "the source may refuse writes", remedy));
     } else {
-        findings.extend(source.links().map(fenced).find_map(Result::transpose).transpose()?);
+        findings.extend(source.links().map(|link| fenced(access, link)).find_map(Result::transpose).transpose()?);
     }
     Ok(findings)
 }
 
 /// The deployment that has taken over from a fenced source has newer data.
-fn fenced(source: &mut Link) -> Result<Option<Finding>> {
-    let Some(limit) = hold::limit(source)? else { return Ok(None) };
+fn fenced(access: &Access, source: &mut Link) -> Result<Option<Finding>> {
+    let why = "another deployment may have taken over";
+    let Some(limit) = hold::limit(source)? else {
+        let (what, remedy) = (format!("{} is paused", source.address), "only if none has: CLIENT UNPAUSE");
+        return Ok(hold::is_paused(access, source)?.then(|| Finding::blocker(what, why, remedy)));
+    };
     Ok(limit.fence().map(|fence| {
         let (task, former) = match fence {
             Fence::Switch => ("`rubellite group switch`", 0),
             Fence::CutOver => ("another move", limit.before_cut_over().needed()),
         };
         let remedy = format!("only if none has: CONFIG SET {MIN_REPLICAS} {former} on each node of the source");
-        Finding::blocker(
-            format!("{task} has fenced {}", source.address),
-            "another deployment may have taken over",
-            remedy,
-        )
+        Finding::blocker(format!("{task} has fenced {}", source.address), why, remedy)
     }))
 }
 
@@ -165,15 +176,13 @@ fn data(topology: &Topology) -> u64 {
 
 /// How a cut-over will stop the writes.
 fn hold_method(source: &mut Side, options: &Options) -> Result<Finding> {
-    let link = source.link(0);
-    Ok(match (hold::pause(link, Duration::ZERO)?, hold::limit(link)?.is_some()) {
+    let (is_shared, link) = (shares(source.topology.info()), source.link(0));
+    Ok(match (!is_shared && hold::pause(link, Duration::ZERO)?, hold::limit(link)?.is_some()) {
         (true, true) => {
             Finding::ok("the source allows CLIENT PAUSE and CONFIG, so a cut-over holds writes and then refuses them")
         }
         (true, false) => Finding::ok("the source allows CLIENT PAUSE but not CONFIG, so a cut-over pauses it for good"),
-        (false, true) => {
-            Finding::ok("the source allows CONFIG but not CLIENT PAUSE, so writes get errors during a cut-over")
-        }
+        (false, true) => Finding::ok("a cut-over makes the source refuse writes, with NOREPLICAS"),
         (false, false) => Finding {
             weight: if options.cuts_over && options.stop_writers.is_none() { Weight::Blocker } else { Weight::Warning },
             ..Finding::warning(
@@ -195,7 +204,7 @@ fn memory(source: &Topology, target: &Topology) -> Option<Finding> {
         return is_cache.then(|| Finding::warning("the target has no maxmemory", why, "set one"));
     }
     let size = old.size_on(new, data(source));
-    let is_certain = [source, target].iter().all(|it| it.info().get("rubellite_version").is_some()) && had != room;
+    let is_certain = source.is_rubellite() && target.is_rubellite() && had != room;
     let what =
         format!("the source's data take {}, and the target's maxmemory is {}", bytes(size as i64), bytes(room as i64));
     (size > room).then(|| Finding {
@@ -241,7 +250,7 @@ fn fits_cluster(
 pub fn for_cluster(source: &mut Locator, sampling: &Sampling) -> Result<(Vec<Finding>, Address, u32)> {
     let topology = source.find()?;
     let mut side = Side::open(&source.access, topology)?;
-    let mut findings = Vec::from_iter(fenced(side.link(0))?);
+    let mut findings = Vec::from_iter(fenced(&source.access, side.link(0))?);
     let mut used = Vec::from_iter(databases(side.topology.info()));
     if findings.is_empty() && !side.topology.is_cluster() {
         used.extend(fits_cluster(&source.access, &mut side, Some(sampling), &mut findings)?);

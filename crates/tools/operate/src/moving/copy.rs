@@ -59,6 +59,8 @@ pub struct Copier {
     databases: BTreeSet<u32>,
     /// At the start of the last round.
     calls: Option<Calls>,
+    /// The source's `evicted_keys` at the start of the last pass or round.
+    evicted: u64,
     registry: Registry,
     /// Whether the target has keys that `digests` lacks.
     needs_sweep: bool,
@@ -69,9 +71,9 @@ pub struct Copier {
 impl Copier {
     /// `tracker` is already running.
     pub fn new(source: Reader, mut target: Writer, tracker: Option<Tracker>, is_target_open: bool) -> Result<Copier> {
-        let needs_sweep = !target.side()?.places()?.is_empty();
-        let (digests, special, databases, calls) = Default::default();
-        let registry = Registry::new(Mode::Server);
+        let needs_sweep = target.side()?.topology.keys() > 0 || is_target_open;
+        let (digests, registry) = (Digests::new(source.now()), Registry::new(Mode::Server));
+        let (special, databases, calls, evicted) = Default::default();
         let mut copier = Copier {
             source,
             target,
@@ -80,6 +82,7 @@ impl Copier {
             special,
             databases,
             calls,
+            evicted,
             registry,
             needs_sweep,
             is_target_open,
@@ -111,6 +114,7 @@ impl Copier {
         let (total, size) =
             (self.source.side.topology.keys(), primaries.iter().map(|it| Memory::of(&it.info).data).sum::<u64>());
         let (mut scan, mut seen) = (Scan::new(&mut self.source.side, None)?, 0);
+        self.evicted = self.source.side.evicted_keys()?;
         self.digests.begin_pass();
         while let Some(page) = scan.next(&mut self.source.side)? {
             let left = total.saturating_sub(seen) as f64;
@@ -122,10 +126,10 @@ impl Copier {
             if let Some(tracker) = &self.tracker
                 && tracker.pending()? > BACKLOG
             {
-                self.recopy(tracker.take(4000), &mut |_| progress(&state))?;
+                self.recopy(&tracker.take(4000), &mut |_| progress(&state))?;
             }
         }
-        self.needs_sweep |= self.digests.end_pass().0 > 0;
+        self.needs_sweep |= self.digests.end_pass(0).0 > 0;
         self.special.retain(|id, _| self.digests.contains(*id));
         if std::mem::replace(&mut self.needs_sweep, self.is_target_open) {
             self.sweep(progress)?;
@@ -149,12 +153,18 @@ impl Copier {
     pub fn round(&mut self, is_held: bool, progress: Progress<'_>) -> Result<()> {
         let Some(tracker) = &self.tracker else { return self.pass(progress) };
         let reported = tracker.drain()?;
+        self.evicted = self.source.side.evicted_keys()?;
         let calls = self.read_calls()?;
         let former = std::mem::replace(&mut self.calls, calls);
-        if former.map(|it| it.swaps) != calls.map(|it| it.swaps) {
-            return Err(Error::Changing("the source has run SWAPDB".to_owned()));
-        }
-        self.recopy(reported, progress)?;
+        let Some(reported) = reported.filter(|_| former.map(|it| it.swaps) == calls.map(|it| it.swaps)) else {
+            // What has happened to an open target is unknown too.
+            return if self.is_target_open {
+                Err(Error::Changing("a database was flushed or swapped".to_owned()))
+            } else {
+                self.pass(progress)
+            };
+        };
+        reported.chunks(BACKLOG).try_for_each(|keys| self.recopy(keys, progress))?;
         if calls.is_none() || former.map(|it| it.of_streams) != calls.map(|it| it.of_streams) {
             let large =
                 self.special.values_mut().filter(|it| it.kind == Kind::Stream).filter_map(|it| it.large.as_mut());
@@ -168,7 +178,7 @@ impl Copier {
     }
 
     /// Copies reported keys, in every database in which they may be.
-    fn recopy(&mut self, keys: Vec<Vec<u8>>, progress: Progress<'_>) -> Result<()> {
+    fn recopy(&mut self, keys: &[Vec<u8>], progress: Progress<'_>) -> Result<()> {
         // After the keys were taken, so that a database that they have created is listed.
         self.databases.extend(self.source.side.databases()?);
         for db in self.databases.clone() {
@@ -284,11 +294,13 @@ impl Copier {
             series::create_rules(self.target.side()?, page.db, &series)?;
         }
         // This notices keys that the login may not see, and keys that were written to the target or removed from it.
-        let (copied, slack) = self.digests.persistent();
-        let is_comparable = self.is_tracking() && !self.source.has_left_out;
-        let of_source = if is_comparable { self.source.side.persistent_keys()? } else { copied };
-        for (side, found) in [("source", of_source), ("target", self.target.side()?.persistent_keys()?)] {
-            if found.abs_diff(copied) > slack {
+        let of_source = self.source.side.persistent_keys()?;
+        let is_comparable = self.is_tracking() && !self.source.has_left_out && !self.has_evicted()?;
+        let of_target = self.target.side()?.persistent_keys()?.unwrap_or(0);
+        let expected = self.digests.persistent();
+        for (side, found) in [("source", of_source.filter(|_| is_comparable)), ("target", Some(of_target))] {
+            if let Some(found) = found.filter(|it| !expected.contains(it)) {
+                let copied = expected.end();
                 return Err(Error::Check(format!(
                     "the {side} has {found} keys without a TTL, but {copied} were copied"
                 )));
@@ -297,18 +309,33 @@ impl Copier {
         Ok(())
     }
 
+    /// Whether the source has evicted keys since the last round, which a fence does not prevent. A missing key is then no write.
+    fn has_evicted(&mut self) -> Result<bool> {
+        Ok(self.source.side.evicted_keys()? != self.evicted)
+    }
+
     /// What clients have written since the last round, not counting expiry. `None` if they have been quiet.
     pub fn writes_since_round(&mut self, progress: Progress<'_>) -> Result<Option<String>> {
-        let Some(tracker) = &self.tracker else { return self.audit(progress) };
-        let (reported, mut written) = (tracker.drain()?, Vec::new());
+        let Some(tracker) = &self.tracker else {
+            let keys = self.keys();
+            let written = self.audit(progress)?;
+            if written.is_none() && self.keys() < keys {
+                self.sweep(progress)?;
+            }
+            return Ok(written);
+        };
+        let (Some(reported), mut written) = (tracker.drain()?, Vec::new()) else {
+            return Ok(Some("a flush".to_owned()));
+        };
         self.databases.extend(self.source.side.databases()?);
         for db in self.databases.clone() {
             for mut page in self.source.side.pages(db, reported.iter().cloned()) {
                 self.compare(&mut page, &mut written)?;
             }
         }
-        // Keys that have expired are deleted from the copy.
-        self.recopy(reported, progress)?;
+        // Keys that have expired or were evicted leave the copy.
+        self.recopy(&reported, progress)?;
+        self.copy_large(true, progress)?;
         Ok((!written.is_empty()).then(|| listed(&written)))
     }
 
@@ -327,9 +354,11 @@ impl Copier {
             left = left.saturating_sub(page.keys.len() as u64);
             self.compare(page, &mut written)?;
         }
-        let (gone, deleted) = self.digests.end_pass();
-        self.needs_sweep |= gone > 0;
-        written.extend((deleted > 0).then(|| format!("the deletion of {}", several(deleted as i64, "key"))));
+        let deleted = self.digests.end_pass(self.source.now()).1;
+        written.extend(
+            (deleted > 0 && !self.has_evicted()?)
+                .then(|| format!("the deletion of {}", several(deleted as i64, "key"))),
+        );
         Ok((!written.is_empty()).then(|| written.join(", ")))
     }
 
@@ -350,9 +379,10 @@ impl Copier {
             let digest = |it: Entry| (it.dump.map(|(payload, expiry)| Digest::of(&payload, expiry)), it.key);
             found.extend(self.source.read(page)?.into_iter().map(digest));
         }
-        let now = self.source.now();
+        let (now, has_evicted) = (self.source.now(), found.iter().any(|it| it.0.is_none()) && self.has_evicted()?);
         for (digest, key) in found {
-            if self.digests.was_written(self.digests.id(db, &key), digest.as_ref(), now) && written.len() <= MAX_NAMES {
+            let was_written = self.digests.was_written(self.digests.id(db, &key), digest.as_ref(), now);
+            if was_written && (digest.is_some() || !has_evicted) && written.len() <= MAX_NAMES {
                 written.push(if written.len() < MAX_NAMES { key_name(db, &key) } else { "more".to_owned() });
             }
         }

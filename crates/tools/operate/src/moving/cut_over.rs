@@ -25,22 +25,29 @@ const QUIET: Duration = Duration::from_secs(2);
 pub fn run(it: &mut Move<'_>, mut copier: Copier, gate: &mut Gate, pass: Duration) -> Result<()> {
     prepare(it, &mut copier, pass)?;
     let mut nodes = Nodes::open(&it.source.access, &copier.source.side.topology)?;
+    let changes = Changes::plan(
+        (&it.source, &copier.source.side.topology),
+        (&it.target, &copier.target.side()?.topology),
+        it.options,
+    )?;
     it.catch_up(&mut copier, pass)?;
     it.console.screen.switch("cutting over");
     gate.mark_fencing()?;
     let start = Instant::now();
-    let (fence, unseen) = match hold_and_drain(it, &mut copier, &mut nodes, start) {
-        Ok(held) => held,
-        Err(error) => {
-            // At once where the connections still work, and then wherever the primaries are now.
-            if nodes.release().is_err() || it.is_stuck {
-                it.release_source().map_err(|cause| Error::Check(format!("{error}\n{cause}")))?;
+    let held = hold_and_drain(it, &mut copier, &mut nodes, start);
+    let ((fence, unseen), is_saved) =
+        match held.and_then(|held| Ok((held, changes.apply(copier.target.side()?, true)?))) {
+            Ok(held) => held,
+            Err(error) => {
+                // At once where the connections still work, and then wherever the primaries are now.
+                if nodes.release().is_err() || it.is_stuck {
+                    it.release_source().map_err(|cause| Error::Check(format!("{error}\n{cause}")))?;
+                }
+                // The next run would only release the source again.
+                let _ = gate.clear_record();
+                return Err(error);
             }
-            // The next run would only release the source again.
-            let _ = gate.mark_released();
-            return Err(error);
-        }
-    };
+        };
     it.is_stuck = true;
     gate.open()?;
     (gate.phase, it.is_stuck) = (Phase::Done, false);
@@ -48,10 +55,15 @@ pub fn run(it: &mut Move<'_>, mut copier: Copier, gate: &mut Gate, pass: Duratio
     copier.stop_tracking();
     let retired = retire(it, nodes, &copier.source.side.topology, fence);
     it.console.screen.end(true);
+    if !is_saved {
+        it.console
+            .screen
+            .tell("the target has no writable configuration file, so a restart loses the copied users and settings");
+    }
     let held = if fence.is_some() { format!("Held writes for {}. ", seconds(pause)) } else { String::new() };
     let name = copier.target.side().map_or_default(|side| side.topology.name());
     let finished = say(&format!("{held}{name} is open: point your clients at it.")).and(retired).and_then(|state| {
-        let audited = audit(it, &mut copier, unseen.filter(|_| fence.is_none()))?;
+        let audited = audit(it, &mut copier, gate, unseen.filter(|_| fence.is_none()))?;
         it.console.screen.end(true);
         say(&format!("{audited} {state}"))
     });
@@ -67,13 +79,6 @@ fn prepare(it: &mut Move<'_>, copier: &mut Copier, pass: Duration) -> Result<()>
         ));
     }
     definitions::copy_indexes(&mut copier.source.side, copier.target.side()?)?;
-    let target = (&it.target, &copier.target.side()?.topology);
-    let unsaved = Changes::plan((&it.source, &copier.source.side.topology), target, it.options)?.apply(target, true)?;
-    for address in unsaved {
-        it.console.screen.tell(&format!(
-            "{address} has no writable configuration file, so a restart loses the copied users and settings"
-        ));
-    }
     if let Some(hook) = it.options.stop_writers.as_ref().filter(|_| !it.has_stopped_writers) {
         it.catch_up(copier, pass)?;
         it.console.screen.switch("stopping the writers");
@@ -103,7 +108,7 @@ fn hold_and_drain(
     let mut fence = None;
     if !is_paused {
         it.is_stuck = true;
-        fence = nodes.fence()?;
+        fence = nodes.fence(false)?;
         if fence.is_none() {
             it.is_stuck = nodes.release().is_err();
             return await_quiet(it, copier).map(|unseen| (None, unseen));
@@ -123,7 +128,7 @@ fn hold_and_drain(
         copier.round(true, &mut |state| progress(&mut it.console, state))?;
         if is_paused {
             it.is_stuck = true;
-            fence = nodes.fence()?;
+            fence = nodes.fence(true)?;
             fence.ok_or_else(|| Error::Check("the source has refused the fence".to_owned()))?;
             // The pause may have been ended by another client. Without tracking, a round takes too long to repeat it for nothing.
             if copier.is_tracking() || copier.unseen_writes()? != unseen {
@@ -185,7 +190,7 @@ fn retire(it: &mut Move<'_>, mut nodes: Nodes, topology: &Topology, fence: Optio
             })?;
             "The source group is dissolved: stop its former members."
         }
-        Some(Kind::Setting) if nodes.save(topology) => "The source refuses writes, also after a restart.",
+        Some(Kind::Setting) if nodes.save() => "The source refuses writes, also after a restart.",
         Some(Kind::Setting) => "The source refuses writes until it restarts.",
         Some(Kind::LongPause) => "The source stays paused until it restarts or fails over.",
         None => "The source still accepts writes, so keep its clients stopped.",
@@ -201,7 +206,7 @@ fn retire(it: &mut Move<'_>, mut nodes: Nodes, topology: &Topology, fence: Optio
 }
 
 /// Reads the source again. `unseen` is given if it is not fenced.
-fn audit(it: &mut Move<'_>, copier: &mut Copier, unseen: Option<u64>) -> Result<&'static str> {
+fn audit(it: &mut Move<'_>, copier: &mut Copier, gate: &mut Gate, unseen: Option<u64>) -> Result<&'static str> {
     it.console.screen.switch("reading the source again");
     let (source, skip, was_group) = (&mut it.source, &it.options.skip, copier.source.side.topology.is_group());
     loop {
@@ -216,6 +221,8 @@ fn audit(it: &mut Move<'_>, copier: &mut Copier, unseen: Option<u64>) -> Result<
         let written = copier.audit(&mut |state| it.console.progress(state))?;
         let is_busy = unseen.is_some() && copier.unseen_writes()? != unseen;
         if let Some(what) = written.or(is_busy.then(|| "see its INFO commandstats".to_owned())) {
+            // The error matters more than its record.
+            let _ = gate.mark_incomplete();
             return Err(Error::Check(format!("the source has writes that the target lacks: {what}")));
         } else if it.console.until_stable(|| source.find())?.is_same(&copier.source.side.topology) {
             return Ok("Read the source again: nothing was missed.");
@@ -229,12 +236,13 @@ pub fn resume(it: &mut Move<'_>, source: Side, name: &str) -> Result<()> {
     let finish = |it: &mut Move<'_>| {
         let mut nodes = Nodes::open(&it.source.access, &source.topology)?;
         if !nodes.is_fenced(&it.source.access)? {
-            let advice = "To move again and lose what the target has, run CONFIG SET move-record '', and add --replace";
-            return Err(Error::Check(format!("the source takes writes, and the target may lack some. {advice}")));
+            return Err(Error::Check(
+                "the source accepts writes, and any since the cut-over were not copied".to_owned(),
+            ));
         }
         let mut state = String::new();
         if it.options.apply && it.options.cuts_over {
-            let fence = nodes.fence()?;
+            let fence = nodes.fence(true)?;
             state = retire(it, nodes, &source.topology, fence)?;
         }
         it.console.screen.end(true);

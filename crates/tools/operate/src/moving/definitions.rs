@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use client::{Address, Value};
+use client::Value;
 use config::{Config, Directive};
 use inspect::compare::{Difference, Drift, differences, user_or_role};
 use inspect::picture::Server;
@@ -11,8 +11,8 @@ use inspect::text::{listed, shown_bytes};
 use super::gate;
 use super::options::Options;
 use super::side::Side;
-use super::topology::{Locator, Topology};
-use crate::error::{Error, Result};
+use super::topology::{Locator, Topology, shares};
+use crate::error::Result;
 use crate::finding::Finding;
 use crate::link::Link;
 use crate::{scan_compare, settings};
@@ -32,7 +32,7 @@ impl Changes {
     pub fn plan(source: (&Locator, &Topology), target: (&Locator, &Topology), options: &Options) -> Result<Changes> {
         let read = |(it, topology): (&Locator, &Topology)| settings::read(&it.access, topology.address());
         let (old, new, mut changes) = (read(source)?, read(target)?, Changes::default());
-        let is_ours = new.info.get("rubellite_version").is_some();
+        let is_ours = target.1.is_rubellite();
         let list = Link::open(&source.0.access, &old.address)?.try_ask(&["ACL", "LIST"])?;
         let lines =
             Vec::from_iter(list.as_array().unwrap_or_default().iter().filter_map(Value::as_bytes).map(<[u8]>::to_vec));
@@ -71,22 +71,16 @@ impl Changes {
         Ok(changes)
     }
 
-    /// The users wait for the cut-over. A rehearsal would leave passwords behind that the source may revoke later.
-    pub fn apply(&self, (target, topology): (&Locator, &Topology), with_users: bool) -> Result<Vec<Address>> {
+    /// The users wait until the target is about to open, or it would keep passwords that the source revokes later.
+    /// Returns whether the changes will outlast a restart.
+    pub fn apply(&self, target: &mut Side, with_users: bool) -> Result<bool> {
         let commands = Vec::from_iter(self.settings.iter().chain(self.users.iter().filter(|_| with_users)));
-        let is_shared = topology.info().get("shared_config_version").is_some();
-        let replicas = topology.replicas.iter().filter(|_| !is_shared);
-        let mut unsaved = Vec::new();
-        for address in [topology.address()].into_iter().chain(replicas).filter(|_| !commands.is_empty()) {
-            let mut link = Link::open(&target.access, address)?;
-            commands.iter().try_for_each(|words| link.ask(words).map(drop))?;
-            let has_acl_file = !is_shared && link.setting("aclfile")?.is_some_and(|it| !it.is_empty());
-            let mut run = |words: [&str; 2]| link.try_ask(&words).map(|reply| reply.is_ok());
-            if !is_shared && !(run(["CONFIG", "REWRITE"])? && (!has_acl_file || run(["ACL", "SAVE"])?)) {
-                unsaved.push(address.clone());
-            }
-        }
-        Ok(unsaved)
+        let (is_saved, link) = (shares(target.topology.info()) || commands.is_empty(), target.link(0));
+        commands.iter().try_for_each(|words| link.ask(words).map(drop))?;
+        let has_no_acl_file = |link: &mut Link| link.setting("aclfile").map(|it| it.is_none_or(|it| it.is_empty()));
+        Ok(is_saved
+            || link.is_allowed(&["CONFIG", "REWRITE"])?
+                && (has_no_acl_file(link)? || link.is_allowed(&["ACL", "SAVE"])?))
     }
 }
 
@@ -141,7 +135,8 @@ fn findings(old: &Server, copied: BTreeSet<String>, kept: BTreeSet<String>) -> V
 fn index_definitions(link: &mut Link) -> Result<Option<Vec<Words>>> {
     let words =
         |it: &Value| it.as_array().unwrap_or_default().iter().filter_map(Value::as_bytes).map(Vec::from).collect();
-    Ok(link.try_ask(&["FT._DEFINITIONS"])?.as_array().map(|all| all.iter().map(words).collect()))
+    let reply = link.ask_if_allowed(&["FT._DEFINITIONS"])?;
+    Ok(reply.as_ref().and_then(Value::as_array).map(|all| all.iter().map(words).collect()))
 }
 
 /// The indexes of the source that the target lacks and [`copy_indexes`] cannot create.
@@ -202,10 +197,7 @@ impl Functions {
 
 /// The code of each library by its name. A server that has no functions, or hides them, has none.
 fn libraries(link: &mut Link) -> Result<BTreeMap<Vec<u8>, Vec<u8>>> {
-    let reply = match link.ask(&["FUNCTION", "LIST", "WITHCODE"]) {
-        Err(error @ Error::Refused { .. }) if !error.may_pass() => return Ok(BTreeMap::new()),
-        reply => reply?,
-    };
+    let reply = link.ask_if_allowed(&["FUNCTION", "LIST", "WITHCODE"])?.unwrap_or(Value::Null);
     let field = |library: &Value, name| Some(library.field(name)?.as_bytes()?.to_vec());
     let all = reply.as_array().unwrap_or_default().iter();
     Ok(all.filter_map(|it| field(it, "library_name").zip(field(it, "library_code"))).collect())

@@ -2,8 +2,8 @@
 //!
 //! A digest is that of the decoded value, because the payload of an unchanged set or hash changes when its table is resized.
 
-use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
+use std::ops::RangeInclusive;
 
 use rdb::{Acceptance, Content};
 use structures::hash::Map;
@@ -12,9 +12,12 @@ use value::{Item, Limits, Value};
 
 /// Many tables, so that growing one never needs twice the memory.
 const TABLES: usize = 256;
-/// The low bits of an entry.
+/// An entry has a hash in its high bits, and these below it.
 const HAS_TTL: u64 = 1;
-const PASS: u64 = 2;
+const HAS_ELEMENT_TTL: u64 = 2;
+const PASS: u64 = 4;
+/// The seconds from the start of the copy until the key or one of its elements may expire, up to four hours.
+const SECONDS: u64 = 0x3fff << 3;
 
 /// A hash of a database number and a key.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -41,7 +44,7 @@ pub enum Kind {
 
 pub struct Digest {
     hash: u64,
-    has_ttl: bool,
+    expiry: Option<i64>,
     /// When the first field or member expires.
     element_expiry: Option<i64>,
     pub kind: Kind,
@@ -74,43 +77,50 @@ impl Digest {
     }
 
     pub fn new(content: Fingerprint, expiry: Expiry, kind: Kind) -> Digest {
-        let (hash, kind) = match expiry {
-            Expiry::Never => (content, kind),
-            Expiry::At(at) => (content.deadline(Some(at)), kind),
-            Expiry::About(_) => (content, if kind == Kind::Exact { Kind::Other } else { kind }),
+        let (hash, kind, expiry) = match expiry {
+            Expiry::Never => (content, kind, None),
+            Expiry::At(at) => (content.deadline(Some(at)), kind, Some(at)),
+            Expiry::About(at) => (content, if kind == Kind::Exact { Kind::Other } else { kind }, Some(at)),
         };
-        Digest { hash: hash.0, has_ttl: expiry != Expiry::Never, element_expiry: None, kind }
+        Digest { hash: hash.0, expiry, element_expiry: None, kind }
     }
 
+    /// Its entry, without [`PASS`] and [`SECONDS`].
     fn entry(&self) -> u64 {
-        self.hash & !(HAS_TTL | PASS) | u64::from(self.has_ttl)
+        let flag = |time: Option<i64>, bit| if time.is_some() { bit } else { 0 };
+        let hash = self.hash & !(SECONDS | PASS | HAS_ELEMENT_TTL | HAS_TTL);
+        hash | flag(self.expiry, HAS_TTL) | flag(self.element_expiry, HAS_ELEMENT_TTL)
     }
 }
 
 pub struct Digests {
     seed: Fingerprint,
     tables: Vec<Map<u64, u64>>,
-    /// Of the keys that have fields or members with a TTL.
-    element_expiries: HashMap<KeyId, i64>,
-    /// The value of the bit [`PASS`] in the entries that the current pass has seen.
+    /// In Unix milliseconds.
+    start: i64,
+    /// The value of [`PASS`] in the entries that the current pass has seen.
     pass: u64,
-    persistent: u64,
+    /// The entries by their bits [`HAS_TTL`] and [`HAS_ELEMENT_TTL`].
+    counts: [u64; 4],
 }
 
-impl Default for Digests {
-    fn default() -> Digests {
-        let (seed, tables) = (Fingerprint(RandomState::new().hash_one(0)), vec![Map::default(); TABLES]);
-        Digests { seed, tables, element_expiries: HashMap::new(), pass: 0, persistent: 0 }
-    }
+/// An index into [`Digests::counts`].
+fn class(entry: u64) -> usize {
+    (entry & (HAS_TTL | HAS_ELEMENT_TTL)) as usize
+}
+
+fn may_have_expired(entry: u64, start: i64, now: i64) -> bool {
+    class(entry) != 0 && start.saturating_add(((entry & SECONDS) >> SECONDS.trailing_zeros()) as i64 * 1000) <= now
 }
 
 impl Digests {
-    pub fn id(&self, db: u32, key: &[u8]) -> KeyId {
-        KeyId(self.seed.number(db.into()).bytes(key).0)
+    pub fn new(now: i64) -> Digests {
+        let (seed, tables) = (Fingerprint(RandomState::new().hash_one(0)), vec![Map::default(); TABLES]);
+        Digests { seed, tables, start: now, pass: 0, counts: [0; 4] }
     }
 
-    fn table(&mut self, id: KeyId) -> &mut Map<u64, u64> {
-        &mut self.tables[id.0 as usize % TABLES]
+    pub fn id(&self, db: u32, key: &[u8]) -> KeyId {
+        KeyId(self.seed.number(db.into()).bytes(key).0)
     }
 
     pub fn contains(&self, id: KeyId) -> bool {
@@ -119,49 +129,54 @@ impl Digests {
 
     /// Records a key, or with `None` its absence. Returns whether that differs from the earlier record.
     pub fn set(&mut self, id: KeyId, digest: Option<&Digest>) -> bool {
-        let (entry, pass) = (digest.map(Digest::entry), self.pass);
-        let table = self.table(id);
-        let former = if let Some(entry) = entry { table.insert(id.0, entry | pass) } else { table.remove(&id.0) };
-        let is_persistent = |entry: Option<u64>| u64::from(entry.is_some_and(|it| it & HAS_TTL == 0));
-        self.persistent = self.persistent + is_persistent(entry) - is_persistent(former);
-        match digest.and_then(|it| it.element_expiry) {
-            Some(at) => self.element_expiries.insert(id, at),
-            None => self.element_expiries.remove(&id),
+        let table = &mut self.tables[id.0 as usize % TABLES];
+        let former = match digest {
+            None => table.remove(&id.0),
+            Some(digest) => {
+                let first = digest.expiry.into_iter().chain(digest.element_expiry).min().unwrap_or(0);
+                let seconds =
+                    (first.saturating_sub(self.start).max(0) as u64 / 1000).min(SECONDS >> SECONDS.trailing_zeros());
+                self.counts[class(digest.entry())] += 1;
+                table.insert(id.0, digest.entry() | seconds << SECONDS.trailing_zeros() | self.pass)
+            }
         };
-        former.map(|it| it & !PASS) != entry
+        former.inspect(|entry| self.counts[class(*entry)] -= 1).map(|it| it & !(SECONDS | PASS))
+            != digest.map(Digest::entry)
     }
 
     /// Whether a key differs from its record in a way that expiry up to `now` cannot explain. The key counts as seen.
     pub fn was_written(&mut self, id: KeyId, digest: Option<&Digest>, now: i64) -> bool {
-        let (pass, has_lost_elements) = (self.pass, self.element_expiries.get(&id).is_some_and(|at| *at <= now));
-        let Some(entry) = self.table(id).get_mut(&id.0) else { return digest.is_some() };
-        *entry = *entry & !PASS | pass;
-        !has_lost_elements && digest.map_or(*entry & HAS_TTL == 0, |digest| digest.entry() != *entry & !PASS)
+        let Some(entry) = self.tables[id.0 as usize % TABLES].get_mut(&id.0) else { return digest.is_some() };
+        *entry = *entry & !PASS | self.pass;
+        let is_due = may_have_expired(*entry, self.start, now);
+        match digest {
+            None => !is_due,
+            Some(digest) => digest.entry() != *entry & !(SECONDS | PASS) && !(is_due && *entry & HAS_ELEMENT_TTL != 0),
+        }
     }
 
     pub fn begin_pass(&mut self) {
         self.pass ^= PASS;
     }
 
-    /// Forgets the keys that the pass has not seen. Returns their number, and how many of them cannot have expired.
-    pub fn end_pass(&mut self) -> (u64, u64) {
+    /// Forgets the keys that the pass has not seen. Returns their number, and how many of them cannot have expired by `now`.
+    pub fn end_pass(&mut self, now: i64) -> (u64, u64) {
         let (mut gone, mut deleted, pass) = (0, 0, self.pass);
-        for (id, entry) in self.tables.iter_mut().flat_map(|it| it.extract_if(move |_, entry| *entry & PASS != pass)) {
-            let (is_persistent, has_expiring) = (entry & HAS_TTL == 0, self.element_expiries.remove(&KeyId(id)));
-            self.persistent -= u64::from(is_persistent);
-            deleted += u64::from(is_persistent && has_expiring.is_none());
+        for (_, entry) in self.tables.iter_mut().flat_map(|it| it.extract_if(move |_, entry| *entry & PASS != pass)) {
+            self.counts[class(entry)] -= 1;
+            deleted += u64::from(!may_have_expired(entry, self.start, now));
             gone += 1;
         }
         (gone, deleted)
     }
 
     pub fn count(&self) -> u64 {
-        self.tables.iter().map(|it| it.len() as u64).sum()
+        self.counts.iter().sum()
     }
 
-    /// The number of keys without a TTL, and how many of those may vanish with their last field or member.
-    pub fn persistent(&self) -> (u64, u64) {
-        (self.persistent, self.element_expiries.len() as u64)
+    /// How many keys without a TTL a server with these keys has. Some may vanish with their last field or member.
+    pub fn persistent(&self) -> RangeInclusive<u64> {
+        self.counts[0]..=self.counts[0] + self.counts[class(HAS_ELEMENT_TTL)]
     }
 }
 
@@ -175,31 +190,32 @@ mod tests {
 
     #[test]
     fn only_expiry_excuses_a_difference() {
-        let mut digests = Digests::default();
+        let mut digests = Digests::new(0);
         let [plain, volatile, fields, new] = [b"p", b"v", b"f", b"n"].map(|key| digests.id(0, key));
         assert!(digests.set(plain, Some(&digest("a", Expiry::Never))));
         assert!(!digests.set(plain, Some(&digest("a", Expiry::Never))));
-        digests.set(volatile, Some(&digest("a", Expiry::At(5))));
-        digests.set(fields, Some(&Digest { element_expiry: Some(10), ..digest("a", Expiry::Never) }));
+        digests.set(volatile, Some(&digest("a", Expiry::At(5000))));
+        digests.set(fields, Some(&Digest { element_expiry: Some(10_000), ..digest("a", Expiry::Never) }));
         assert!(!digests.contains(digests.id(1, b"p")), "databases are apart");
         for (id, content, expiry, now, is_write) in [
             (plain, "a", Expiry::Never, 0, false),
             (plain, "b", Expiry::Never, 0, true),
             (plain, "a", Expiry::About(9), 0, true),
             (plain, "", Expiry::Never, 0, true),
-            (volatile, "", Expiry::Never, 0, false),
-            (volatile, "a", Expiry::At(6), 0, true),
-            (fields, "b", Expiry::Never, 9, true),
-            (fields, "b", Expiry::Never, 10, false),
+            (volatile, "", Expiry::Never, 4999, true),
+            (volatile, "", Expiry::Never, 5000, false),
+            (volatile, "a", Expiry::At(6000), 5000, true),
+            (fields, "b", Expiry::Never, 9999, true),
+            (fields, "b", Expiry::Never, 10_000, false),
             (new, "a", Expiry::Never, 0, true),
             (new, "", Expiry::Never, 0, false),
         ] {
             let found = (!content.is_empty()).then(|| digest(content, expiry));
             assert_eq!(digests.was_written(id, found.as_ref(), now), is_write, "{content} at {now}");
         }
-        assert_eq!(digests.persistent(), (2, 1));
+        assert_eq!(digests.persistent(), 1..=2);
         digests.begin_pass();
         digests.set(new, Some(&digest("a", Expiry::Never)));
-        assert_eq!((digests.end_pass(), digests.count(), digests.persistent()), ((3, 1), 1, (1, 0)));
+        assert_eq!((digests.end_pass(5000), digests.count(), digests.persistent()), ((3, 2), 1, 1..=1));
     }
 }

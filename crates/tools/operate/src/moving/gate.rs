@@ -2,14 +2,17 @@
 //!
 //! | `move-record` | Meaning | A rerun |
 //! |---|---|---|
+//! | `closing` | The target is closed, but a client may have written to it just before | Checks that it is empty |
 //! | empty | The source was not touched | Copies again |
 //! | `fencing NUMBER` | The source may be paused or fenced, and the target is closed | Releases the source first |
 //! | `from SOURCE` | The target has opened | Copies nothing |
+//! | `incomplete from SOURCE` | The audit has found writes that the target lacks | Copies nothing, and fails |
 //!
 //! Redis and Valkey have neither directive. When one of them is the target, the source keeps the record, which ends as `to TARGET`.
 
 use std::hash::{BuildHasher, RandomState};
 
+use discovery::Fields;
 use inspect::text::{shell_word, shown};
 
 use super::topology::{Locator, Topology};
@@ -18,6 +21,8 @@ use crate::link::Link;
 
 const MOVING_FROM: &str = "moving-from";
 const RECORD: &str = "move-record";
+const CLOSING: &str = "closing";
+const INCOMPLETE: &str = "incomplete ";
 pub const DIRECTIVES: [&str; 2] = [MOVING_FROM, RECORD];
 
 #[derive(Clone, Copy, PartialEq)]
@@ -40,22 +45,29 @@ pub struct Gate {
     pub phase: Phase,
     /// An earlier cut-over has not released the source.
     pub was_fencing: bool,
+    /// See the record `closing`.
+    pub is_unchecked: bool,
 }
 
 impl Gate {
     pub fn read((source, from): (&Locator, &Topology), (target, to): (&Locator, &Topology)) -> Result<Gate> {
         let mut keeper = Link::open(&target.access, to.address())?;
-        let closed_for = keeper.setting(MOVING_FROM)?;
+        let closed_for = setting(&mut keeper, to, MOVING_FROM)?;
         if closed_for.is_none() {
             keeper = Link::open(&source.access, from.address())?;
         }
-        let Some(record) = keeper.setting(RECORD)? else {
-            let need = "it needs Rubellite 0.10 or later, and a login that may run CONFIG";
+        let Some(record) = setting(&mut keeper, if closed_for.is_some() { to } else { from }, RECORD)? else {
+            let need = "one side must be Rubellite 0.10 or later";
             return Err(Error::Check(format!("{} cannot be closed for the move: {need}", to.name())));
         };
         let (way, other) = if closed_for.is_some() { ("from ", source) } else { ("to ", target) };
+        let is_done = record.trim_prefix(INCOMPLETE).strip_prefix(way).is_some_and(|it| other.has_label(it));
         let phase = match closed_for.as_deref() {
-            None | Some("") if record.strip_prefix(way).is_some_and(|it| other.has_label(it)) => Phase::Done,
+            None | Some("") if is_done && record.starts_with(INCOMPLETE) => {
+                let why = "the source has writes that the target lacks, as an earlier run has reported";
+                return Err(Error::Retired(Box::new(Error::Check(why.to_owned()))));
+            }
+            None | Some("") if is_done => Phase::Done,
             None | Some("") => Phase::Open,
             Some(label) if source.has_label(label) => Phase::Closed,
             Some(label) => {
@@ -70,7 +82,15 @@ impl Gate {
         // If the target was opened by hand, the source must stay fenced.
         let was_fencing = record.starts_with("fencing ") && (phase == Phase::Closed || closed_for.is_none());
         let (source_label, done) = (source.label(), format!("{way}{}", other.label()));
-        Ok(Gate { keeper, source_label, done, is_closable: closed_for.is_some(), phase, was_fencing })
+        Ok(Gate {
+            keeper,
+            source_label,
+            done,
+            is_closable: closed_for.is_some(),
+            phase,
+            was_fencing,
+            is_unchecked: record == CLOSING,
+        })
     }
 
     fn set(&mut self, pairs: &[&str]) -> Result<()> {
@@ -78,14 +98,14 @@ impl Gate {
     }
 
     pub fn close(&mut self) -> Result<()> {
-        self.set(&[MOVING_FROM, &self.source_label.clone(), RECORD, ""])?;
+        self.set(&[MOVING_FROM, &self.source_label.clone(), RECORD, CLOSING])?;
         self.phase = Phase::Closed;
         Ok(())
     }
 
     /// Undoes [`Gate::close`], before anything was copied.
     pub fn reopen(&mut self) -> Result<()> {
-        self.set(&[MOVING_FROM, ""])
+        self.set(&[MOVING_FROM, "", RECORD, ""])
     }
 
     /// Call it before the source is held, and before it is released after an earlier run. The new value supersedes an opening
@@ -98,7 +118,8 @@ impl Gate {
         Ok(())
     }
 
-    pub fn mark_released(&mut self) -> Result<()> {
+    /// The target was empty when it closed, or the source has been released.
+    pub fn clear_record(&mut self) -> Result<()> {
         self.set(&[RECORD, ""])
     }
 
@@ -107,6 +128,17 @@ impl Gate {
         let done = self.done.clone();
         if self.is_closable { self.set(&[MOVING_FROM, "", RECORD, &done]) } else { self.set(&[RECORD, &done]) }
     }
+
+    pub fn mark_incomplete(&mut self) -> Result<()> {
+        self.set(&[RECORD, &format!("{INCOMPLETE}{}", self.done)])
+    }
+}
+
+/// `None` if the server lacks the directive. Only Redis and Valkey may refuse the question.
+fn setting(link: &mut Link, topology: &Topology, name: &str) -> Result<Option<String>> {
+    let words = ["CONFIG", "GET", name];
+    let reply = if topology.is_rubellite() { Some(link.ask(&words)?) } else { link.ask_if_allowed(&words)? };
+    Ok(reply.and_then(|reply| Fields::of_reply(&reply).get(name).map(str::to_owned)))
 }
 
 /// Notes on a source where its data have gone, for `doctor` and later moves. Only Rubellite accepts that.

@@ -9,8 +9,8 @@ use client::Address;
 use discovery::Fields;
 use inspect::access::Access;
 
-use super::topology::Topology;
-use crate::error::Result;
+use super::topology::{Topology, shares};
+use crate::error::{Error, Result};
 use crate::fence::{Fence, MAX_LAG, MIN_REPLICAS, WriteLimit};
 use crate::link::Link;
 
@@ -36,6 +36,7 @@ struct Node {
 /// Connections to all nodes of a deployment.
 pub struct Nodes {
     nodes: Vec<Node>,
+    is_shared: bool,
     /// The replicas that do not answer, or that refuse a fence.
     pub unfenced: Vec<Address>,
 }
@@ -44,16 +45,23 @@ impl Nodes {
     pub fn open(access: &Access, topology: &Topology) -> Result<Nodes> {
         let node = |link, is_primary, is_following| Node { link, is_primary, is_following, fence: None };
         let primaries = topology.primaries.iter().map(|it| Ok(node(Link::open(access, &it.address)?, true, false)));
-        let mut all = Nodes { nodes: primaries.collect::<Result<_>>()?, unfenced: Vec::new() };
-        let is_shared = topology.info().get("shared_config_version").is_some();
+        let mut all = Nodes {
+            nodes: primaries.collect::<Result<_>>()?,
+            is_shared: shares(topology.info()),
+            unfenced: Vec::new(),
+        };
         // The replicas of a managed service may have addresses that never answer.
+        let connect = |address| {
+            let mut link = Link::open(access, address)?;
+            Ok::<_, Error>((shares(&link.info()?), link))
+        };
         std::thread::scope(|scope| {
-            let connect = |address| scope.spawn(move || Link::open(access, address));
-            for (address, thread) in topology.replicas.iter().zip(Vec::from_iter(topology.replicas.iter().map(connect)))
-            {
+            let threads = Vec::from_iter(topology.replicas.iter().map(|it| (it, scope.spawn(move || connect(it)))));
+            for (address, thread) in threads {
                 match thread.join().expect("connecting does not panic") {
-                    Ok(link) => all.nodes.push(node(link, false, is_shared)),
-                    Err(_) if is_shared => {}
+                    Ok((is_following, link)) => all.nodes.push(node(link, false, is_following && all.is_shared)),
+                    // It takes the fence from its primary before it can replace that.
+                    Err(_) if topology.info().is_leading() && all.is_shared => {}
                     Err(_) => all.unfenced.push(address.clone()),
                 }
             }
@@ -65,16 +73,18 @@ impl Nodes {
         &mut self.nodes[0].link
     }
 
-    /// Holds the writes of all primaries. False if one of them refuses that.
+    /// Holds the writes of all primaries. False if that is refused, could not be undone, or would hold the fence too.
     pub fn pause(&mut self, time: Duration) -> Result<bool> {
         let mut primaries = self.nodes.iter_mut().filter(|it| it.is_primary);
-        primaries.try_fold(true, |so_far, it| Ok(so_far && pause(&mut it.link, time)?))
+        primaries.try_fold(!self.is_shared, |so_far, it| {
+            Ok(so_far && it.link.is_allowed(&["CLIENT", "UNPAUSE"])? && pause(&mut it.link, time)?)
+        })
     }
 
-    /// Returns the weakest fence of a primary, or `None` if one of them allows none.
-    pub fn fence(&mut self) -> Result<Option<Kind>> {
+    /// Returns the weakest fence of a primary, or `None` if one of them allows none. `may_pause` allows a long pause.
+    pub fn fence(&mut self, may_pause: bool) -> Result<Option<Kind>> {
         for Node { link, is_primary, fence: kind, .. } in self.nodes.iter_mut().filter(|it| !it.is_following) {
-            let result = fence(link);
+            let result = fence(link, may_pause && !self.is_shared);
             *kind = if *is_primary { result? } else { result.unwrap_or(None) };
             match kind {
                 None if *is_primary => return Ok(None),
@@ -82,31 +92,25 @@ impl Nodes {
                 _ => {}
             }
         }
+        for Node { link, .. } in self.nodes.iter_mut().filter(|it| it.is_primary && !may_pause) {
+            // Rubellite queues the invalidations of all its threads when a pause begins.
+            pause(link, Duration::from_millis(1))?;
+        }
         Ok(self.nodes.iter().filter(|it| it.is_primary).filter_map(|it| it.fence).min())
     }
 
     /// Whether no primary takes writes.
     pub fn is_fenced(&mut self, access: &Access) -> Result<bool> {
-        for Node { link, .. } in self.nodes.iter_mut().filter(|it| it.is_primary) {
-            if limit(link)?.is_none_or(|it| it.fence() != Some(Fence::CutOver)) {
-                // A pause holds `PUBLISH` too, which changes nothing and needs no slot.
-                let mut probe = Link::pinned(access, &link.address)?;
-                probe.send(&["PUBLISH", "rubellite-move", ""])?;
-                if probe.next_before(Instant::now() + PROBE)?.is_some() {
-                    return Ok(false);
-                }
-                link.ask(&["PING"])?;
-            }
-        }
-        Ok(true)
+        self.nodes.iter_mut().filter(|it| it.is_primary).try_fold(true, |so_far, Node { link, .. }| {
+            Ok(so_far
+                && (limit(link)?.is_some_and(|it| it.fence() == Some(Fence::CutOver)) || is_paused(access, link)?))
+        })
     }
 
     /// Ends any pause and fence on every node that it can, and returns the first error. True if it has changed a setting.
     pub fn release(&mut self) -> Result<bool> {
-        let nodes = self.nodes.iter_mut().filter(|it| !it.is_following);
-        let results = Vec::from_iter(
-            nodes.map(|it| release(&mut it.link).or_else(|error| (!it.is_primary).ok_or(error).map(|()| false))),
-        );
+        let results =
+            Vec::from_iter(self.nodes.iter_mut().filter(|it| !it.is_following).map(|it| release(&mut it.link)));
         results.into_iter().try_fold(false, |so_far, result| Ok(result? | so_far))
     }
 
@@ -121,31 +125,44 @@ impl Nodes {
     }
 
     /// Saves the settings in the configuration files. Returns whether they will outlast a restart on every node.
-    pub fn save(&mut self, topology: &Topology) -> bool {
-        let rewrite = |it: &mut Node| it.link.try_ask(&["CONFIG", "REWRITE"]).is_ok_and(|reply| reply.is_ok());
-        topology.info().get("shared_config_version").is_some()
-            || self.nodes.iter_mut().map(rewrite).filter(|is_saved| !is_saved).count() == 0
+    pub fn save(&mut self) -> bool {
+        let rewrite = |it: &mut Node| it.link.is_allowed(&["CONFIG", "REWRITE"]).unwrap_or(false);
+        self.is_shared || self.nodes.iter_mut().map(rewrite).filter(|is_saved| !is_saved).count() == 0
     }
+}
+
+/// Whether a pause holds the writes of a server. It also holds these two commands, which change nothing.
+pub fn is_paused(access: &Access, link: &mut Link) -> Result<bool> {
+    let mut probe = Link::pinned(access, &link.address)?;
+    for words in [&["PFCOUNT", "rubellite-move"][..], &["EVAL", "return", "0"]] {
+        probe.send(words)?;
+        let mut is_held = || probe.next_before(Instant::now() + PROBE).map(|reply| reply.is_none());
+        // A server that is only slow answers the probe no later than the `PING`.
+        if is_held()? && link.try_ask(&["PING"]).and_then(|_| is_held())? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// `None` if the server refuses `CONFIG GET`.
 pub fn limit(link: &mut Link) -> Result<Option<WriteLimit>> {
-    let found = Fields::of_reply(&link.try_ask(&["CONFIG", "GET", "min-replicas-*"])?);
+    let found = link.ask_if_allowed(&["CONFIG", "GET", "min-replicas-*"])?.as_ref().map_or_default(Fields::of_reply);
     Ok(found.get(MIN_REPLICAS).map(|_| WriteLimit::of(&found)))
 }
 
 pub fn pause(link: &mut Link, time: Duration) -> Result<bool> {
-    is_allowed(link, &["CLIENT", "PAUSE", &time.as_millis().to_string(), "WRITE"])
+    link.is_allowed(&["CLIENT", "PAUSE", &time.as_millis().to_string(), "WRITE"])
 }
 
-fn fence(link: &mut Link) -> Result<Option<Kind>> {
+fn fence(link: &mut Link, may_pause: bool) -> Result<Option<Kind>> {
     if let Some(present) = limit(link)? {
         // Some services accept `CONFIG SET`, and ignore it.
         if set(link, present, present.with(Fence::CutOver))? && limit(link)?.is_some_and(|it| it.fence().is_some()) {
             return Ok(Some(Kind::Setting));
         }
     }
-    Ok(pause(link, TEN_YEARS)?.then_some(Kind::LongPause))
+    Ok((may_pause && pause(link, TEN_YEARS)?).then_some(Kind::LongPause))
 }
 
 fn release(link: &mut Link) -> Result<bool> {
@@ -153,7 +170,7 @@ fn release(link: &mut Link) -> Result<bool> {
     // Before the end of the pause, so that the writes that it holds succeed.
     let lifted =
         fenced.map(|it| link.ask(&["CONFIG", "SET", MIN_REPLICAS, &it.before_cut_over().needed().to_string()]));
-    link.try_ask(&["CLIENT", "UNPAUSE"])?;
+    link.is_allowed(&["CLIENT", "UNPAUSE"])?;
     Ok(lifted.transpose()?.is_some())
 }
 
@@ -162,14 +179,6 @@ fn set(link: &mut Link, present: WriteLimit, wanted: WriteLimit) -> Result<bool>
     let changes = [(MAX_LAG, present.lag, wanted.lag), (MIN_REPLICAS, present.replicas, wanted.replicas)];
     let mut changes = changes.into_iter().filter(|(_, present, wanted)| present != wanted);
     changes.try_fold(true, |so_far, (name, _, value)| {
-        Ok(so_far && is_allowed(link, &["CONFIG", "SET", name, &value.to_string()])?)
+        Ok(so_far && link.is_allowed(&["CONFIG", "SET", name, &value.to_string()])?)
     })
-}
-
-/// Runs a command that the server may refuse for good.
-fn is_allowed(link: &mut Link, words: &[&str]) -> Result<bool> {
-    match link.ask(words) {
-        Err(error) if error.may_pass() => Err(error),
-        result => Ok(result.is_ok()),
-    }
 }

@@ -115,6 +115,10 @@ pub fn read(mut arguments: Arguments) -> Result<(Locator, Locator, Options), Str
 fn remote(arguments: &mut Arguments, way: &str, uri: OsString) -> Result<Locator, String> {
     let (mut server, flag) = (Server::default(), |name: &str| format!("--{way}-{name}"));
     (!uri.is_empty()).ok_or_else(|| format!("--{way} needs a value"))?;
+    let text = uri.to_string_lossy();
+    if text.contains('@') && (!text.contains("://") || text.matches('@').count() > 1) {
+        return Err(format!("--{way}: a login needs redis:// or rediss:// in front, and %40 for an @ in the password"));
+    }
     server.take_place(&uri.into_vec()).map_err(|reason| format!("--{way}: {reason}"))?;
     if server.db != 0 {
         return Err(format!("--{way}: a move takes all databases, so remove /{} from the URI", server.db));

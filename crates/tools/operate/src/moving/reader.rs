@@ -41,8 +41,7 @@ impl Reader {
             link.try_ask(&["CLIENT", "NO-TOUCH", "ON"])?;
             link.try_ask(&["CLIENT", "NO-EVICT", "ON"])?;
         }
-        let has_expire_time = side.route(0, b"key")?.try_ask(&["PEXPIRETIME", "key"])?.as_error();
-        let has_expire_time = has_expire_time.is_none_or(|error| !resp::error::common::is_unknown_command(error));
+        let has_expire_time = side.route(0, b"key")?.is_allowed(&["PEXPIRETIME", "key"])?;
         let clock_offset = side.clock_offset(0)?.unwrap_or(0);
         Ok(Reader { side, skip: skip.to_vec(), has_left_out: false, has_expire_time, clock_offset })
     }

@@ -33,7 +33,16 @@ pub fn run(mut source: Locator, mut target: Locator, options: &Options) -> Resul
     (source.access.client_name, target.access.client_name) = (Some(name), Some(name));
     let console = Console { interrupt: Interrupt::listen()?, ..Console::default() };
     let functions = Default::default();
-    let mut it = Move { options, source, target, console, functions, has_stopped_writers: false, is_stuck: false };
+    let mut it = Move {
+        options,
+        source,
+        target,
+        console,
+        functions,
+        is_checked: false,
+        has_stopped_writers: false,
+        is_stuck: false,
+    };
     let mut result = attempt(&mut it, true);
     for _ in 1..MAX_ATTEMPTS {
         let Some(error) = result.as_ref().err().filter(|error| error.may_pass()) else { break };
@@ -65,27 +74,28 @@ fn attempt(it: &mut Move<'_>, is_first: bool) -> Result<()> {
         it.console.screen.switch("letting the source take writes again, after an interrupted cut-over");
         gate.mark_fencing()?;
         it.release_source()?;
-        gate.mark_released()?;
+        gate.clear_record()?;
         gate.was_fencing = false;
+        from.topology.check_settled()?;
     }
-    report(&checks::guards(&mut from, &to.topology, &gate, options)?, is_first)?;
-    let tracker = Tracker::start(&it.source.access, &from)?;
+    report(&checks::guards(&it.source.access, &mut from, &to.topology, &gate, options)?, !it.is_checked)?;
     let changes = Changes::plan((&it.source, &from.topology), (&it.target, &to.topology), options)?;
-    if is_first {
-        let mut findings =
-            checks::run((&it.source, &mut from), (&it.target, &mut to), &gate, options, tracker.is_some())?;
+    if !it.is_checked {
+        let is_tracked = Tracker::start(&it.source.access, &from)?.is_some();
+        let mut findings = checks::run((&it.source, &mut from), (&it.target, &mut to), &gate, options, is_tracked)?;
         findings.extend(changes.findings.iter().cloned());
         report(&findings, true)?;
+        it.is_checked = true;
     }
     if !options.apply {
         return say("Nothing was changed. Add --apply to rehearse the move, and --apply --cut-over to complete it.");
     }
 
     it.console.screen.switch("copying the keys");
-    drop((tracker, from));
+    drop(from);
     let (mut from, mut to, mut gate) = close(it, gate, &to.topology)?;
     let result = (|| {
-        changes.apply((&it.target, &to.topology), false)?;
+        changes.apply(&mut to, false)?;
         definitions::copy_indexes(&mut from, &mut to)?;
         let tracker = Tracker::start(&it.source.access, &from)?;
         if let Some(tracker) = tracker.as_ref().filter(|_| !gate.is_closable) {
@@ -107,7 +117,7 @@ fn attempt(it: &mut Move<'_>, is_first: bool) -> Result<()> {
     })();
     if !gate.is_closable && gate.phase != Phase::Done && !it.is_stuck {
         // A fence is the nearest that such a target has to being closed. The next run lifts it.
-        let fenced = it.target.find().and_then(|topology| Nodes::open(&it.target.access, &topology)?.fence());
+        let fenced = it.target.find().and_then(|topology| Nodes::open(&it.target.access, &topology)?.fence(true));
         if !matches!(fenced, Ok(Some(_))) {
             it.console.screen.tell(&format!("{name} could not be fenced: keep clients away from it"));
         }
@@ -120,7 +130,7 @@ fn connect(source: &mut Locator, target: &mut Locator, is_settled: bool) -> Resu
         let topology = locator.find()?;
         if !is_settled {
             std::thread::sleep(SETTLE);
-            let is_same = locator.find()?.is_same(&topology);
+            let is_same = topology.check_settled().is_err() || locator.find()?.is_same(&topology);
             is_same.ok_or_else(|| Error::Changing(format!("{} keeps changing", topology.name())))?;
         }
         check_serving(&topology)?;
@@ -134,6 +144,10 @@ fn connect(source: &mut Locator, target: &mut Locator, is_settled: bool) -> Resu
         from.check_alone(source.access.client_name.unwrap_or_default())?;
     }
     let gate = Gate::read((source, &from.topology), (target, &to.topology))?;
+    // A fence would keep a migration from ending.
+    if !gate.was_fencing && gate.phase != Phase::Done {
+        from.topology.check_settled().and(to.topology.check_settled())?;
+    }
     if gate.phase == Phase::Closed {
         to.links().try_for_each(|link| link.ask(&["CLIENT", "IMPORT-SOURCE", "ON"]).map(drop))?;
     }
@@ -154,8 +168,7 @@ fn check_serving(topology: &Topology) -> Result<()> {
 
 /// Prepares the target for the copy, and connects again: the checks may have taken longer than a server's `timeout`.
 fn close(it: &mut Move<'_>, mut gate: Gate, target: &Topology) -> Result<(Side, Side, Gate)> {
-    let was_open = gate.is_closable && gate.phase == Phase::Open;
-    if was_open {
+    if gate.is_closable && gate.phase == Phase::Open {
         gate.close()?;
     }
     if it.options.replaces {
@@ -163,15 +176,17 @@ fn close(it: &mut Move<'_>, mut gate: Gate, target: &Topology) -> Result<(Side, 
         let mut nodes = Nodes::open(&it.target.access, target)?;
         nodes.disconnect_clients();
         if nodes.release()? {
-            nodes.save(target);
+            nodes.save();
         }
     }
     let (from, to, mut now) = connect(&mut it.source, &mut it.target, true)?;
     if now.phase != gate.phase {
         return Err(Error::Changing(format!("{} has opened", target.name())));
-    } else if was_open && !it.options.replaces && to.topology.keys() > 0 {
+    } else if now.is_unchecked && !it.options.replaces && to.topology.keys() > 0 {
         now.reopen()?;
         return Err(Error::Check(format!("a client has just written to {}. Nothing was changed.", target.name())));
+    } else if now.is_unchecked {
+        now.clear_record()?;
     }
     Ok((from, to, now))
 }

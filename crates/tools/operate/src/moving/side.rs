@@ -97,21 +97,26 @@ impl Side {
         self.links().map(|link| Ok(Fields::of_info(&link.ask(&["INFO", section])?))).collect()
     }
 
-    /// Each primary with each of its databases that has keys now.
-    pub fn places(&mut self) -> Result<Vec<(usize, u32)>> {
+    /// Each primary with each of its databases that has keys now. Some services list none, and have only database 0.
+    fn places(&mut self) -> Result<BTreeSet<(usize, u32)>> {
         let all = self.info("keyspace")?;
-        Ok(all.iter().enumerate().flat_map(|(node, info)| databases(info).map(move |db| (node, db))).collect())
+        let own = |(node, info)| databases(info).chain([0]).map(move |db| (node, db));
+        Ok(all.iter().enumerate().flat_map(own).collect())
     }
 
     pub fn databases(&mut self) -> Result<BTreeSet<u32>> {
         Ok(self.places()?.into_iter().map(|(_, db)| db).collect())
     }
 
-    /// The number of keys without a TTL.
-    pub fn persistent_keys(&mut self) -> Result<u64> {
+    /// The number of keys without a TTL, unless `INFO` lists no database.
+    pub fn persistent_keys(&mut self) -> Result<Option<u64>> {
         let all = self.info("keyspace")?;
         let databases = all.iter().flat_map(|info| info.numbered("db"));
-        Ok(databases.map(|(_, db)| db.number("keys").saturating_sub(db.number("expires"))).sum())
+        Ok(databases.map(|(_, db)| db.number("keys").saturating_sub(db.number("expires"))).reduce(u64::saturating_add))
+    }
+
+    pub fn evicted_keys(&mut self) -> Result<u64> {
+        Ok(self.info("stats")?.iter().map(|info| info.number("evicted_keys")).fold(0, u64::wrapping_add))
     }
 
     /// By how many milliseconds a primary's clock is ahead of this host's, if it allows `TIME`.
@@ -167,7 +172,7 @@ pub fn now() -> i64 {
 
 /// `SCAN` of every database of every primary.
 pub struct Scan {
-    places: std::vec::IntoIter<(usize, u32)>,
+    places: std::collections::btree_set::IntoIter<(usize, u32)>,
     /// `None` before the first page of a database.
     cursor: Option<Vec<u8>>,
     of_type: Option<&'static str>,

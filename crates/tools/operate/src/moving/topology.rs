@@ -29,6 +29,8 @@ pub struct Topology {
     pub primaries: Vec<Primary>,
     pub replicas: Vec<Address>,
     slots: Option<SlotMap>,
+    /// Why no copy can begin now.
+    unsettled: Option<String>,
 }
 
 impl Topology {
@@ -51,6 +53,10 @@ impl Topology {
         self.slots.is_some()
     }
 
+    pub fn is_rubellite(&self) -> bool {
+        self.info().get("rubellite_version").is_some()
+    }
+
     pub fn is_group(&self) -> bool {
         group::is_member(self.info())
     }
@@ -64,14 +70,19 @@ impl Topology {
         self.slots.as_ref().and_then(|slots| slots.owner(Slot::of(key))).unwrap_or(0)
     }
 
-    /// Whether the same processes serve the same slots.
+    /// Fails while slots are migrating.
+    pub fn check_settled(&self) -> Result<()> {
+        self.unsettled.clone().map_or(Ok(()), |why| Err(Error::Changing(why)))
+    }
+
+    /// Whether the same processes serve the same slots, and none is migrating.
     pub fn is_same(&self, other: &Topology) -> bool {
         let owners = |it: &Topology| {
             let slots = |at: usize| it.slots.as_ref().map(|map| map.shards()[at].slots.ranges());
             let ids = it.primaries.iter().map(|primary| primary.info.text("run_id").to_owned());
             BTreeSet::from_iter(ids.enumerate().map(|(at, id)| (id, slots(at))))
         };
-        owners(self) == owners(other)
+        owners(self) == owners(other) && self.unsettled.is_none() && other.unsettled.is_none()
     }
 }
 
@@ -180,7 +191,12 @@ impl Locator {
                     replicas.extend(info.replicas().map(|it| it.address).chain(group::list(&info)));
                     replicas.retain(|it| *it != link.address && !matches!(it, Address::Tcp { port: 0, .. }));
                     let primaries = vec![Primary { address: link.address, info }];
-                    return Ok(Topology { primaries, replicas: replicas.into_iter().collect(), slots: None });
+                    return Ok(Topology {
+                        primaries,
+                        replicas: replicas.into_iter().collect(),
+                        slots: None,
+                        unsettled: None,
+                    });
                 }
             };
             (link, info) = self.connect(&next.ok_or_else(|| changing(&link, "knows no primary"))?)?;
@@ -211,7 +227,7 @@ impl Locator {
         if let Some(slot) = Slot::all().find(|slot| slots.owner(*slot).is_none()) {
             return Err(changing(seed, &format!("knows no owner of slot {slot}")));
         }
-        let (mut primaries, mut replicas) = (Vec::new(), Vec::new());
+        let (mut primaries, mut replicas, mut unsettled) = (Vec::new(), Vec::new(), None);
         for shard in slots.shards() {
             let (mut link, info) = self.connect(&shard.primary.address)?;
             let nodes = Node::parse_valid(&link.try_ask(&["CLUSTER", "NODES"]).unwrap_or(Value::Null));
@@ -219,13 +235,18 @@ impl Locator {
             if info.kind() != Some(Kind::Primary) {
                 return Err(changing(&link, "is no longer a primary"));
             } else if let Some(own) = nodes.iter().find(|it| it.has_flag("myself") && is_moving(it)) {
-                return Err(changing(&link, &format!("is migrating slots, and has {}", own.slots.len())));
+                unsettled = Some(format!("{} is migrating slots, and has {}", link.address, own.slots.len()));
             }
             primaries.push(Primary { address: link.address, info });
             replicas.extend(shard.replicas.iter().map(|it| it.address.clone()));
         }
-        Ok(Topology { primaries, replicas, slots: Some(slots) })
+        Ok(Topology { primaries, replicas, slots: Some(slots), unsettled })
     }
+}
+
+/// Whether a server has `shared-config`.
+pub fn shares(info: &Fields) -> bool {
+    info.get("shared_config_version").is_some()
 }
 
 /// What a primary has in common with its successor, and with itself after it has made a new replication ID.

@@ -13,8 +13,8 @@ use super::options::TIMEOUT;
 use super::side::{Side, into_bytes};
 use crate::error::{Error, Result};
 
-/// Beyond this, the keys change faster than they are copied.
-const MAX_KEYS: usize = 1_500_000;
+/// Beyond this, reading all keys again takes less memory than remembering their names.
+const MAX_KEYS: usize = 900_000;
 /// How soon a thread notices a request to drain.
 const POLL: Duration = Duration::from_millis(3);
 /// Less than the shortest `timeout`.
@@ -26,7 +26,9 @@ const ROUND_TRIPS: u8 = 2;
 struct State {
     /// Reports name no database.
     keys: HashSet<Vec<u8>>,
-    /// Why reports may be missing.
+    /// Keys have changed that `keys` lacks, as in a flush.
+    is_incomplete: bool,
+    /// Why reports may be missing for good.
     loss: Option<String>,
     /// For each thread, the round trips that a drain still needs.
     owed: Vec<u8>,
@@ -94,16 +96,11 @@ impl Tracker {
 
     /// Removes and returns up to `most` keys.
     pub fn take(&self, most: usize) -> Vec<Vec<u8>> {
-        let keys = &mut self.0.lock().keys;
-        if keys.len() <= most {
-            std::mem::take(keys).into_iter().collect()
-        } else {
-            keys.extract_if(|_| true).take(most).collect()
-        }
+        self.0.lock().keys.extract_if(|_| true).take(most).collect()
     }
 
-    /// Removes and returns the keys of all writes that were made before this call.
-    pub fn drain(&self) -> Result<Vec<Vec<u8>>> {
+    /// Removes and returns the keys of all writes that were made before this call. `None` if any key may have changed.
+    pub fn drain(&self) -> Result<Option<Vec<Vec<u8>>>> {
         let mut state = self.0.lock();
         state.owed.fill(ROUND_TRIPS);
         let is_waiting = |it: &mut State| it.loss.is_none() && it.owed.iter().any(|owed| *owed > 0);
@@ -112,8 +109,9 @@ impl Tracker {
         if wait.timed_out() {
             state.loss = Some("a tracking connection does not answer".to_owned());
         }
+        let (keys, is_incomplete) = (std::mem::take(&mut state.keys), std::mem::take(&mut state.is_incomplete));
         drop(state);
-        self.pending().map(|_| self.take(usize::MAX))
+        self.pending().map(|_| (!is_incomplete).then(|| keys.into_iter().collect()))
     }
 }
 
@@ -148,7 +146,7 @@ fn read(mut client: Client, shared: &Shared, at: usize) -> Result<(), String> {
         match client.next_value() {
             Err(client::Error::TimedOut) => {}
             Err(error) => return Err(format!("the tracking connection was lost: {error}")),
-            Ok(Value::Push(push)) => record(push, &mut shared.lock().keys)?,
+            Ok(Value::Push(push)) => record(push, &mut shared.lock()),
             Ok(_) if request.take() == Some(true) => {
                 shared.lock().owed[at] -= 1;
                 shared.answered.notify_all();
@@ -158,11 +156,12 @@ fn read(mut client: Client, shared: &Shared, at: usize) -> Result<(), String> {
     }
 }
 
-fn record(mut push: Vec<Value>, keys: &mut HashSet<Vec<u8>>) -> Result<(), String> {
-    if push.first().and_then(Value::as_str) != Some("invalidate") {
-        return Ok(());
+fn record(mut push: Vec<Value>, state: &mut State) {
+    match (push.first().and_then(Value::as_str) == Some("invalidate"), push.pop()) {
+        (false, _) => {}
+        (true, Some(Value::Array(names))) if state.keys.len() < MAX_KEYS => {
+            state.keys.extend(names.into_iter().filter_map(into_bytes));
+        }
+        (true, _) => (state.keys, state.is_incomplete) = (HashSet::new(), true),
     }
-    let Some(Value::Array(names)) = push.pop() else { return Err("a database was flushed or replaced".to_owned()) };
-    keys.extend(names.into_iter().filter_map(into_bytes));
-    (keys.len() <= MAX_KEYS).ok_or_else(|| "keys change faster than they can be copied".to_owned())
 }

@@ -82,7 +82,7 @@ impl Writer {
 
     fn check_refusals(&self) -> Result<()> {
         self.refused.is_empty().ok_or_else(|| {
-            let is_ours = self.side.topology.info().get("rubellite_version").is_some();
+            let is_ours = self.side.topology.is_rubellite();
             let advice = if is_ours { "Delete them" } else { "Set rdb-compatible-with on the source, delete them" };
             let (count, keys) = (several(self.refused.len() as i64, "key"), listed(&self.refused));
             Error::Check(format!("the target refuses {count}: {keys}\n{advice}, or leave them out with --skip"))

@@ -78,8 +78,9 @@ impl Hooks for NodeHooks<'_> {
         if is_read_only && self.server.registry.row(id).has(Flags::WRITE) {
             return None;
         }
-        // One that may no longer run, or not yet, is run again from the start, and is told so there.
-        if self.control.pause != Pause::None || !self.may_run(&info, waiter, id) {
+        // A command that may no longer run, or not yet, goes through admission again and gets its answer there.
+        let is_closed = self.control.config.replication.moving_from.is_some();
+        if self.control.pause != Pause::None || is_closed || !self.may_run(&info, waiter, id) {
             self.put_off(waiter);
             return None;
         }
