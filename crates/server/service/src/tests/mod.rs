@@ -30,6 +30,7 @@ mod loading;
 mod locks;
 mod migrate;
 mod mock_primary;
+mod moving;
 mod nodes_file;
 mod old_replicas;
 mod owed;

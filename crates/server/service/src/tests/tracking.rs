@@ -143,3 +143,19 @@ fn who_waits_hears_its_reply_first() {
     // The push is another's change; taking the element is its own, of a key that it has not read since.
     assert!(heard.starts_with(&invalidates(&["l"])) && heard.ends_with("$1\r\nv\r\n"), "{heard}");
 }
+
+#[test]
+fn a_pause_reports_the_writes_of_a_thread_whose_iteration_has_not_ended() {
+    let mut node = Node::with_threads("", 2, 8);
+    let (operator, writer) = (node.connect(), node.connect_to(1, "127.0.0.1:6000"));
+    let reader = tracker(&mut node, 0, "BCAST");
+    node.feed(writer, b"SET k 1\r\n");
+    node.feed(operator, b"CLIENT PAUSE 1000 WRITE\r\n");
+    node.end_turn(0);
+    node.read_mailbox(0);
+    node.feed(reader, b"PING\r\n");
+    node.end_turn(0);
+    node.end_turn(1);
+    node.settle();
+    assert_eq!(node.heard(reader), invalidates(&["k"]) + "+PONG\r\n");
+}

@@ -46,6 +46,7 @@ mod memory;
 mod memory_owners;
 mod migrate;
 mod module_settings;
+mod moving;
 mod old_files;
 mod ownership;
 mod package;

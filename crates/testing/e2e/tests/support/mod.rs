@@ -14,6 +14,7 @@ pub mod edits;
 pub mod emptied;
 pub mod http;
 pub mod migrate;
+pub mod moving;
 pub mod moving_loops;
 pub mod queues;
 pub mod redis_8_8;
