@@ -5,5 +5,6 @@ mod deployment;
 mod faults;
 mod features;
 mod limits;
+mod moving;
 mod queues;
 mod tools;

@@ -23,9 +23,13 @@ impl Application {
         application
     }
 
-    pub fn spawn(mut command: Command, server: &Server, role: &str) -> Application {
+    pub fn spawn(command: Command, server: &Server, role: &str) -> Application {
+        Application::spawn_at(command, &format!("redis://{}/0", server.address()), role)
+    }
+
+    pub fn spawn_at(mut command: Command, url: &str, role: &str) -> Application {
         command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/queues"));
-        command.env("REDIS_URL", format!("redis://{}/0", server.address())).env("ROLE", role);
+        command.env("REDIS_URL", url).env("ROLE", role);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         Application { output: BufReader::new(child.stdout.take().unwrap()), child }
     }

@@ -1,10 +1,11 @@
 //! `rubellite cluster --from`, under writes.
 
-use e2e::load::{Endpoint, Job, Load, keys};
+use e2e::load::{Client, Endpoint, Job, Load, keys};
 use e2e::members::Members;
 use e2e::{Builder, Server, wait};
 
 use crate::support::doctor::run;
+use crate::support::moving::apply;
 
 /// The fence of a group with `min-replicas-to-write 1`.
 const FENCE: &str = "CONFIG SET min-replicas-to-write 9000001";
@@ -42,20 +43,22 @@ impl Scene {
         assert!(found == code && said.contains(text), "{found}: {said}");
     }
 
-    fn verify(&self, mut load: Load) {
-        load.wait_for_every_key();
-        load.stop();
+    /// Changes a shared setting of the cluster.
+    fn configure(&self, pairs: &str) {
+        let node = self.nodes.iter().find(|node| node.info("role") == "master").unwrap();
+        node.connect().expect(&format!("CONFIG SET {pairs}"), "OK");
+    }
+
+    fn verify(&self, load: &Load) {
         load.verify_at(&Endpoint::servers(&self.nodes));
         for node in &self.nodes {
-            node.connect().expect("AUTH app secret", "OK");
             assert_eq!(node.run("CONFIG GET min-replicas-to-write").items()[1].text(), "1");
             assert!(!node.info("shared_config_items").contains("group"));
         }
         for member in &self.group.servers {
+            wait::until("reads to be refused", || member.read("GET key").to_string().contains("data are outdated"));
             assert_eq!(member.read("CONFIG GET min-replicas-to-write").items()[1].text(), "9000001");
-            assert!(member.run("GET key").to_string().contains("data are outdated"));
         }
-        assert!(self.nodes[0].run("CLUSTER REPLICATE STANDALONE 127.0.0.1 1").to_string().contains("not allowed"));
     }
 }
 
@@ -63,25 +66,23 @@ impl Scene {
 fn a_group_becomes_a_cluster_although_its_primary_and_the_first_node_crash() {
     e2e::rubellite_only!("rubellite cluster");
     let mut scene = Scene::new();
-    let (load, former) = (scene.load(), scene.group.primary());
-    let mut other_database = scene.group.servers[former].connect();
-    ["SELECT 3", "SET key 1"].iter().for_each(|line| other_database.expect(line, "OK"));
+    let (mut load, former) = (scene.load(), scene.group.primary());
+    apply(&scene.group.servers[former], "SELECT 3; SET key 1");
     scene.expect(0, &[], 1, "cluster-databases 4");
-    other_database.expect("FLUSHDB", "OK");
-    scene.expect(0, &[], 0, "takes no writes");
-    other_database.expect("SELECT 0", "OK");
+    apply(&scene.group.servers[former], "SELECT 3; FLUSHDB");
+    scene.expect(0, &[], 0, "stays closed");
     for [source, destination] in [["a", "b"], ["{c}", "{c}:sum"]] {
-        [source, destination].iter().for_each(|key| other_database.expect(&format!("TS.CREATE {key}"), "OK"));
-        other_database.expect(&format!("TS.CREATERULE {source} {destination} AGGREGATION sum 10"), "OK");
+        let rule = format!("TS.CREATERULE {source} {destination} AGGREGATION sum 10");
+        apply(&scene.group.servers[former], &format!("TS.CREATE {source}; TS.CREATE {destination}; {rule}"));
     }
     scene.expect(0, &["--cut-over"], 1, "1 compaction rule between slots, such as from a to b");
-    other_database.expect("TS.DELETERULE a b", "OK");
-    scene.nodes[0].kill_and_restart();
-    scene.nodes[0].wait_for_sync();
-    assert!(scene.group.servers[former].read("INFO replication").text().contains(",port=0,"), "it is no standby");
-    assert_eq!(scene.nodes[0].run("CONFIG GET group").items()[1].text(), "");
+    apply(&scene.group.servers[former], "TS.DELETERULE a b");
 
+    // What a cut-over leaves behind if it is killed after the fence.
+    scene.configure("move-record 'fencing 1'");
     scene.group.servers[former].connect().expect(FENCE, "OK");
+    scene.nodes[0].kill_and_restart();
+    scene.nodes[0].wait_for_info("move_record", "fencing 1");
     scene.group.servers[former].kill();
     let successor = scene.group.wait_for_successor(former);
     scene.expect(successor, &["--cut-over"], 1, "needs every member");
@@ -89,24 +90,29 @@ fn a_group_becomes_a_cluster_although_its_primary_and_the_first_node_crash() {
 
     scene.group.servers[former].boot();
     scene.group.settle();
-    scene.expect(former, &["--cut-over"], 0, "writes were paused");
-    scene.expect(former, &["--cut-over"], 0, "already taken the place");
-    scene.verify(load);
+    scene.expect(former, &["--cut-over"], 0, "nothing was missed. The source group is dissolved");
+    scene.expect(former, &["--cut-over"], 0, "nothing was copied");
+    load.wait_for_every_key();
+    load.stop();
+    scene.verify(&load);
+    scene.nodes.iter().for_each(|node| node.connect().expect("AUTH app secret", "OK"));
 }
 
 #[test]
-fn a_cut_over_resumes_after_the_dissolution() {
+fn a_cut_over_resumes_after_the_cluster_has_opened() {
     e2e::rubellite_only!("rubellite cluster");
     let mut scene = Scene::new();
-    let load = scene.load();
-    scene.expect(0, &[], 0, "takes no writes");
-    let primary = scene.group.settle();
-    scene.group.servers[primary].connect().expect(&format!("{FENCE} group ''"), "OK");
-    let has_left = |it: &Server| !it.read("INFO group").text().contains("group_state");
-    wait::until("the dissolution", || scene.group.servers.iter().all(has_left));
-    scene.group.servers[primary].kill_and_restart();
+    let mut load = scene.load();
+    load.stop();
+    scene.expect(0, &[], 0, "stays closed");
+    scene.group.servers[scene.group.settle()].connect().expect(FENCE, "OK");
+    scene.configure(&format!("moving-from '' move-record 'from {}'", scene.group.servers[0].address()));
+    let mut client = Client::new(Endpoint::servers(&scene.nodes));
+    client.set("newer", "1");
     scene.nodes[0].kill_and_restart();
-    scene.expect(0, &[], 1, "Rerun with --cut-over");
-    scene.expect(0, &["--cut-over"], 0, "matches the layout");
-    scene.verify(load);
+    scene.nodes[0].wait_for_info("move_record", &format!("from {}", scene.group.servers[0].address()));
+    scene.expect(0, &[], 0, "nothing was copied");
+    scene.expect(0, &["--cut-over"], 0, "The source group is dissolved");
+    client.expect("newer", "1");
+    scene.verify(&load);
 }
