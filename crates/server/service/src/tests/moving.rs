@@ -1,5 +1,7 @@
 //! Tests of `moving-from`.
 
+use node::expiry::Expirer;
+
 use crate::testing::{CONFIG_FILE, Node, Peer};
 
 const CLOSED: &str = "-LOADING This server is closed until `rubellite move` has cut over to it\r\n";
@@ -41,12 +43,13 @@ fn a_transaction_that_was_queued_earlier_is_refused() {
 
 #[test]
 fn keys_expire_only_once_the_server_is_open() {
-    let mut node = Node::start("");
+    let mut node = Node::with_threads("", 2, 1);
     let (client, importer) = close(&mut node);
     assert_eq!(node.say(importer, "SET k 1 PX 10"), "+OK\r\n");
     for (moving_from, size) in [("old:1", ":1\r\n"), ("''", ":0\r\n")] {
         assert_eq!(node.say(importer, &format!("CONFIG SET moving-from {moving_from}")), "+OK\r\n");
-        (0..50).for_each(|_| node.pass(100));
+        node.pass(20);
+        Expirer::new(node.server, 2).cycle(u64::MAX);
         assert_eq!(node.say(client, "DBSIZE"), size);
     }
 }

@@ -150,6 +150,8 @@ fn a_pause_reports_the_writes_of_a_thread_whose_iteration_has_not_ended() {
     let (operator, writer) = (node.connect(), node.connect_to(1, "127.0.0.1:6000"));
     let reader = tracker(&mut node, 0, "BCAST");
     node.feed(writer, b"SET k 1\r\n");
+    // As it does when another thread asks for the global lock.
+    node.worker(1).executor.lease.release();
     node.feed(operator, b"CLIENT PAUSE 1000 WRITE\r\n");
     node.end_turn(0);
     node.read_mailbox(0);
