@@ -6,7 +6,7 @@ use std::time::Duration;
 use inspect::text::listed;
 
 use super::copy::Copier;
-use super::definitions::Functions;
+use super::definitions::{self, Functions};
 use super::hold::Nodes;
 use super::options::Options;
 use super::topology::Locator;
@@ -77,8 +77,9 @@ impl Move<'_> {
         Ok(())
     }
 
-    /// Copies the functions, which tracking does not report. It then fails if either side has other primaries than the copy has used.
+    /// Copies the functions and indexes, which tracking does not report. It then fails if either side has other primaries than the copy has used.
     pub fn confirm(&mut self, copier: &mut Copier) -> Result<()> {
+        definitions::copy_indexes(&mut copier.source.side, copier.target.side()?)?;
         self.functions.copy(&mut copier.source.side, copier.target.side()?)?;
         for (name, locator, side) in
             [("source", &mut self.source, &mut copier.source.side), ("target", &mut self.target, copier.target.side()?)]

@@ -146,7 +146,11 @@ pub fn run(
     if options.sampling.is_some() {
         findings.extend(health(&to.access, target, gate)?);
     }
-    if gate.is_closable && target.topology.info().get("archive_state").is_none() {
+    if !gate.is_closable {
+        let (what, why) =
+            ("the target cannot be closed", "what clients write there before the cut-over is overwritten");
+        findings.push(Finding::warning(what, why, "keep them away until it is open"));
+    } else if target.topology.info().get("archive_state").is_none() {
         let remedy = "set archive-url, now or later: docs/guide/backup.md";
         findings.push(Finding::warning("the target has no continuous backup", "", remedy));
     }

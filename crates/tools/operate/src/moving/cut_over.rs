@@ -78,7 +78,6 @@ fn prepare(it: &mut Move<'_>, copier: &mut Copier, pass: Duration) -> Result<()>
             "the cut-over needs every member of the source group in sync, to dissolve it".to_owned(),
         ));
     }
-    definitions::copy_indexes(&mut copier.source.side, copier.target.side()?)?;
     if let Some(hook) = it.options.stop_writers.as_ref().filter(|_| !it.has_stopped_writers) {
         it.catch_up(copier, pass)?;
         it.console.screen.switch("stopping the writers");
@@ -92,7 +91,8 @@ fn prepare(it: &mut Move<'_>, copier: &mut Copier, pass: Duration) -> Result<()>
         it.has_stopped_writers = true;
         interrupt.check().and(ended)?;
     }
-    Ok(())
+    let missing = definitions::missing_indexes(&mut copier.source.side, copier.target.side()?)?;
+    missing.map_or(Ok(()), |it| Err(Error::Check(format!("{}: {}", it.what, it.remedy))))
 }
 
 /// Afterwards the target has every write. Returns the fence, if the source allows one, and [`Copier::unseen_writes`].

@@ -19,16 +19,21 @@ use crate::{scan_compare, settings};
 
 type Words = Vec<Vec<u8>>;
 
+const MAX_BULK: &str = "proto-max-bulk-len";
+
 /// The commands that give the target the settings and users of the source.
 #[derive(Default)]
 pub struct Changes {
-    settings: Vec<Words>,
-    users: Vec<Words>,
+    /// The settings that decide how the keys are stored.
+    early: Vec<Words>,
+    /// These wait until the target is about to open. A later run could not tell them from the target's own, and would keep a
+    /// password that the source has revoked since.
+    late: Vec<Words>,
     pub findings: Vec<Finding>,
 }
 
 impl Changes {
-    /// Only Rubellite gets any, because the others may not know a setting or an ACL rule.
+    /// Redis and Valkey get only passwords, because they may not know a setting or an ACL rule.
     pub fn plan(source: (&Locator, &Topology), target: (&Locator, &Topology), options: &Options) -> Result<Changes> {
         let read = |(it, topology): (&Locator, &Topology)| settings::read(&it.access, topology.address());
         let (old, new, mut changes) = (read(source)?, read(target)?, Changes::default());
@@ -43,10 +48,12 @@ impl Changes {
                 Difference::Setting { directive, wanted, actual } if !is_own(directive) => {
                     let is_unset =
                         actual.as_bytes() == directive.show(&Config::default()) && !new.shares(directive.name);
-                    if options.inherits && old.shares(directive.name)
-                        || is_ours && is_unset && affects_replies(directive)
-                    {
-                        changes.settings.push(["CONFIG", "SET", directive.name, &wanted].map(Vec::from).to_vec());
+                    let is_inherited = options.inherits && old.shares(directive.name);
+                    let is_valid = directive.set_shown(&mut Config::default(), wanted.as_bytes()).is_ok();
+                    if is_inherited || is_ours && is_unset && is_valid && affects_replies(directive) {
+                        let is_early = is_inherited || directive.section() == "encodings" || directive.name == MAX_BULK;
+                        let list = if is_early { &mut changes.early } else { &mut changes.late };
+                        list.push(["CONFIG", "SET", directive.name, &wanted].map(Vec::from).to_vec());
                         copied.insert(directive.name.to_owned());
                     } else if affects_replies(directive) {
                         kept.insert(directive.name.to_owned());
@@ -57,8 +64,20 @@ impl Changes {
                     if options.inherits && old.shares("users")
                         || is_ours && drift == Drift::Missing && name != "default"
                     {
-                        changes.users.push(user_command(&lines, noun, name));
+                        changes.late.push(user_command(&lines, noun, name));
                         copied.insert(format!("the {noun} {name}"));
+                    } else if options.replaces
+                        && name != "default"
+                        && !matches!(drift, Drift::Missing | Drift::Permissions)
+                        && has_user(&old, name)
+                    {
+                        // The way back must not revive a password.
+                        let is_login = |word: &Vec<u8>| matches!(&word[..], b"on" | b"off" | b"nopass" | [b'#', ..]);
+                        let login = user_command(&lines, noun, name).into_iter().skip(3).filter(is_login);
+                        changes.late.push(
+                            ["ACL", "SETUSER", name, "resetpass"].map(Vec::from).into_iter().chain(login).collect(),
+                        );
+                        copied.insert(format!("the password of {name}"));
                     } else if drift != Drift::Revoked || has_user(&old, name) {
                         kept.insert(format!("the {noun} {name}"));
                     }
@@ -67,20 +86,23 @@ impl Changes {
             }
         }
         changes.findings = findings(&old, copied, kept);
-        changes.findings.extend(refused.into_iter().filter(|_| !changes.users.is_empty()));
+        changes.findings.extend(refused.into_iter().filter(|_| !changes.late.is_empty() && is_ours));
         Ok(changes)
     }
 
-    /// The users wait until the target is about to open, or it would keep passwords that the source revokes later.
     /// Returns whether the changes will outlast a restart.
-    pub fn apply(&self, target: &mut Side, with_users: bool) -> Result<bool> {
-        let commands = Vec::from_iter(self.settings.iter().chain(self.users.iter().filter(|_| with_users)));
-        let (is_saved, link) = (shares(target.topology.info()) || commands.is_empty(), target.link(0));
-        commands.iter().try_for_each(|words| link.ask(words).map(drop))?;
-        let has_no_acl_file = |link: &mut Link| link.setting("aclfile").map(|it| it.is_none_or(|it| it.is_empty()));
-        Ok(is_saved
-            || link.is_allowed(&["CONFIG", "REWRITE"])?
-                && (has_no_acl_file(link)? || link.is_allowed(&["ACL", "SAVE"])?))
+    pub fn apply(&self, target: &mut Side, is_opening: bool) -> Result<bool> {
+        let commands = Vec::from_iter(self.early.iter().chain(self.late.iter().filter(|_| is_opening)));
+        let is_shared = shares(target.topology.info());
+        target.links().take(if is_shared { 1 } else { usize::MAX }).try_fold(true, |is_saved, link| {
+            commands.iter().try_for_each(|words| link.ask(words).map(drop))?;
+            let has_no_acl_file = |link: &mut Link| link.setting("aclfile").map(|it| it.is_none_or(|it| it.is_empty()));
+            Ok((is_shared
+                || commands.is_empty()
+                || link.is_allowed(&["CONFIG", "REWRITE"])?
+                    && (has_no_acl_file(link)? || link.is_allowed(&["ACL", "SAVE"])?))
+                && is_saved)
+        })
     }
 }
 
@@ -96,7 +118,7 @@ fn is_own(directive: &Directive) -> bool {
 fn affects_replies(directive: &Directive) -> bool {
     directive.flags.shared
         && (matches!(directive.section(), "events" | "encodings" | "scripting" | "search" | "types")
-            || matches!(directive.name, "maxmemory-policy" | "proto-max-bulk-len"))
+            || ["maxmemory-policy", MAX_BULK].contains(&directive.name))
 }
 
 /// Makes a user or role what its line of `ACL LIST` says, or deletes one that has none.
@@ -181,16 +203,25 @@ impl Functions {
     pub fn copy(&mut self, source: &mut Side, target: &mut Side) -> Result<()> {
         let mut wanted = BTreeMap::new();
         source.links().try_for_each(|link| libraries(link).map(|own| wanted.extend(own)))?;
+        self.install(&wanted, target)
+    }
+
+    /// Ends a rehearsal. A later run would take these libraries for the target's own, also if the source has deleted them.
+    pub fn remove(&mut self, target: &mut Side) -> Result<()> {
+        self.install(&BTreeMap::new(), target)
+    }
+
+    fn install(&mut self, wanted: &BTreeMap<Vec<u8>, Vec<u8>>, target: &mut Side) -> Result<()> {
         for link in target.links() {
             let present = libraries(link)?;
             for name in present.keys().filter(|name| self.0.contains(*name) && !wanted.contains_key(*name)) {
                 link.ask(&[&b"FUNCTION"[..], b"DELETE", name])?;
             }
-            for (_, code) in wanted.iter().filter(|(name, code)| present.get(*name) != Some(code)) {
+            for (name, code) in wanted.iter().filter(|(name, code)| present.get(*name) != Some(code)) {
+                self.0.insert(name.clone());
                 link.ask(&[&b"FUNCTION"[..], b"LOAD", b"REPLACE", code])?;
             }
         }
-        self.0.extend(wanted.into_keys());
         Ok(())
     }
 }

@@ -112,7 +112,9 @@ fn attempt(it: &mut Move<'_>, is_first: bool) -> Result<()> {
             say(&copied)?;
             return cut_over::run(it, copier, &mut gate, pass);
         }
-        say(&format!("{copied} {name} stays closed, and does not follow the source."))?;
+        it.functions.remove(copier.target.side()?)?;
+        let state = if gate.is_closable { "stays closed" } else { "is left fenced" };
+        say(&format!("{copied} {name} {state}, and does not follow the source."))?;
         say(&format!("A cut-over would hold writes for about {}. To make it, add --cut-over.", seconds(pause)))
     })();
     if !gate.is_closable && gate.phase != Phase::Done && !it.is_stuck {
