@@ -99,7 +99,6 @@ pub fn before_back(work: &mut Work, force: bool) -> Result<()> {
 /// A new server that has not taken over, and holds keys of a primary that is dead or has lost them.
 struct Orphan {
     pair: Pair,
-    doors: Vec<Door>,
     ours: Seated,
     old: Option<Seated>,
 }
@@ -129,7 +128,7 @@ fn orphan(work: &mut Work) -> Result<Option<Orphan>> {
         Some(old) if guard::is_source(&work.record, &pair, &old.info) => false,
         Some(old) => refuses(work, &mut ours, old)?,
     };
-    Ok(is_lost.then_some(Orphan { pair, doors, ours, old }))
+    Ok(is_lost.then_some(Orphan { pair, ours, old }))
 }
 
 /// Lets the guard judge an old server that has restarted.
@@ -151,7 +150,7 @@ fn refuses(work: &mut Work, ours: &mut Seated, old: &Seated) -> Result<bool> {
 /// Before the steps of `--apply`: fails if the new server has the last copy, or with `force` makes it the primary.
 pub fn before_apply(work: &mut Work, force: bool) -> Result<()> {
     // The steps start a server that is not running yet, and report any other fault.
-    let Ok(Some(Orphan { pair, doors, ours, old })) = orphan(work) else { return Ok(()) };
+    let Ok(Some(Orphan { pair, ours, old })) = orphan(work) else { return Ok(()) };
     if !force {
         return Err(Error::SourceLost(pair.old));
     }

@@ -35,7 +35,7 @@ pub fn to_rubellite(work: &mut Work, pair: &Pair, old: &Address, ours: &Address)
 /// Gives a Rubellite server the users and settings of another server.
 fn copy(work: &mut Work, from: &Address, to: &Address) -> Result<()> {
     let (source, target) = (read(&work.access, from)?, read(&work.access, to)?);
-    let mut found = [differences(&source, &target), surplus_roles(&source, &target)].concat();
+    let found = [differences(&source, &target), surplus_roles(&source, &target)].concat();
     if let Some(name) = renamed_differently(&found).pop() {
         return Err(Error::RenamedDifferently { address: to.clone(), name });
     }
