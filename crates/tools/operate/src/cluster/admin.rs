@@ -70,20 +70,6 @@ impl Admin {
         }
     }
 
-    /// Waits until all nodes know each other in their roles, and serve.
-    pub fn wait_until_ready(&mut self) -> Result<()> {
-        let is_down = |it: &&Member| {
-            // The next step may be what ends a stall: adding a replica.
-            !it.report.info.is("cluster_state", "ok") && it.report.info.get("cluster_shard_stalled").is_none()
-        };
-        let rules = |cluster: &mut Cluster| {
-            let down = || cluster.members().find(is_down).map(|it| format!("{} is not ready yet", it.name));
-            let views = || cluster.members().map(Member::named_view);
-            health::stranger(views()).or_else(|| health::disagreement(views())).or_else(down).map(Next::Wait)
-        };
-        self.converge(&[Vec::from_iter(0..self.picture.nodes.len())], rules).map(drop)
-    }
-
     fn address(&self, at: usize) -> Address {
         Address::tcp(&self.picture.nodes[at].host, self.picture.nodes[at].port)
     }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use client::Address;
 use cluster_admin::capacity::Memory;
-use cluster_admin::health::write_error;
 use inspect::access::Access;
 use inspect::probe::{Depth, Probe};
 use inspect::text::{bytes, several};
@@ -221,10 +220,10 @@ fn health(access: &Access, target: &mut Side, gate: &Gate) -> Result<Option<Find
     let is_fenced = hold::limit(target.link(0))?.is_some_and(|it| it.fence() == Some(Fence::CutOver));
     let topology = &target.topology;
     let is_judged = topology.is_group() || topology.info().get("cluster_name").is_some();
-    let obstacle = match topology.primaries.iter().find_map(|it| Some((&it.address, write_error(&it.info)?))) {
+    let obstacle = match topology.primaries.iter().find_map(|it| Some((&it.address, it.info.write_obstacle()?))) {
         // `--replace` lifts that fence.
         _ if is_fenced => None,
-        Some((address, code)) => Some(format!("{address} refuses writes with {code}")),
+        Some((address, code)) => Some(format!("{address} takes no writes: {code}")),
         // A move that has begun goes on after a failover.
         None if is_judged && gate.phase == Phase::Open => Verdict::ask(access, &[]).obstacle(),
         None => None,
