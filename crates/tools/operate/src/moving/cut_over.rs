@@ -183,7 +183,8 @@ fn retire(it: &mut Move<'_>, mut nodes: Nodes, topology: &Topology, fence: Optio
             // Its group ports close, so a load balancer turns to its backup servers.
             let source = &mut it.source;
             Console::default().until_stable(|| {
-                let mut link = Link::open(&source.access, source.find()?.address())?;
+                let topology = source.find()?;
+                let mut link = Link::open(&source.access, topology.address())?;
                 let Some(limit) = hold::limit(&mut link)? else { return Err(link.bad_reply("CONFIG GET")) };
                 let fence = limit.with(Fence::CutOver).command();
                 link.ask(&[&fence[..], &["group", ""].map(str::to_owned)].concat())

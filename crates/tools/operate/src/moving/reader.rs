@@ -61,7 +61,10 @@ impl Reader {
     /// Removes the next batch from a page, and reads it. A key that changes meanwhile is reported by tracking.
     pub fn read(&mut self, page: &mut Page) -> Result<Vec<Entry>> {
         let mut name_bytes = 0;
-        let fits = |key: &&Vec<u8>| std::mem::replace(&mut name_bytes, name_bytes + key.len()) < BATCH_NAME_BYTES;
+        let fits = |key: &&Vec<u8>| {
+            name_bytes += key.len();
+            name_bytes - key.len() < BATCH_NAME_BYTES
+        };
         let count = page.keys.iter().rev().take(page.batch).take_while(fits).count();
         let keys = page.keys.split_off(page.keys.len() - count);
         let (ttl_command, start) = (if self.has_expire_time { "PEXPIRETIME" } else { "PTTL" }, self.now());
