@@ -4,7 +4,6 @@ use client::Address;
 use cluster_admin::NodeId;
 use cluster_admin::capacity::{FULL, Memory};
 use cluster_admin::layout::Layout;
-use inspect::access::Access;
 use inspect::compare::{Difference, Drift, differences};
 use inspect::picture::{Server, order};
 use inspect::text::{bytes, shown};
@@ -20,7 +19,8 @@ use crate::{renames, screen, settings};
 
 pub fn run(request: &Request, layout: &Layout, member: &Address) -> Result<()> {
     let at = |address: &Address| {
-        let mut access = Access { patience: moving::TIMEOUT, ..request.access.clone() };
+        let mut access = request.access.clone();
+        access.patience = moving::TIMEOUT;
         ((access.server.host, access.server.port), access.server.socket) = (order(address), None);
         Locator::new(access, None)
     };
