@@ -85,7 +85,7 @@ pub fn cluster_main(arguments: Arguments) -> Result<(), Failure> {
 
 /// Runs `rubellite move`.
 pub fn move_main(arguments: Arguments) -> Result<(), Failure> {
-    moving::main(arguments).map_err(failure)
+    moving::main(arguments, |access| group::Verdict::ask(access, &[]).obstacle()).map_err(failure)
 }
 
 /// Runs `rubellite compare`.

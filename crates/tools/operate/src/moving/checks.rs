@@ -18,7 +18,6 @@ use super::{definitions, hold, series};
 use crate::error::{Error, Result};
 use crate::fence::{Fence, MIN_REPLICAS};
 use crate::finding::{Finding, Weight};
-use crate::group::Verdict;
 use crate::link::Link;
 use crate::settings;
 
@@ -142,8 +141,8 @@ pub fn run(
     findings.extend(memory(&source.topology, &target.topology));
     findings.extend(definitions::missing_indexes(source, target)?);
     findings.extend(definitions::hidden_functions(source.link(0))?);
-    if options.sampling.is_some() {
-        findings.extend(health(&to.access, target, gate)?);
+    if let Some(verdict) = options.health {
+        findings.extend(health(target, gate, || verdict(&to.access))?);
     }
     if !gate.is_closable {
         let (what, why) =
@@ -216,7 +215,7 @@ fn memory(source: &Topology, target: &Topology) -> Option<Finding> {
     })
 }
 
-fn health(access: &Access, target: &mut Side, gate: &Gate) -> Result<Option<Finding>> {
+fn health(target: &mut Side, gate: &Gate, verdict: impl FnOnce() -> Option<String>) -> Result<Option<Finding>> {
     let is_fenced = hold::limit(target.link(0))?.is_some_and(|it| it.fence() == Some(Fence::CutOver));
     let topology = &target.topology;
     let is_judged = topology.is_group() || topology.info().get("cluster_name").is_some();
@@ -225,7 +224,7 @@ fn health(access: &Access, target: &mut Side, gate: &Gate) -> Result<Option<Find
         _ if is_fenced => None,
         Some((address, code)) => Some(format!("{address} takes no writes: {code}")),
         // A move that has begun goes on after a failover.
-        None if is_judged && gate.phase == Phase::Open => Verdict::ask(access, &[]).obstacle(),
+        None if is_judged && gate.phase == Phase::Open => verdict(),
         None => None,
     };
     Ok(obstacle.map(|it| Finding::blocker(format!("the target is not healthy: {it}"), "", "see `rubellite doctor`")))

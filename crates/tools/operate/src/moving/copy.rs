@@ -52,6 +52,7 @@ struct Large {
 pub struct Copier {
     pub source: Reader,
     pub target: Writer,
+    /// `None` if the source refuses tracking.
     tracker: Option<Tracker>,
     digests: Digests,
     special: HashMap<KeyId, Special>,
@@ -389,8 +390,8 @@ impl Copier {
         Ok(())
     }
 
-    pub fn stop_tracking(&mut self) {
-        self.tracker = None;
+    pub fn stop_tracking(&self) {
+        self.tracker.iter().for_each(Tracker::stop);
     }
 }
 

@@ -53,7 +53,7 @@ pub(crate) use self::topology::Locator;
 pub(crate) use self::traffic::{FLAGS as TRAFFIC_FLAGS, Sampling};
 use crate::error::{Error, Result};
 
-pub(crate) fn main(arguments: Arguments) -> Result<()> {
-    let (source, target, options) = options::read(arguments).map_err(Error::Usage)?;
+pub(crate) fn main(arguments: Arguments, health: options::Health) -> Result<()> {
+    let (source, target, options) = options::read(arguments, health).map_err(Error::Usage)?;
     run(source, target, &options)
 }

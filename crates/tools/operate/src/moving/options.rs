@@ -16,6 +16,9 @@ use crate::upgrade::command::Hook;
 pub const TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 
+/// Why `rubellite status` would not call a deployment whole.
+pub type Health = fn(&Access) -> Option<String>;
+
 pub struct Options {
     pub apply: bool,
     pub cuts_over: bool,
@@ -25,8 +28,9 @@ pub struct Options {
     pub max_pause: Duration,
     /// Patterns of the keys to leave out.
     pub skip: Vec<Vec<u8>>,
-    /// `None` if the caller has checked the traffic and the target's health.
+    /// These two are `None` if the caller has checked the traffic and the target's health.
     pub sampling: Option<Sampling>,
+    pub health: Option<Health>,
     /// The shared users and settings of the source replace the target's.
     pub inherits: bool,
 }
@@ -35,8 +39,8 @@ impl Options {
     /// For `cluster --from`, whose target is new.
     pub fn for_new_cluster(apply: bool, cuts_over: bool, max_pause: Option<Duration>) -> Options {
         let max_pause = max_pause.unwrap_or(MAX_PAUSE);
-        let (stop_writers, skip, sampling) = (None, Vec::new(), None);
-        Options { apply, cuts_over, replaces: false, stop_writers, max_pause, skip, sampling, inherits: true }
+        let (stop_writers, skip, sampling, health) = (None, Vec::new(), None, None);
+        Options { apply, cuts_over, replaces: false, stop_writers, max_pause, skip, sampling, health, inherits: true }
     }
 
     pub fn max_pause(arguments: &mut Arguments) -> Result<Option<Duration>, String> {
@@ -92,7 +96,7 @@ Exit code: 0 if the plan has no blocker, the rehearsal has succeeded, or the tar
 };
 
 /// The source, the target, and the options.
-pub fn read(mut arguments: Arguments) -> Result<(Locator, Locator, Options), String> {
+pub fn read(mut arguments: Arguments, health: Health) -> Result<(Locator, Locator, Options), String> {
     let (remote, is_inward) = match (arguments.value("--from"), arguments.value("--to")) {
         (Some(uri), None) => (remote(&mut arguments, "from", uri)?, true),
         (None, Some(uri)) => (remote(&mut arguments, "to", uri)?, false),
@@ -105,8 +109,9 @@ pub fn read(mut arguments: Arguments) -> Result<(Locator, Locator, Options), Str
     let stop_writers = arguments.path("--stop-writers")?.map(|it| Hook { option: "--stop-writers", text: it.into() });
     let max_pause = Options::max_pause(&mut arguments)?.unwrap_or(MAX_PAUSE);
     let skip = arguments.values("--skip").into_iter().map(OsString::into_vec).collect();
-    let sampling = Some(Sampling::read(&mut arguments)?);
-    let options = Options { apply, cuts_over, replaces, stop_writers, max_pause, skip, sampling, inherits: false };
+    let (sampling, health) = (Some(Sampling::read(&mut arguments)?), Some(health));
+    let options =
+        Options { apply, cuts_over, replaces, stop_writers, max_pause, skip, sampling, health, inherits: false };
     let own = Locator::new(Access::from_arguments(&mut arguments, TIMEOUT)?, None);
     Ok(if is_inward { (remote, own, options) } else { (own, remote, options) })
 }

@@ -88,6 +88,11 @@ impl Tracker {
         });
     }
 
+    /// Closes its connections.
+    pub fn stop(&self) {
+        self.0.lock().is_over = true;
+    }
+
     /// The number of reported keys. It fails if reports may be missing.
     pub fn pending(&self) -> Result<usize> {
         let state = self.0.lock();
@@ -117,7 +122,7 @@ impl Tracker {
 
 impl Drop for Tracker {
     fn drop(&mut self) {
-        self.0.lock().is_over = true;
+        self.stop();
     }
 }
 
