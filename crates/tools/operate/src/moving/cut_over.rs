@@ -12,7 +12,7 @@ use super::gate::{self, Gate, Phase};
 use super::hold::{self, Kind, Nodes};
 use super::reader::Reader;
 use super::side::Side;
-use super::topology::Topology;
+use super::topology::{Topology, shares};
 use crate::error::{Error, Result};
 use crate::fence::Fence;
 use crate::link::Link;
@@ -124,6 +124,7 @@ fn hold_and_drain(
             state.clone_into(&mut last_state);
             console.progress(state)
         };
+        is_readable(&mut copier.source.side)?.ok_or_else(|| Error::Check("upgrade the source first".to_owned()))?;
         let unseen = copier.unseen_writes()?;
         copier.round(true, &mut |state| progress(&mut it.console, state))?;
         if is_paused {
@@ -206,19 +207,27 @@ fn retire(it: &mut Move<'_>, mut nodes: Nodes, topology: &Topology, fence: Optio
     })
 }
 
+/// Behind its fence, a Rubellite with shared settings and no group or cluster answers only an import source.
+fn is_readable(source: &mut Side) -> Result<bool> {
+    let topology = &source.topology;
+    let is_superseded = shares(topology.info()) && !topology.is_group() && !topology.is_cluster();
+    Ok(!is_superseded || source.link(0).is_allowed(&["CLIENT", "IMPORT-SOURCE", "ON"])?)
+}
+
 /// Reads the source again. `unseen` is given if it is not fenced.
 fn audit(it: &mut Move<'_>, copier: &mut Copier, gate: &mut Gate, unseen: Option<u64>) -> Result<&'static str> {
     it.console.screen.switch("reading the source again");
-    let (source, skip, was_group) = (&mut it.source, &it.options.skip, copier.source.side.topology.is_group());
+    let (source, skip) = (&mut it.source, &it.options.skip);
     loop {
-        copier.source = it.console.until_stable(|| {
+        let reader = it.console.until_stable(|| {
             let topology = source.find()?;
+            topology.check_settled()?;
             (!topology.is_group()).ok_or_else(|| Error::Changing("the group is being dissolved".to_owned()))?;
-            Reader::new(Side::open(&source.access, topology)?, skip)
+            let mut side = Side::open(&source.access, topology)?;
+            is_readable(&mut side)?.then(|| Reader::new(side, skip)).transpose()
         })?;
-        if was_group && !copier.source.side.link(0).try_ask(&["CLIENT", "IMPORT-SOURCE", "ON"])?.is_ok() {
-            return Ok("A dissolved group of this release cannot be read again.");
-        }
+        let Some(reader) = reader else { return Ok("A dissolved group of 0.9.0 cannot be read again.") };
+        copier.source = reader;
         let written = copier.audit(&mut |state| it.console.progress(state))?;
         let is_busy = unseen.is_some() && copier.unseen_writes()? != unseen;
         if let Some(what) = written.or(is_busy.then(|| "see its INFO commandstats".to_owned())) {

@@ -34,7 +34,7 @@ fn a_service_without_psync_and_config_moves_into_a_group() {
 fn a_source_without_client_pause_or_without_tracking_is_fenced() {
     e2e::rubellite_only!("rubellite move");
     for (rule, finding) in [
-        (NO_PAUSE, "allows CONFIG but not CLIENT PAUSE"),
+        (NO_PAUSE, "refuse writes, with NOREPLICAS"),
         ("ACL SETUSER default -client|tracking", "refuses CLIENT TRACKING"),
     ] {
         let (source, target) = (valkey().server(), Server::start(&[]));
