@@ -48,6 +48,7 @@ impl<'a> Encoded<'a> {
 pub(super) fn append(item: Item<'_>, out: &mut Vec<u8>) {
     let (mut head, mut back) = ([0; 9], [0; 5]);
     let len = match item.canonical() {
+        Item::Int(value @ 0..=127) => return out.extend_from_slice(&[value as u8, 1]),
         Item::Int(value) => {
             let len = encode_int(value, &mut head);
             // A copy of a fixed length needs no call.

@@ -92,7 +92,7 @@ pub(super) fn stream(ctx: &mut Context<'_, '_>) -> Done {
 
 /// A group with its consumers and up to `most` deliveries of each.
 fn whole_group(reply: &mut Reply, stream: &Stream, (name, group): (&[u8], &Group), most: usize) {
-    let nobody = group.find(b"").map(|owner| group.consumer(owner)).filter(|consumer| consumer.is_nobody());
+    let nobody = group.find_nobody();
     reply.map(7 + usize::from(nobody.is_some()));
     reply.bulk(b"name");
     reply.bulk(name);
@@ -113,7 +113,7 @@ fn whole_group(reply: &mut Reply, stream: &Stream, (name, group): (&[u8], &Group
         reply.integer(pending.count.cast_signed());
     }
     reply.bulk(b"consumers");
-    reply.array(group.members().count());
+    reply.array(group.member_count());
     for consumer in group.members() {
         whole_consumer(reply, group, consumer, most);
     }
@@ -159,7 +159,7 @@ pub(super) fn groups(ctx: &mut Context<'_, '_>) -> Done {
         reply.map(6);
         reply.bulk(b"name");
         reply.bulk(name);
-        for (name, count) in [("consumers", group.members().count()), ("pending", group.pending_count())] {
+        for (name, count) in [("consumers", group.member_count()), ("pending", group.pending_count())] {
             reply.bulk(name.as_bytes());
             reply.length(count);
         }
@@ -172,7 +172,7 @@ pub(super) fn consumers(ctx: &mut Context<'_, '_>) -> Done {
     let (key, name, now) = (ctx.key(2), ctx.args.at(3), ctx.now().0);
     let (stream, reply) = existing(ctx)?;
     let Some(group) = stream.groups.get(name) else { return Err(error::stream::no_group(name, key.bytes).into()) };
-    reply.array(group.members().count());
+    reply.array(group.member_count());
     for consumer in group.members() {
         reply.map(4);
         reply.bulk(b"name");

@@ -132,12 +132,7 @@ fn packed<'w>(pack: &'w mut Writer, node: &Node<'_>) -> &'w [u8] {
         if !shares {
             pack.push(count);
         }
-        for (name, value) in entry.pairs() {
-            if !shares {
-                pack.push(name);
-            }
-            pack.push(value);
-        }
+        entry.texts().for_each(|text| pack.push(text));
         pack.push(if shares { 3 + count } else { 4 + 2 * count });
     }
     pack.finish()

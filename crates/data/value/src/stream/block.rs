@@ -89,6 +89,12 @@ impl<'a> Entry<'a> {
         })
     }
 
+    /// The values, each after its field unless the entry [shares its names](Entry::shares_names).
+    pub fn texts(&self) -> impl Iterator<Item = Item<'a>> + use<'a> {
+        let mut data = self.data;
+        std::iter::from_fn(move || (!data.is_empty()).then(|| take_text(&mut data)))
+    }
+
     /// Whether the fields are those of the block ([`Node::names`](super::Node::names)).
     pub fn shares_names(&self) -> bool {
         self.names.is_some()
@@ -294,7 +300,7 @@ impl Block {
         &self.bytes[..self.names_end as usize]
     }
 
-    pub(super) fn fields(&self) -> impl Iterator<Item = Item<'_>> {
+    pub(super) fn fields(&self) -> impl ExactSizeIterator<Item = Item<'_>> {
         let mut names = self.names();
         (0..self.fields).map(move |_| take_text(&mut names))
     }
@@ -327,12 +333,18 @@ impl Block {
         id.ms - before.ms < 1 << (u64::BITS - HEAD_BITS)
     }
 
-    /// Appends an entry whose ID is above all others.
-    pub(super) fn push(&mut self, id: StreamId, pairs: &[Pair<'_>]) {
+    /// Whether these are the block's fields.
+    pub(super) fn has_fields(&self, pairs: &[Pair<'_>]) -> bool {
         let mut names = self.names();
-        let shares =
-            pairs.len() == self.fields as usize && pairs.iter().all(|(name, _)| take_text(&mut names) == *name);
+        pairs.len() == self.fields as usize && pairs.iter().all(|(name, _)| take_text(&mut names) == *name)
+    }
+
+    /// Appends an entry whose ID is above all others. `shares` is the result of [`Block::has_fields`].
+    pub(super) fn push(&mut self, id: StreamId, pairs: &[Pair<'_>], shares: bool) {
         let before = if self.live == 0 { self.before_first() } else { self.last };
+        put_head(&mut self.bytes, before, id, u64::from(!shares));
+        // The length is known last. Its first byte is usually the only one.
+        self.bytes.push(0);
         let (start, count) = (self.bytes.len(), pairs.len() as i64);
         let mut elements = PACKED_HEAD + count;
         if !shares {
@@ -351,11 +363,13 @@ impl Block {
         let apart = |a: u64, b: u64| Listpack::cost(a.wrapping_sub(b).cast_signed());
         self.packed += Listpack::cost(0) + apart(id.ms, self.base.ms) + apart(id.seq, self.base.seq);
         self.packed += Listpack::cost(elements);
-        // The head tells the length of what is there by now, so it is written last and turned to the front.
         let data = self.bytes.len() - start;
-        put_head(&mut self.bytes, before, id, u64::from(!shares));
-        put_number(&mut self.bytes, data as u64);
-        self.bytes[start..].rotate_left(data);
+        self.bytes[start - 1] = data as u8;
+        if data >= 0x80 {
+            self.bytes[start - 1] |= 0x80;
+            put_number(&mut self.bytes, data as u64 >> 7);
+            self.bytes[start..].rotate_left(data);
+        }
         (self.last, self.live, self.ever) = (id, self.live + 1, self.ever + 1);
     }
 

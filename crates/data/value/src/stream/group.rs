@@ -34,6 +34,8 @@ pub struct Owner(u32);
 /// Of a delivery while a file is read.
 const UNOWNED: Owner = Owner(u32::MAX);
 
+const DELETED: &str = "a consumer is deleted with all its deliveries";
+
 /// A delivery that was not acknowledged.
 #[derive(Clone, Copy, Debug)]
 pub struct Pending {
@@ -125,6 +127,13 @@ impl Consumer {
     }
 }
 
+/// A consumer, or the hole that a deleted one has left. A hole has the place of the next hole.
+#[derive(Clone, Debug)]
+enum Place {
+    Taken(Consumer),
+    Hole(u32),
+}
+
 /// A consumer group; see the module's page.
 #[derive(Clone, Debug, Default)]
 pub struct Group {
@@ -135,8 +144,9 @@ pub struct Group {
     pending: Runs<Pending, RUN>,
     ages: Option<Runs<Age, RUN>>,
     turns: u32,
-    /// By place; those who are gone leave a hole for the next.
-    consumers: Vec<Option<Consumer>>,
+    consumers: Vec<Place>,
+    /// The start of the list of holes, which ends with the place after the last.
+    first_hole: u32,
     names: BTreeMap<Arc<[u8]>, Owner>,
     /// The memory of the consumers' names.
     name_bytes: usize,
@@ -159,8 +169,8 @@ enum Step {
     /// The consumer had these times: seen and active.
     Times(Owner, i64, i64),
     Added(Owner),
-    /// The consumer, without its deliveries: they are steps of their own.
-    Removed(Owner, Box<Consumer>),
+    /// The consumer, without its deliveries: they are steps of their own. A rollback finds its place as the first hole.
+    Removed(Box<Consumer>),
 }
 
 impl Record for Group {
@@ -184,17 +194,8 @@ impl Record for Group {
                     let consumer = self.consumer_at(owner);
                     (consumer.seen, consumer.active) = (seen, active);
                 }
-                Step::Added(owner) => {
-                    if let Some(consumer) = self.consumers[owner.0 as usize].take() {
-                        self.names.remove(&consumer.name);
-                        self.name_bytes -= arc_size(consumer.name.len());
-                    }
-                }
-                Step::Removed(owner, consumer) => {
-                    self.names.insert(consumer.name.clone(), owner);
-                    self.name_bytes += arc_size(consumer.name.len());
-                    self.consumers[owner.0 as usize] = Some(*consumer);
-                }
+                Step::Added(owner) => drop(self.take_consumer(owner)),
+                Step::Removed(consumer) => _ = self.put_consumer(*consumer),
             }
         }
     }
@@ -229,7 +230,7 @@ impl Group {
         let owned = pending * size_of::<StreamId>() + pending.min(self.names.len()) * OWNED_OVERHEAD;
         let consumers = match self.consumers.len() {
             0 => 0,
-            len => len.next_power_of_two().max(4) * size_of::<Option<Consumer>>(),
+            len => len.next_power_of_two().max(4) * size_of::<Place>(),
         };
         self.pending.memory() + ages + owned + consumers + map_memory(&self.names) + self.name_bytes
     }
@@ -246,12 +247,17 @@ impl Group {
 
     /// The consumers by name.
     pub fn consumers(&self) -> impl Iterator<Item = (Owner, &Consumer)> {
-        self.names.values().filter_map(|owner| Some((*owner, self.consumers.get(owner.0 as usize)?.as_ref()?)))
+        self.names.values().map(|owner| (*owner, self.consumer(*owner)))
     }
 
     /// Those who are somebody.
     pub fn members(&self) -> impl Iterator<Item = &Consumer> {
         self.consumers().map(|(_, consumer)| consumer).filter(|consumer| !consumer.is_nobody())
+    }
+
+    /// The number of [`Group::members`].
+    pub fn member_count(&self) -> usize {
+        self.names.len() - usize::from(self.find_nobody().is_some())
     }
 
     /// Who owns what was given back.
@@ -271,7 +277,8 @@ impl Group {
 
     /// A consumer that is there.
     pub fn consumer(&self, owner: Owner) -> &Consumer {
-        self.consumers[owner.0 as usize].as_ref().expect("an owner is given up with all it owns")
+        let Place::Taken(consumer) = &self.consumers[owner.0 as usize] else { unreachable!("{DELETED}") };
+        consumer
     }
 
     /// The same, to be changed.
@@ -282,47 +289,61 @@ impl Group {
     }
 
     fn consumer_at(&mut self, owner: Owner) -> &mut Consumer {
-        self.consumers[owner.0 as usize].as_mut().expect("an owner is given up with all it owns")
+        let Place::Taken(consumer) = &mut self.consumers[owner.0 as usize] else { unreachable!("{DELETED}") };
+        consumer
     }
 
     /// Adds a consumer, whose name is not taken.
     pub fn add_consumer(&mut self, name: &[u8], seen: i64) -> Owner {
-        let name: Arc<[u8]> = name.into();
-        let new = Some(Consumer { name: name.clone(), seen, active: -1, owned: Runs::new() });
-        let at = self.consumers.iter().position(Option::is_none).unwrap_or(self.consumers.len());
-        match self.consumers.get_mut(at) {
-            Some(hole) => *hole = new,
-            None => self.consumers.push(new),
-        }
-        let owner = Owner(at as u32);
-        self.name_bytes += arc_size(name.len());
-        self.names.insert(name, owner);
+        let owner = self.put_consumer(Consumer { name: name.into(), seen, active: -1, owned: Runs::new() });
         self.save(|| Step::Added(owner));
         owner
     }
 
+    fn put_consumer(&mut self, consumer: Consumer) -> Owner {
+        let owner = Owner(self.first_hole);
+        self.name_bytes += arc_size(consumer.name.len());
+        self.names.insert(consumer.name.clone(), owner);
+        if let Some(&Place::Hole(next)) = self.consumers.get(owner.0 as usize) {
+            (self.consumers[owner.0 as usize], self.first_hole) = (Place::Taken(consumer), next);
+        } else {
+            self.consumers.push(Place::Taken(consumer));
+            self.first_hole += 1;
+        }
+        owner
+    }
+
+    fn take_consumer(&mut self, owner: Owner) -> Consumer {
+        let hole = Place::Hole(std::mem::replace(&mut self.first_hole, owner.0));
+        let Place::Taken(consumer) = std::mem::replace(&mut self.consumers[owner.0 as usize], hole) else {
+            unreachable!("{DELETED}")
+        };
+        self.name_bytes -= arc_size(consumer.name.len());
+        self.names.remove(&consumer.name);
+        consumer
+    }
+
     /// Removes a consumer with all that it owns; answers how much that was.
     pub fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
-        let owner = self.names.remove(name)?;
-        self.name_bytes -= arc_size(name.len());
-        let consumer = self.consumers[owner.0 as usize].take()?;
+        let owner = self.find(name)?;
+        let consumer = self.take_consumer(owner);
         if self.is_recording() {
             for id in consumer.owned.iter() {
                 let pending = self.pending.get(*id).copied();
                 self.save(|| Step::Delivery(*id, pending));
             }
             self.save(|| {
-                Step::Removed(owner, Box::new(Consumer { name: consumer.name.clone(), owned: Runs::new(), ..consumer }))
+                Step::Removed(Box::new(Consumer { name: consumer.name.clone(), owned: Runs::new(), ..consumer }))
             });
-        }
-        if !consumer.owned.is_empty() {
-            self.ages = None;
         }
         if consumer.owned.len() > self.pending.len() / 16 {
             self.pending.retain(|pending| pending.owner != owner);
+            self.ages = None;
         } else {
             for id in consumer.owned.iter() {
-                self.pending.remove(*id);
+                if let (Some(pending), Some(ages)) = (self.pending.remove(*id), &mut self.ages) {
+                    ages.remove(pending.age().key());
+                }
             }
         }
         Some(consumer.owned.len())
@@ -456,7 +477,7 @@ impl Group {
 
     /// Whether each delivery has got its owner.
     pub fn is_owned(&self) -> bool {
-        self.pending.len() == self.consumers.iter().flatten().map(Consumer::pending).sum()
+        self.pending.len() == self.consumers().map(|(_, consumer)| consumer.pending()).sum()
     }
 }
 
@@ -472,7 +493,7 @@ impl Group {
             ages.defrag(defrag, |_, _| ());
         }
         defrag.many::<1>(self.consumers.len(), |defrag, index| {
-            if let Some(consumer) = &mut self.consumers[index] {
+            if let Place::Taken(consumer) = &mut self.consumers[index] {
                 consumer.owned.defrag(defrag, |_, _| ());
             }
         });

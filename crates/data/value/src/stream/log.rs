@@ -195,41 +195,25 @@ impl Log {
     /// Adds an entry behind the last one, in a block of its own if `fresh`. Nothing else is noted.
     fn push(&mut self, id: StreamId, pairs: &[Pair<'_>], fresh: bool) {
         if fresh || self.blocks.last().is_none_or(|shelf| !shelf.block.takes(id)) {
-            self.begin_block(id, pairs.iter().map(|(name, _)| *name));
+            self.add_block(Block::new(id, pairs.iter().map(|(name, _)| *name)));
         }
         if let Some(shelf) = self.blocks.last_mut() {
-            Arc::make_mut(&mut shelf.block).push(id, pairs);
+            let shares = shelf.block.has_fields(pairs);
+            Arc::make_mut(&mut shelf.block).push(id, pairs, shares);
             shelf.live += 1;
             self.len += 1;
         }
     }
 
-    fn begin_block<'a>(&mut self, base: StreamId, names: impl ExactSizeIterator<Item = Item<'a>>) {
+    fn add_block(&mut self, block: Block) {
         self.seal();
-        self.blocks.insert(Shelf { base, live: 0, block: Arc::new(Block::new(base, names)) });
+        self.len += block.live();
+        self.blocks.insert(Shelf { base: block.base(), live: block.live() as u32, block: Arc::new(block) });
     }
 
-    // --- as files have it: block by block
-
-    /// Begins a block in which most entries have these fields. An entry must follow. False if `base` is not above all entries.
-    pub fn load_block(&mut self, base: StreamId, names: &[Item<'_>]) -> bool {
-        let good = self.is_empty() || base > self.top_id();
-        if good {
-            self.begin_block(base, names.iter().copied());
-        }
-        good
-    }
-
-    /// Adds an entry to the block that was begun; false if its ID is not above all others.
-    pub fn load_entry(&mut self, id: StreamId, pairs: &[Pair<'_>]) -> bool {
-        let good = self.blocks.last().is_some_and(|shelf| match shelf.live {
-            0 => id >= shelf.base,
-            _ => id > shelf.block.last(),
-        });
-        if good {
-            self.push(id, pairs, false);
-        }
-        good
+    /// Begins to load a node in which most entries have these fields.
+    pub fn load_node(&mut self, base: StreamId, names: &[Item<'_>]) -> NodeLoader<'_> {
+        NodeLoader { log: self, block: Block::new(base, names.iter().copied()) }
     }
 
     /// Gives back what the last block has too much, because the next entry goes into another one.
@@ -239,13 +223,6 @@ impl Log {
             && (shelf.live > 1 || Arc::strong_count(&shelf.block) == 1)
         {
             Arc::make_mut(&mut shelf.block).seal();
-        }
-    }
-
-    /// Counts entries of the last block that were deleted before it was written to a file: they fill it as well.
-    pub fn had(&mut self, deleted: usize) {
-        if let Some(shelf) = self.blocks.last_mut() {
-            Arc::make_mut(&mut shelf.block).had(deleted);
         }
     }
 
@@ -386,6 +363,39 @@ fn index_nodes(ids: &[[u8; ID_LEN]], depth: usize) -> usize {
         _ => ids.chunk_by(|a, b| a[fork] == b[fork]).map(|ids| index_nodes(ids, fork + 1)).sum(),
     };
     usize::from(fork > depth) + 1 + below
+}
+
+/// A node of a file, which becomes a block.
+pub struct NodeLoader<'a> {
+    log: &'a mut Log,
+    block: Block,
+}
+
+impl NodeLoader<'_> {
+    /// Adds an entry, which is marked if it is known to have the node's fields. False if its ID is not above all others.
+    pub fn push(&mut self, id: StreamId, pairs: &[Pair<'_>], is_marked: bool) -> bool {
+        let (log, block) = (&mut *self.log, &mut self.block);
+        let is_in_order = match block.live() {
+            0 => id >= block.base() && (log.is_empty() || block.base() > log.top_id()),
+            _ => id > block.last(),
+        };
+        if is_in_order {
+            if !block.takes(id) {
+                let next = Block::new(id, block.fields());
+                NodeLoader { log, block: std::mem::replace(block, next) }.finish(0);
+            }
+            block.push(id, pairs, is_marked || block.has_fields(pairs));
+        }
+        is_in_order
+    }
+
+    /// Adds the block to the log, unless it is empty. Entries that were `deleted` before it was saved still fill it.
+    pub fn finish(mut self, deleted: usize) {
+        if self.block.live() > 0 {
+            self.block.had(deleted);
+            self.log.add_block(self.block);
+        }
+    }
 }
 
 /// Entries in order.

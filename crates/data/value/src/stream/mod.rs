@@ -33,7 +33,7 @@ pub use self::group::{Consumer, Group, Owner, Pending};
 pub use self::groups::Groups;
 pub use self::id::{IdText, StreamId};
 pub use self::late::{INSERTION, UNDELIVERED, decode_pairs};
-pub use self::log::{Keep, Log, Range, RangeBack, Trim};
+pub use self::log::{Keep, Log, NodeLoader, Range, RangeBack, Trim};
 pub use self::producers::{Producers, Told};
 use crate::Item;
 

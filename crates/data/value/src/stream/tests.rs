@@ -161,9 +161,50 @@ proptest! {
             }
             let owned: usize = group.consumers().map(|(_, consumer)| consumer.owned_from(StreamId::MIN).count()).sum();
             prop_assert_eq!(owned, model.len());
+            prop_assert_eq!(group.member_count(), group.members().count());
             prop_assert_eq!(group.consumers().map(|(_, consumer)| consumer.pending()).sum::<usize>(), model.len());
         }
     }
+}
+
+#[test]
+fn deleting_a_consumer_keeps_the_order_of_time_and_frees_its_place() {
+    let mut group = Group::default();
+    let owners = Vec::from_fn(40, |n| group.add_consumer(&[n as u8], 1));
+    (0..)
+        .zip(&owners)
+        .for_each(|(n, owner)| group.assign(Pending::new(StreamId::new(n, 1), 100 - n as i64, 1, *owner)));
+    let unordered = group.memory();
+    assert_eq!(group.oldest(), Some(61));
+    let order = group.memory() - unordered;
+    assert_eq!([39, 7].map(|name| group.remove_consumer(&[name])), [Some(1); 2]);
+    let memory = group.memory();
+    assert_eq!((group.oldest(), group.made_until(100, 100).len()), (Some(62), 38));
+    assert!(order > 0 && group.memory() == memory, "the order was not built again");
+    let added = [b"a", b"b", b"c"].map(|name| group.add_consumer(&name.repeat(2), 1));
+    assert!(added[..2] == [owners[7], owners[39]] && !owners.contains(&added[2]));
+    group.record(&Meter::default());
+    group.remove_consumer(&[3]);
+    for name in [b"xx", b"yy"] {
+        group.add_consumer(name, 1);
+    }
+    group.remove_consumer(&[5]);
+    group.rollback();
+    assert!((0..7).all(|n| group.find(&[n as u8]) == Some(owners[n]) && group.consumer(owners[n]).pending() == 1));
+    group.nobody();
+    assert_eq!((group.member_count(), group.consumer_count()), (41, 42));
+}
+
+#[test]
+fn a_loaded_node_may_span_more_time_than_a_block() {
+    let (mut log, name) = (Log::default(), Item::Bytes(b"field"));
+    let ids = [1 << 62, (1 << 62) + 1, u64::MAX].map(|ms| StreamId::new(ms, 0));
+    let mut loader = log.load_node(StreamId::MIN, &[name]);
+    assert!(ids.iter().all(|id| loader.push(*id, &[(name, Item::Int(1))], true)));
+    assert!(!loader.push(ids[1], &[(name, Item::Int(1))], true));
+    loader.finish(0);
+    assert!(log.iter().map(|entry| entry.id).eq(ids));
+    assert_eq!((log.len(), log.blocks(), log.first_id()), (3, 2, ids[0]));
 }
 
 #[test]

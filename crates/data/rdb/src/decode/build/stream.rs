@@ -230,7 +230,7 @@ fn node(log: &mut Log, base: StreamId, mut items: listpack::Iter<'_>) -> Option<
     if items.next()?.int()? != 0 {
         return None;
     }
-    let (had, mut pairs, mut is_begun) = (deleted, Vec::<Pair<'_>>::new(), false);
+    let (had, mut pairs, mut loader) = (deleted, Vec::<Pair<'_>>::new(), log.load_node(base, &names));
     while live + deleted > 0 {
         let flags = items.next()?.int()?;
         let (ms, seq) = (items.next()?.int()?, items.next()?.int()?);
@@ -256,13 +256,11 @@ fn node(log: &mut Log, base: StreamId, mut items: listpack::Iter<'_>) -> Option<
             continue;
         }
         live = live.checked_sub(1)?;
-        if !std::mem::replace(&mut is_begun, true) && !log.load_block(base, &names) || !log.load_entry(id, &pairs) {
+        if !loader.push(id, &pairs, flags & SAME_FIELDS != 0) {
             return None;
         }
     }
-    if is_begun {
-        log.had(had as usize);
-    }
+    loader.finish(had as usize);
     items.next().is_none().then_some(())
 }
 
