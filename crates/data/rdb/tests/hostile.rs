@@ -403,6 +403,24 @@ fn announced_lengths_are_not_believed() {
     }
 }
 
+#[test]
+fn a_hash_of_many_short_fields_is_checked_like_any_other() {
+    confined();
+    let limits = Limits::default();
+    let payload = |announced: u16, names: &[String]| {
+        let fields = names.iter().flat_map(|name| [blob(name.as_bytes()), vec![0xC0, 7]]).flatten();
+        sealed(4, &Vec::from_iter((0x4000 | announced).to_be_bytes().into_iter().chain(fields)))
+    };
+    let mut names = Vec::from_fn(1000, |n| if n.is_multiple_of(2) { format!("{n}") } else { format!("user:{n}") });
+    let good = payload(1000, &names);
+    let Ok(Content::Value(Value::Hash(hash))) = dump::read(&good, &limits, Acceptance::Strict, true) else { panic!() };
+    assert!(names.iter().all(|name| hash.get(name.as_bytes()) == Some(Item::Int(7))));
+    assert!((hash.len(), hash.encoding()) == (1000, "hashtable") && judge(&good, &limits));
+    assert!(!judge(&payload(1001, &names), &limits) && !judge(&payload(999, &names), &limits));
+    names[999] = "4".into();
+    assert!(!judge(&payload(1000, &names), &limits));
+}
+
 /// Lengths, counts and encodings are near the start of a payload, and terminators at its end. Random damage rarely makes one of them
 /// wrong by exactly one.
 #[test]

@@ -165,7 +165,8 @@ impl Build {
                 };
                 let left = reader.length()?;
                 let start = reader.at();
-                if let Some(hash) = (kind == Kind::HASH).then(|| few_fields(reader, left, limits)).flatten() {
+                let at_once = if exceeds(left, Hash::FEW_FIELDS) { short_fields } else { few_fields };
+                if let Some(hash) = (kind == Kind::HASH).then(|| at_once(reader, left, limits)).flatten() {
                     return Ok(Begun::Done(non_empty(Value::Hash(hash))));
                 }
                 reader.rewind(start);
@@ -414,6 +415,22 @@ fn few_fields(reader: &mut Reader<'_>, count: u64, limits: &Limits) -> Option<Ha
     }
     let text = |at: usize| &texts[ends[at]..ends[at + 1]];
     Hash::from_few((0..count).map(|at| [text(2 * at), text(2 * at + 1)]), limits)
+}
+
+/// The same for a larger hash of short fields, which then needs no page splits. Memory is only taken for fields that were read.
+fn short_fields(reader: &mut Reader<'_>, count: u64, limits: &Limits) -> Option<Hash> {
+    // More would stall a load, and longer ones overfill pages that then have to be made again.
+    const MOST_FIELDS: usize = 8192;
+    const FIELD_BYTES: usize = 40;
+    let count =
+        usize::try_from(count).ok().filter(|count| *count > limits.hash_listpack_entries && *count <= MOST_FIELDS)?;
+    let end = reader.at() + count * FIELD_BYTES;
+    let mut item = || match reader.text().ok().filter(|_| reader.at() <= end)? {
+        Text::Plain(bytes) => Some(Item::Bytes(bytes)),
+        Text::Int(value) => Some(Item::Int(value.into())),
+        Text::Lzf { .. } => None,
+    };
+    Hash::from_many(&(0..count).map(|_| Some([item()?, item()?])).collect::<Option<Vec<_>>>()?, limits)
 }
 
 /// The expiry that stands relative to the earliest one.

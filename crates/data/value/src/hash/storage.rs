@@ -90,6 +90,14 @@ impl Hash {
         Few::of(fields, limits).map(|few| few.hash())
     }
 
+    /// The hash of these names and values, whose pages are each made in one step. `None` if they are within the limits of a
+    /// listpack or a single page, or if a name repeats.
+    pub fn from_many(fields: &[[Item<'_>; 2]], limits: &Limits) -> Option<Hash> {
+        let is_large = fields.len() > PAGE_ELEMENTS.max(limits.hash_listpack_entries);
+        (is_large && crate::all_differ(fields.iter().map(|[name, _]| *name)))
+            .then(|| Hash { repr: Repr::big(Box::new(Pages::from_distinct(fields.iter().copied(), false))) })
+    }
+
     /// Gives an empty hash these names and values as HSET does, and [packs](Hash::pack) it.
     pub fn fill<'a>(
         &mut self,
