@@ -352,11 +352,28 @@ fn merge_wide(bytes: &[u8], into: &mut Registers) {
 
 /// Raises a HyperLogLog to these registers. Its count is unknown then.
 pub fn store(bytes: &mut Vec<u8>, registers: &Registers, most: usize) -> Result<(), Corrupt> {
-    for (index, value) in registers.iter().enumerate().filter(|(_, value)| **value > 0) {
+    let mut raised = registers.iter().enumerate().filter(|(_, value)| **value > 0);
+    while !is_dense(bytes)
+        && let Some((index, value)) = raised.next()
+    {
         raise(bytes, index, *value, most)?;
+    }
+    if is_dense(bytes) {
+        store_dense(bytes, *registers);
     }
     forget_count(bytes);
     Ok(())
+}
+
+/// Eight registers at a time: the reverse of [`dense_eights`].
+fn store_dense(bytes: &mut [u8], mut registers: Registers) {
+    merge_dense(bytes, &mut registers);
+    for (six, eight) in bytes[HEADER..].as_chunks_mut::<6>().0.iter_mut().zip(registers.as_chunks().0) {
+        let word = u64::from_le_bytes(*eight);
+        let word = word & 0x003f_003f_003f_003f | word >> 2 & 0x0fc0_0fc0_0fc0_0fc0;
+        let word = word & 0x0000_0fff_0000_0fff | word >> 4 & 0x00ff_f000_00ff_f000;
+        six.copy_from_slice(&(word & 0xff_ffff | word >> 32 << 24).to_le_bytes()[..6]);
+    }
 }
 
 // --- the count
@@ -562,6 +579,22 @@ mod tests {
             let mut bytes = [&b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\0"[..], &noise].concat();
             let _ = (count(&bytes), merge(&bytes, &mut [0; REGISTERS]), decode(&bytes));
             let _ = add(&mut bytes, &element.to_le_bytes(), 3000);
+        }
+    }
+
+    #[test]
+    #[cfg_attr(miri, ignore = "slow")]
+    fn storing_all_registers_is_like_raising_each() {
+        // One stays sparse, one becomes dense on the way, and one is dense already.
+        for (elements, step) in [(100u32, 90), (100, 1), (20_000, 3)] {
+            let mut stored = empty();
+            (0..elements).for_each(|element| _ = add(&mut stored, &element.to_le_bytes(), 3000));
+            let value = |index: usize| hash(&index.to_le_bytes()) as u8 % if step == 90 { 8 } else { 64 };
+            let all: Registers = std::array::from_fn(|index| if index.is_multiple_of(step) { value(index) } else { 0 });
+            let mut raised = stored.clone();
+            (0..REGISTERS).for_each(|index| _ = raise(&mut raised, index, all[index], 3000));
+            assert_eq!(store(&mut stored, &all, 3000), Ok(()));
+            assert_eq!((is_dense(&stored), &stored), (step != 90, &raised));
         }
     }
 
