@@ -8,6 +8,7 @@
 //! | string, bitmap, HyperLogLog | a page of 256 bytes | `raw.rs` |
 //! | list | a node | `structures::quicklist` |
 //! | set, hash | an element, with its expiry | `structures::pages` |
+//! | filter, count-min sketch, top-k | a cell; after many, a page | `sketches::pages` |
 //! | sorted set | a member, with its score | `zset/tree.rs` |
 //! | stream | a block, a group, a consumer, a delivery, a producer's message | `stream/` |
 //! | vector set | a row: an element's vector, label or neighbours | `vectors/undo.rs` |

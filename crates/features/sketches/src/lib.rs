@@ -10,7 +10,7 @@
 //! 1. Hashes and stored bytes are those of Redis, so a value gives the same answers on either server.
 //! 2. A write depends only on its arguments and on state that an RDB file holds, and a read changes nothing. So replicas and AOF
 //!    replay arrive at the same bytes, from whichever snapshot they start.
-//! 3. A clone shares all pages, and a write copies only those that it changes.
+//! 3. A clone shares all pages, and a write copies only those that it changes. A few writes in a script copy none.
 //! 4. A size is checked before it is allocated.
 #![forbid(unsafe_code)]
 

@@ -10,6 +10,8 @@
 //! An array of up to 4 kB is one allocation. One level of branches covers 510 kB, two cover 64 MB and three 8 GB.
 //! The depth varies, unlike in the paged array of search indexes, because a server may hold millions of small sketches.
 //!
+//! For the rollback of a script it [records](Record) the first elements that change, and then shares its pages with the log.
+//!
 //! Costs: a clone O(1); an access O(levels). The first write to a shared page copies that page and the branches above it.
 
 use std::ops::{Index, IndexMut, Range};
@@ -17,11 +19,17 @@ use std::sync::Arc;
 
 use structures::defrag::Defrag;
 use structures::footprint::arc_size;
+use structures::undo::{LogSlot, Meter, Record};
 
 /// With the two reference counts, a page fills one of the allocator's size classes.
 const PAGE_BYTES: usize = 4096 - 2 * size_of::<usize>();
 const FANOUT_BITS: u32 = 7;
 const FANOUT: usize = 1 << FANOUT_BITS;
+
+/// The most elements in an undo log.
+const UNDO_STEPS: usize = 256;
+/// About what an undo log takes.
+const UNDO_BYTES: usize = 1024;
 
 /// The array.
 #[derive(Clone)]
@@ -31,6 +39,14 @@ pub struct Pages<T> {
     height: u32,
     len: usize,
     memory: usize,
+    undo: LogSlot<Undo<T>>,
+}
+
+struct Undo<T> {
+    /// Elements as they were before each change.
+    steps: Vec<(usize, T)>,
+    /// The array as it was after those changes, if more have followed.
+    later: Option<Node<T>>,
 }
 
 #[derive(Clone)]
@@ -71,7 +87,7 @@ impl<T: Clone> Pages<T> {
             level = level.chunks(FANOUT).map(|children| Node::Branch(children.into())).collect();
             height += 1;
         }
-        Pages { root: level.swap_remove(0), height, len, memory }
+        Pages { root: level.swap_remove(0), height, len, memory, undo: LogSlot::default() }
     }
 
     /// The number of elements.
@@ -144,11 +160,25 @@ impl<T: Clone> Pages<T> {
 
     /// Overwrites the elements from `at` on.
     pub fn write(&mut self, mut at: usize, mut items: &[T]) {
+        if let Some(undo) = self.undo.as_mut() {
+            undo.later.get_or_insert_with(|| self.root.clone());
+        }
         while !items.is_empty() {
             let run = self.run_mut(at);
             let (now, later) = items.split_at(run.len().min(items.len()));
             run[..now.len()].clone_from_slice(now);
             (at, items) = (at + now.len(), later);
+        }
+    }
+
+    /// Notes in the undo log that an element is about to change.
+    fn save(&mut self, at: usize) {
+        let element = self[at].clone();
+        let Some(undo) = self.undo.as_mut().filter(|undo| undo.later.is_none()) else { return };
+        if undo.steps.len() < UNDO_STEPS {
+            undo.steps.push((at, element));
+        } else {
+            undo.later = Some(self.root.clone());
         }
     }
 
@@ -201,7 +231,35 @@ impl<T: Clone> Index<usize> for Pages<T> {
 impl<T: Clone> IndexMut<usize> for Pages<T> {
     #[inline]
     fn index_mut(&mut self, at: usize) -> &mut T {
+        if self.undo.is_some() {
+            self.save(at);
+        }
         &mut self.run_mut(at)[0]
+    }
+}
+
+impl<T: Clone> Record for Pages<T> {
+    fn record(&mut self, meter: &Meter) {
+        self.undo.start(|| {
+            meter.add(UNDO_BYTES);
+            Undo { steps: Vec::new(), later: None }
+        });
+    }
+
+    fn is_recording(&self) -> bool {
+        self.undo.is_some()
+    }
+
+    fn rollback(&mut self) {
+        let Some(undo) = self.undo.take() else { return };
+        if let Some(root) = undo.later {
+            self.root = root;
+        }
+        undo.steps.into_iter().rev().for_each(|(at, element)| self[at] = element);
+    }
+
+    fn commit(&mut self) {
+        *self.undo = None;
     }
 }
 
@@ -234,6 +292,21 @@ mod tests {
         assert_eq!(copied.count(), 1);
         assert_eq!((pages[1_234_567], clone[1_234_567]), (1, 0));
         assert!((2_000_000..2_040_000).contains(&pages.memory()), "{}", pages.memory());
+    }
+
+    #[test]
+    fn an_undo_log_copies_no_page_for_a_few_writes_and_stays_short_after_many() {
+        for (writes, copies) in [(UNDO_STEPS, false), (10 * UNDO_STEPS, true)] {
+            let mut pages = Pages::filled(100_000, 0u8);
+            let before = addresses(&pages);
+            pages.record(&Meter::default());
+            (0..writes).for_each(|n| pages[n % 200 * 499] += 1);
+            assert_eq!((addresses(&pages) != before, pages.undo.as_ref().unwrap().steps.len()), (copies, UNDO_STEPS));
+            pages.write(4000, &[9; 200]);
+            pages[4100] = 3;
+            pages.rollback();
+            assert!(!pages.is_recording() && pages.iter().all(|byte| *byte == 0));
+        }
     }
 
     #[test]

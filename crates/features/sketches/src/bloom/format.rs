@@ -78,6 +78,7 @@ impl Chain {
 
 impl Shape for Chain {
     const LAST_CHUNK: Option<&'static [u8]> = Some(b"");
+    const SHRINKS: bool = false;
 
     fn descriptor() -> &'static ValueType {
         &TYPE

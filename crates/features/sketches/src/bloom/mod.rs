@@ -1,7 +1,7 @@
 //! Bloom filters: `BF.*`.
 
 mod add;
-mod chain;
+pub mod chain;
 mod format;
 mod info;
 

@@ -3,7 +3,7 @@
 mod incrby;
 mod init;
 mod merge;
-mod sketch;
+pub mod sketch;
 
 use command::binding::{Binding, keys};
 use command::row::arg::{block, double, integer, key, string};

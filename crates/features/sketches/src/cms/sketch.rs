@@ -8,6 +8,7 @@
 //! ```
 
 use structures::defrag::Defrag;
+use structures::undo::{LogSlot, Meter, Record};
 use value::extension::{DataType, Format, Invalid, Reader, Sample, SitePolicy, ValueType, Writer, loader};
 
 use crate::grid::Grid;
@@ -42,6 +43,8 @@ pub struct CountMin {
     /// The sum of all increments.
     pub total: u64,
     counters: Pages<Counter>,
+    /// The total when the undo log started.
+    before: LogSlot<u64>,
 }
 
 impl CountMin {
@@ -51,7 +54,7 @@ impl CountMin {
     }
 
     pub fn new(grid: Grid) -> Self {
-        CountMin { grid, total: 0, counters: Pages::filled(grid.cells(), [0; 4]) }
+        CountMin { grid, total: 0, counters: Pages::filled(grid.cells(), [0; 4]), before: LogSlot::default() }
     }
 
     /// Returns the new estimate. Counters stop at `u32::MAX`.
@@ -85,7 +88,7 @@ impl CountMin {
             fits &= sums.iter().all(|sum| u32::try_from(*sum).is_ok());
             sums.into_iter().map(|sum| (sum as u32).to_le_bytes()).collect()
         });
-        fits.then_some(CountMin { grid, total, counters })
+        fits.then_some(CountMin { grid, total, counters, before: LogSlot::default() })
     }
 }
 
@@ -113,10 +116,36 @@ impl DataType for CountMin {
         let grid = Grid::new(input.unsigned().await?, input.unsigned().await?).ok_or(DAMAGED)?;
         let total = input.unsigned().await?;
         let counters = Pages::from_bytes(&input.string().await?, grid.cells()).ok_or(DAMAGED)?;
-        Ok(CountMin { grid, total, counters })
+        Ok(CountMin { grid, total, counters, before: LogSlot::default() })
     }
 
     fn defrag(&mut self, defrag: &mut Defrag<'_>) {
         self.counters.defrag(defrag, |_, _| ());
+    }
+
+    fn recorder(&mut self) -> Option<&mut dyn Record> {
+        Some(self)
+    }
+}
+
+impl Record for CountMin {
+    fn record(&mut self, meter: &Meter) {
+        self.before.start(|| self.total);
+        self.counters.record(meter);
+    }
+
+    fn is_recording(&self) -> bool {
+        self.before.is_some()
+    }
+
+    fn rollback(&mut self) {
+        let Some(before) = self.before.take() else { return };
+        self.total = *before;
+        self.counters.rollback();
+    }
+
+    fn commit(&mut self) {
+        *self.before = None;
+        self.counters.commit();
     }
 }

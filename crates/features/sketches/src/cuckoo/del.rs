@@ -9,7 +9,7 @@ use crate::filter::Filter;
 
 pub fn del(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(1);
-    let Filter { shape, arrays } = ctx.space.edit::<Filter<Table>>(&key)?.ok_or(cuckoo::NOT_FOUND)?;
+    let Filter { shape, arrays, .. } = ctx.space.edit::<Filter<Table>>(&key)?.ok_or(cuckoo::NOT_FOUND)?;
     let is_removed = shape.remove(arrays, Entry::of(ctx.args.at(2)));
     if is_removed {
         call::changed(ctx, &key);
@@ -20,7 +20,7 @@ pub fn del(ctx: &mut Context<'_, '_>) -> Done {
 
 pub fn compact(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(1);
-    let Filter { shape, arrays } = ctx.space.edit::<Filter<Table>>(&key)?.ok_or(cuckoo::NOT_FOUND)?;
+    let Filter { shape, arrays, .. } = ctx.space.edit::<Filter<Table>>(&key)?.ok_or(cuckoo::NOT_FOUND)?;
     shape.compact(arrays);
     call::changed(ctx, &key);
     ctx.reply.ok();

@@ -64,6 +64,7 @@ impl Table {
 
 impl Shape for Table {
     const LAST_CHUNK: Option<&'static [u8]> = None;
+    const SHRINKS: bool = true;
 
     fn descriptor() -> &'static ValueType {
         &TYPE

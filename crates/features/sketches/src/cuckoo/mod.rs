@@ -4,7 +4,7 @@ mod add;
 mod del;
 mod format;
 mod info;
-mod table;
+pub mod table;
 
 use command::binding::{Binding, keys};
 use command::keyspec::{KeyFlags, KeySpec};

@@ -5,6 +5,7 @@ use std::fmt::Debug;
 use resp::error::Error;
 use structures::defrag::Defrag;
 use structures::packed::size_class;
+use structures::undo::{LogSlot, Meter, Record};
 use value::extension::{DataType, Invalid, Reader, ValueType, Writer};
 
 use crate::pages::Pages;
@@ -26,6 +27,9 @@ pub enum Insertion {
 pub trait Shape: Clone + Debug + Send + Sync + 'static {
     /// The chunk with which `SCANDUMP` ends.
     const LAST_CHUNK: Option<&'static [u8]>;
+
+    /// Whether a change can drop sub-filters other than the first.
+    const SHRINKS: bool;
 
     /// The descriptor of filters of this kind.
     fn descriptor() -> &'static ValueType;
@@ -74,6 +78,8 @@ pub trait Shape: Clone + Debug + Send + Sync + 'static {
 pub struct Filter<S> {
     pub shape: S,
     pub arrays: Vec<Array>,
+    /// The shape when the undo log started.
+    before: LogSlot<S>,
 }
 
 impl<S: Shape> Filter<S> {
@@ -85,7 +91,7 @@ impl<S: Shape> Filter<S> {
     /// A filter with these arrays.
     pub fn of(shape: S, mut arrays: Vec<Array>) -> Self {
         arrays.shrink_to_fit();
-        Filter { shape, arrays }
+        Filter { shape, arrays, before: LogSlot::default() }
     }
 
     /// Takes the result of [`Shape::grown`].
@@ -134,6 +140,35 @@ impl<S: Shape> DataType for Filter<S> {
             defrag.vec(&mut self.arrays);
         });
         defrag.many::<1>(self.arrays.len(), |defrag, at| self.arrays[at].defrag(defrag, |_, _| ()));
+    }
+
+    /// An array that is dropped would take its undo log along.
+    fn recorder(&mut self) -> Option<&mut dyn Record> {
+        if !S::SHRINKS || self.arrays.len() == 1 || self.is_recording() { Some(self) } else { None }
+    }
+}
+
+impl<S: Shape> Record for Filter<S> {
+    fn record(&mut self, meter: &Meter) {
+        self.before.start(|| self.shape.clone());
+        self.arrays.iter_mut().for_each(|array| array.record(meter));
+    }
+
+    fn is_recording(&self) -> bool {
+        self.before.is_some()
+    }
+
+    fn rollback(&mut self) {
+        let Some(before) = self.before.take() else { return };
+        self.shape = *before;
+        self.arrays.truncate(self.shape.array_lens().count());
+        self.arrays.shrink_to_fit();
+        self.arrays.iter_mut().for_each(Array::rollback);
+    }
+
+    fn commit(&mut self) {
+        *self.before = None;
+        self.arrays.iter_mut().for_each(Array::commit);
     }
 }
 

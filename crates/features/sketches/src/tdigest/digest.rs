@@ -55,6 +55,8 @@ pub struct TDigest {
     /// The part of that which was there after the last compression or load. It only informs `TDIGEST.INFO`.
     pub merged: Tally,
     centroids: Pages<Centroid>,
+    /// So many of the first centroids are known to be sorted.
+    ordered: u32,
     /// It is not counted as memory, because a read must not change that.
     spans: OnceLock<Arc<[Span]>>,
 }
@@ -70,6 +72,7 @@ impl TDigest {
             all,
             merged,
             centroids,
+            ordered: 0,
             spans: OnceLock::new(),
         }
     }
@@ -78,7 +81,7 @@ impl TDigest {
     pub fn with_centroids(mut self, centroids: &[Centroid]) -> Option<Self> {
         let weight = centroids.iter().fold(0u64, |sum, centroid| sum.saturating_add(centroid.weight as u64));
         self.all = Tally { nodes: centroids.len(), weight };
-        (self.merged, self.centroids) = (self.all, Pages::from_slice(centroids));
+        (self.merged, self.centroids, self.ordered) = (self.all, Pages::from_slice(centroids), 0);
         self.spans.take();
         self.has_room_for(0).then_some(self)
     }
@@ -125,8 +128,13 @@ impl TDigest {
             longer.resize((2 * len).clamp(8, self.capacity()).max(len + 1), Centroid::default());
             self.centroids = Pages::from_slice(&longer);
         }
+        if self.spans.take().is_some() {
+            // Reads and writes alternate, so the next read should have to sort only what is new.
+            let sorted = self.sorted();
+            self.centroids.write(0, &sorted);
+            self.ordered = len.try_into().unwrap_or(u32::MAX);
+        }
         self.centroids[len] = centroid;
-        self.spans.take();
         self.all = Tally { nodes: len + 1, weight: self.all.weight + centroid.weight as u64 };
         self.include(centroid.mean, centroid.mean);
     }
@@ -136,7 +144,7 @@ impl TDigest {
             let centroids = self.compressed();
             self.centroids.write(0, &centroids);
             self.spans.take();
-            self.all.nodes = centroids.len();
+            (self.all.nodes, self.ordered) = (centroids.len(), 0);
             self.merged = self.all;
             self.compressions = self.compressions.saturating_add(1);
         }
@@ -148,8 +156,14 @@ impl TDigest {
 
     /// All centroids, in the order of their means.
     pub fn sorted(&self) -> Vec<Centroid> {
-        let mut centroids = self.to_vec();
-        centroids.sort_unstable_by(order);
+        let (mut centroids, mut end) = (self.to_vec(), self.ordered as usize);
+        centroids[end..].sort_unstable_by(order);
+        let newer = if end == 0 { Vec::new() } else { centroids[end..].to_vec() };
+        for (below, centroid) in newer.into_iter().enumerate().rev() {
+            let at = centroids[..end].partition_point(|other| order(other, &centroid).is_le());
+            centroids.copy_within(at..end, at + below + 1);
+            (centroids[at + below], end) = (centroid, at);
+        }
         centroids
     }
 
@@ -172,7 +186,7 @@ impl TDigest {
         centroids
     }
 
-    /// The compressed centroids. The first call after a write takes O(n log n).
+    /// The compressed centroids. The first call after a write takes O(n), and sorts what was added since the last one.
     pub fn spans(&self) -> &[Span] {
         self.spans.get_or_init(|| {
             let mut total = 0.0;
@@ -224,5 +238,22 @@ mod tests {
         assert!(std::ptr::eq(digest.spans(), digest.spans()));
         digest.add(2.0);
         assert_eq!(digest.spans().len(), 2);
+    }
+
+    #[test]
+    fn reads_between_writes_leave_little_to_sort_and_change_no_result() {
+        let (mut read, mut unread, mut random) =
+            (TDigest::new(50), TDigest::new(50), structures::random::Random::new(1));
+        for _ in 0..300 {
+            let (count, compressions) = (1 + random.below(5), read.compressions);
+            read.spans();
+            for _ in 0..count {
+                let observation = random.below(200) as f64;
+                read.add(observation);
+                unread.add(observation);
+            }
+            assert!(read.compressions > compressions || read.all.nodes - read.ordered as usize <= 5);
+            assert_eq!((read.sorted(), unread.ordered), (unread.sorted(), 0));
+        }
     }
 }

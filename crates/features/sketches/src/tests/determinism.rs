@@ -2,8 +2,12 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
+use structures::undo::{Meter, Record};
+use value::extension::DataType;
 
 use super::*;
+use crate::filter::Filter;
+use crate::{bloom, cms, cuckoo, topk};
 
 /// Small structures, so that they grow, collide and compress: how one is created, and commands with `#` for a number.
 const KINDS: [(&str, &[&str]); 5] = [
@@ -16,6 +20,27 @@ const KINDS: [(&str, &[&str]); 5] = [
         &["TDIGEST.ADD k # # # # # #", "TDIGEST.ADD k #", "TDIGEST.QUANTILE k 0.5", "TDIGEST.MERGE k 1 k OVERRIDE"],
     ),
 ];
+
+/// Passes the undo log of the key, which has one of the first four kinds, to `f`. False if it has none.
+fn with_recorder(keyspace: &mut Keyspace, kind: usize, f: fn(&mut dyn Record)) -> bool {
+    fn of<T: DataType>(keyspace: &mut Keyspace, f: fn(&mut dyn Record)) -> bool {
+        keyspace.look(|space| {
+            let key = space.key(b"k");
+            DataType::recorder(space.edit::<T>(&key).unwrap().unwrap()).map(f).is_some()
+        })
+    }
+    match kind {
+        0 => of::<Filter<bloom::chain::Chain>>(keyspace, f),
+        1 => of::<Filter<cuckoo::table::Table>>(keyspace, f),
+        2 => of::<cms::sketch::CountMin>(keyspace, f),
+        _ => of::<topk::keeper::TopK>(keyspace, f),
+    }
+}
+
+fn command(commands: &[&str], (what, numbers): (usize, [u8; 6])) -> String {
+    let fill = |line: String, number: &u8| line.replacen('#', &(number % 40).to_string(), 1);
+    numbers.iter().fold(commands[what % commands.len()].to_owned(), fill)
+}
 
 proptest! {
     #![proptest_config(cases(150))]
@@ -34,14 +59,33 @@ proptest! {
                 prop_assert_eq!(restore(&mut replica, "k", &snapshot), "OK");
                 primary.run("COPY k clone");
             }
-            let fill = |line: String, number: &u8| line.replacen('#', &(number % 40).to_string(), 1);
-            primary.run(&numbers.iter().fold(commands[what % commands.len()].to_owned(), fill));
+            primary.run(&command(commands, (what, numbers)));
             for effect in primary.effects().iter().filter(|_| at >= snapshot_at) {
                 replica.run(effect);
             }
         }
         prop_assert_eq!(dump(&mut primary, "k"), dump(&mut replica, "k"));
         prop_assert_eq!(dump(&mut primary, "clone"), snapshot);
+    }
+
+    #[test]
+    fn a_rollback_restores_the_bytes(
+        kind in 0..4usize, steps in vec((0usize..12, any::<[u8; 6]>()), 1..200), start in 0usize..12,
+    ) {
+        let ((create, commands), mut s) = (KINDS[kind], keyspace());
+        // A merge replaces the value, so the keyspace rolls that back.
+        let commands = Vec::from_iter(commands.iter().copied().filter(|line| !line.contains("MERGE")));
+        let (before, during) = steps.split_at(start.min(steps.len()));
+        s.run(create);
+        before.iter().for_each(|step| _ = s.run(&command(&commands, *step)));
+        let expected = (dump(&mut s, "k"), s.run("MEMORY USAGE k"));
+        if with_recorder(&mut s, kind, |log| log.record(&Meter::default())) {
+            during.iter().for_each(|step| _ = s.run(&command(&commands, *step)));
+            prop_assert!(with_recorder(&mut s, kind, |log| log.rollback()));
+            prop_assert_eq!((dump(&mut s, "k"), s.run("MEMORY USAGE k")), expected);
+        } else {
+            prop_assert!(create.starts_with("CF") && start > 1, "only a cuckoo filter that has grown is cloned");
+        }
     }
 }
 

@@ -9,6 +9,7 @@
 //! The padding of the first entry holds the number of additions. Redis ignores it, and any value is valid.
 
 use structures::defrag::Defrag;
+use structures::undo::Record;
 use value::extension::{DataType, Extension, Format, Invalid, Reader, Sample, SitePolicy, ValueType, Writer, loader};
 
 use super::keeper::{Entry, TopK};
@@ -108,5 +109,9 @@ impl DataType for TopK {
 
     fn defrag(&mut self, defrag: &mut Defrag<'_>) {
         self.relocate(defrag);
+    }
+
+    fn recorder(&mut self) -> Option<&mut dyn Record> {
+        Some(self)
     }
 }

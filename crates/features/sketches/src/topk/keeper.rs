@@ -15,6 +15,7 @@ use std::sync::Arc;
 use structures::defrag::Defrag;
 use structures::footprint::arc_size;
 use structures::murmur::{hash32, hash64};
+use structures::undo::{LogSlot, Meter, Record};
 
 use crate::grid::Grid;
 use crate::pages::Pages;
@@ -47,6 +48,8 @@ pub struct TopK {
     pub buckets: Pages<Bucket>,
     heap: Pages<Entry>,
     name_bytes: usize,
+    /// `additions` and `name_bytes` when the undo log started.
+    before: LogSlot<(u32, usize)>,
 }
 
 impl TopK {
@@ -62,7 +65,15 @@ impl TopK {
 
     /// A sketch from its parts. The heap is not empty.
     pub fn of(grid: Grid, decay: f64, additions: u32, buckets: Pages<Bucket>, heap: Pages<Entry>) -> Self {
-        TopK { grid, decay, additions, buckets, name_bytes: heap.iter().map(Entry::memory).sum(), heap }
+        TopK {
+            grid,
+            decay,
+            additions,
+            buckets,
+            name_bytes: heap.iter().map(Entry::memory).sum(),
+            heap,
+            before: LogSlot::default(),
+        }
     }
 
     pub fn heap(&self) -> &Pages<Entry> {
@@ -180,6 +191,31 @@ impl TopK {
                 defrag.arc_slice(name);
             }
         });
+    }
+}
+
+impl Record for TopK {
+    fn record(&mut self, meter: &Meter) {
+        self.before.start(|| (self.additions, self.name_bytes));
+        self.buckets.record(meter);
+        self.heap.record(meter);
+    }
+
+    fn is_recording(&self) -> bool {
+        self.before.is_some()
+    }
+
+    fn rollback(&mut self) {
+        let Some(before) = self.before.take() else { return };
+        (self.additions, self.name_bytes) = *before;
+        self.buckets.rollback();
+        self.heap.rollback();
+    }
+
+    fn commit(&mut self) {
+        *self.before = None;
+        self.buckets.commit();
+        self.heap.commit();
     }
 }
 

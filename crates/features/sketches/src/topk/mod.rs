@@ -2,7 +2,7 @@
 
 mod add;
 mod format;
-mod keeper;
+pub mod keeper;
 mod list;
 
 use command::binding::{Binding, keys};
