@@ -12,6 +12,7 @@ use structures::crc64::crc64;
 use structures::frames;
 use value::extension::AuxRecord;
 
+use crate::aliases::Aliases;
 use crate::error;
 use crate::names::ByName;
 
@@ -28,8 +29,7 @@ pub struct Catalog {
     /// Grows with each change in a cluster.
     pub epoch: u64,
     pub indexes: ByName<Arc<Definition>>,
-    /// The name of each alias's index.
-    pub aliases: ByName<Vec<u8>>,
+    pub aliases: Aliases,
     pub dictionaries: Dictionaries,
 }
 
@@ -47,7 +47,7 @@ impl Catalog {
     /// Removes an index and its aliases.
     pub fn remove(&mut self, index: &[u8]) {
         self.indexes.remove(index);
-        self.aliases_of(index).iter().for_each(|alias| _ = self.aliases.remove(alias));
+        self.aliases.of(index).iter().for_each(|alias| self.aliases.remove(alias));
     }
 
     /// O(size of the definitions), whatever the number of synonyms and dictionary terms.
@@ -62,14 +62,10 @@ impl Catalog {
         self.dictionaries.count() > 0 || self.indexes.values().any(|index| index.is_extended())
     }
 
-    fn aliases_of(&self, index: &[u8]) -> Vec<Vec<u8>> {
-        self.aliases.iter().filter(|(_, of)| *of == index).map(|(alias, _)| alias.to_vec()).collect()
-    }
-
     fn of(epoch: u64, indexes: Vec<Stored>) -> Catalog {
         let mut catalog = Catalog { epoch, ..Catalog::default() };
         for Stored { definition, aliases } in indexes {
-            aliases.iter().for_each(|alias| catalog.aliases.insert(alias, definition.name().to_vec()));
+            aliases.iter().for_each(|alias| catalog.aliases.insert(alias, definition.name()));
             catalog.insert(definition);
         }
         catalog
@@ -83,7 +79,7 @@ impl Catalog {
 
     fn encode_indexes(&self, with_synonyms: bool) -> Vec<u8> {
         let indexes = self.indexes.iter().map(|(name, definition)| {
-            let own = [name.to_vec(), frames::join(definition.arguments()), frames::join(self.aliases_of(name))];
+            let own = [name.to_vec(), frames::join(definition.arguments()), frames::join(self.aliases.of(name))];
             let groups = with_synonyms.then(|| definition.synonym_groups()).into_iter().flatten();
             frames::join(own.into_iter().chain(groups.map(|(id, terms)| frames::join([id].into_iter().chain(terms)))))
         });
@@ -116,7 +112,7 @@ impl Catalog {
     }
 
     pub fn save(&self) -> StoredCatalog {
-        let entry = |it: &Arc<Definition>| Stored { definition: it.clone(), aliases: self.aliases_of(it.name()) };
+        let entry = |it: &Arc<Definition>| Stored { definition: it.clone(), aliases: self.aliases.of(it.name()) };
         let (indexes, mut records, mut commands) = (Vec::from_iter(self.indexes.values().map(entry)), vec![], vec![]);
         if !indexes.is_empty() {
             records.push(AuxRecord { of: search::DEFINITIONS, fields: stored::save(&indexes) });

@@ -2,7 +2,7 @@
 //!
 //! | Module | Responsibility |
 //! |---|---|
-//! | `catalog`, `names` | The definitions, aliases and dictionaries, as one immutable value; its maps |
+//! | `catalog`, `aliases`, `names` | The definitions, aliases and dictionaries, as one immutable value; its maps |
 //! | `live` | The contents of one index, and the keys that it has yet to read |
 //! | `routes`, `scan` | The indexes of a key; a pass over the keys |
 //! | `cursors` | The open cursors of `FT.AGGREGATE` |
@@ -11,6 +11,7 @@
 //! | [`commands`] | The handlers |
 #![forbid(unsafe_code)]
 
+mod aliases;
 mod builder;
 mod catalog;
 pub mod commands;

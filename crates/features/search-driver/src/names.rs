@@ -69,7 +69,8 @@ impl<V: Clone + PartialEq> PartialEq for ByName<V> {
     fn eq(&self, other: &Self) -> bool {
         // Each insertion allocates its name, so entries that share a name have the same value.
         let mut pairs = self.0.iter().zip(other.0.iter());
-        self.len() == other.len() && pairs.all(|(a, b)| Arc::ptr_eq(&a.0, &b.0) || a.0 == b.0 && a.1 == b.1)
+        self.0.is_clone_of(&other.0)
+            || self.len() == other.len() && pairs.all(|(a, b)| Arc::ptr_eq(&a.0, &b.0) || a.0 == b.0 && a.1 == b.1)
     }
 }
 

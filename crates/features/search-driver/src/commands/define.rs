@@ -78,7 +78,7 @@ impl Change {
                 } else if exists {
                     return Err(error::ALIAS_IS_INDEX);
                 }
-                new.aliases.insert(name, index.name().to_vec());
+                new.aliases.insert(name, index.name());
             }
             Change::DeleteAlias if !is_alias => return unchanged(error::NO_ALIAS),
             Change::DeleteAlias => {

@@ -46,6 +46,11 @@ impl<T: Clone + Ord> Sorted<T> {
         self.root.is_none()
     }
 
+    /// Whether one is an unchanged clone of the other. O(1).
+    pub fn is_clone_of(&self, other: &Self) -> bool {
+        self.root.as_ref().map(Arc::as_ptr) == other.root.as_ref().map(Arc::as_ptr)
+    }
+
     /// Excludes what the items point to.
     pub fn memory(&self) -> usize {
         self.bytes
