@@ -100,6 +100,12 @@ impl Functions {
         codes
     }
 
+    /// The number of those codes, and their bytes.
+    pub fn code_size(&self) -> (usize, usize) {
+        let (count, bytes) = (self.libraries.counts().0, self.libraries.code_bytes());
+        self.carried.lock().values().fold((count, bytes), |(count, bytes), code| (count + 1, bytes + code.len()))
+    }
+
     /// Name and code of those that cannot be called.
     pub fn carried(&self) -> Vec<(Vec<u8>, Arc<[u8]>)> {
         self.carried.lock().iter().map(|(name, code)| (name.clone(), code.clone())).collect()

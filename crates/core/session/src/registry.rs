@@ -167,6 +167,11 @@ impl ClientRegistry {
         all
     }
 
+    /// Shows all clients to `f`, which must not lock anything. Far cheaper than [`ClientRegistry::all`].
+    pub fn visit(&self, f: impl FnMut(&Arc<ClientInfo>)) {
+        self.connected.lock().infos.values().for_each(f);
+    }
+
     /// How many there are.
     pub fn len(&self) -> usize {
         self.connected.lock().infos.len()

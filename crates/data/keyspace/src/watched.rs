@@ -36,7 +36,12 @@ struct Watch {
     stale: bool,
 }
 
+/// Sorted by the addresses of their flags.
 type Watches = SmallVec<Watch, 1>;
+
+fn search(watches: &[Watch], flag: &Arc<WatchFlag>) -> Result<usize, usize> {
+    watches.binary_search_by_key(&Arc::as_ptr(flag), |watch| Arc::as_ptr(&watch.flag))
+}
 
 /// What stands under a watched key after a database was emptied or exchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -80,25 +85,22 @@ impl Watched {
     /// `stale`: the key is there, but its time has come.
     pub fn watch(&mut self, db: DbIndex, key: &Key<'_>, flag: &Arc<WatchFlag>, stale: bool) -> bool {
         let watches = self.keys.get_or_default(db, key);
-        let is_new = !watches.iter().any(|w| Arc::ptr_eq(&w.flag, flag));
-        if is_new {
-            watches.push(Watch { flag: flag.clone(), stale });
-        }
+        let is_new =
+            search(watches, flag).map_err(|at| watches.insert(at, Watch { flag: flag.clone(), stale })).is_err();
         self.count.store(self.keys.len(), Ordering::Relaxed);
         is_new
     }
 
     /// Whether the key's time had come already when this client began to watch it, or what stands there now.
     pub fn is_stale(&self, db: DbIndex, key: &Key<'_>, flag: &Arc<WatchFlag>) -> bool {
-        let watches = self.keys.get(db, key);
-        watches.into_iter().flatten().any(|w| w.stale && Arc::ptr_eq(&w.flag, flag))
+        self.keys.get(db, key).is_some_and(|watches| search(watches, flag).is_ok_and(|at| watches[at].stale))
     }
 
     /// Forgets a registration.
     pub fn unwatch(&mut self, db: DbIndex, key: &Key<'_>, flag: &Arc<WatchFlag>) {
         self.keys.retain_one(db, key, |watches| {
-            if let Some(at) = watches.iter().position(|w| Arc::ptr_eq(&w.flag, flag)) {
-                watches.swap_remove(at);
+            if let Ok(at) = search(watches, flag) {
+                watches.remove(at);
             }
             !watches.is_empty()
         });
@@ -140,6 +142,21 @@ impl Watched {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_of_many_watchers_is_found() {
+        let (mut watched, key, db) = (Watched::default(), crate::ShardMap::new(1).key(b"k"), DbIndex(0));
+        let flags = Vec::from_fn(50, |_| Arc::new(WatchFlag::default()));
+        let shuffled = || (0..50usize).map(|n| n * 7 % 50).map(|n| (n, &flags[n]));
+        assert!(shuffled().all(|(n, flag)| watched.watch(db, &key, flag, n < 10)));
+        assert!(
+            shuffled()
+                .all(|(n, flag)| !watched.watch(db, &key, flag, false) && watched.is_stale(db, &key, flag) == (n < 10))
+        );
+        flags[25..].iter().for_each(|flag| watched.unwatch(db, &key, flag));
+        watched.touch(db, &key, true);
+        assert!(shuffled().all(|(n, flag)| flag.raised() == (n < 25)));
+    }
 
     #[test]
     fn a_touch_raises_only_the_flags_of_its_key() {

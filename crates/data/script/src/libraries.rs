@@ -76,6 +76,7 @@ struct Loaded {
     libraries: All,
     /// By name in lower case.
     functions: BTreeMap<Vec<u8>, Function>,
+    code_bytes: usize,
 }
 
 /// See the head of this file.
@@ -303,6 +304,11 @@ impl Libraries {
         self.loaded.read().libraries.values().map(|library| library.code.clone()).collect()
     }
 
+    /// The length of all [codes](Libraries::codes).
+    pub fn code_bytes(&self) -> usize {
+        self.loaded.read().code_bytes
+    }
+
     /// How many libraries and functions there are.
     pub fn counts(&self) -> (usize, usize) {
         let loaded = self.loaded.read();
@@ -328,12 +334,14 @@ impl Loaded {
         for function in Libraries::functions_of(&library) {
             self.functions.insert(function.name().to_ascii_lowercase(), function);
         }
+        self.code_bytes += library.code.len();
         self.libraries.insert(library.name.clone(), library);
         Ok(())
     }
 
     fn remove(&mut self, name: &[u8]) -> Option<Arc<Library>> {
         let library = self.libraries.remove(name)?;
+        self.code_bytes -= library.code.len();
         for function in &library.functions {
             self.functions.remove(&function.name.to_ascii_lowercase());
         }

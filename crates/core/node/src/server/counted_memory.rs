@@ -77,7 +77,7 @@ pub(super) fn of_journal(server: &Server, journal: Backlog) -> u64 {
 /// Updates the owners whose size takes a lock to read.
 pub fn sample(server: &Server) {
     let backlog = server.journal.backlog().map_or(0, |backlog| of_journal(server, backlog));
-    let functions: usize = server.functions.codes().iter().map(|code| code.len()).sum();
+    let (_, functions) = server.functions.code_size();
     let features: usize = server.features.iter().map(|feature| feature.counted_memory()).sum();
     // Compression must never cost a key, even while a dictionary has saved less than its own size.
     let totals = &server.engine.compression.compressor.totals;

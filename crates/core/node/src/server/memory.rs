@@ -48,9 +48,9 @@ impl Figures {
     /// The figures of this moment.
     pub fn of(server: &Server) -> Figures {
         let (mut clients, mut replicas) = (0, 0);
-        for info in server.clients.connected.all() {
-            *(if info.is(Flag::Replica) { &mut replicas } else { &mut clients }) += crate::clients::memory::of(&info);
-        }
+        server.clients.connected.visit(|info| {
+            *(if info.is(Flag::Replica) { &mut replicas } else { &mut clients }) += crate::clients::memory::of(info);
+        });
         let log = server.journal.backlog();
         let log_excess = log.map_or(0, |log| log.memory - counted_memory::of_journal(server, log));
         let (log, size) = log.map_or((0, 0), |log| (log.memory, log.size));

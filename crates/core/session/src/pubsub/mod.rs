@@ -131,6 +131,7 @@ fn unlock_after(steps: usize, tables: MutexGuard<'_, Tables>) {
     }
 }
 
+/// The subscribers of each name, sorted by client.
 type Listeners = Map<Box<[u8]>, SmallVec<Subscriber, 1>>;
 
 /// The memory of a subscription: the name and a slot in the server's table, and the same in its client's.
@@ -167,10 +168,8 @@ impl PubSub {
     pub fn subscribe(&self, kind: Kind, name: &[u8], who: &Subscriber) -> bool {
         let mut tables = self.tables.lock();
         let list = tables.of(kind).entry(name.into()).or_default();
-        if list.contains(who) {
-            return false;
-        }
-        list.push(who.clone());
+        let Err(at) = list.binary_search_by_key(&who.client, |other| other.client) else { return false };
+        list.insert(at, who.clone());
         self.subscriptions.fetch_add(1, Ordering::SeqCst);
         true
     }
@@ -180,7 +179,7 @@ impl PubSub {
         let mut tables = self.tables.lock();
         let map = tables.of(kind);
         let Some(list) = map.get_mut(name) else { return false };
-        let Some(at) = list.iter().position(|who| who.client == client) else { return false };
+        let Ok(at) = list.binary_search_by_key(&client, |who| who.client) else { return false };
         list.remove(at);
         list.trim();
         if list.is_empty() {
@@ -323,6 +322,16 @@ mod tests {
         assert!(!pubsub.unsubscribe(Kind::Channel, b"news", 1));
         assert_eq!(published(&pubsub, b"other").len(), 0);
         assert_eq!(pubsub.listeners(Kind::Channel, b"news"), 1);
+    }
+
+    #[test]
+    fn each_of_many_subscribers_is_found() {
+        let pubsub = PubSub::default();
+        let shuffled = || (0..50).map(|n| Subscriber { client: n * 7 % 50, thread: 0, line: Arc::default() });
+        assert!(shuffled().all(|who| pubsub.subscribe(Kind::Channel, b"news", &who)));
+        assert!(!shuffled().any(|who| pubsub.subscribe(Kind::Channel, b"news", &who)));
+        assert!((25..50).all(|client| pubsub.unsubscribe(Kind::Channel, b"news", client)));
+        assert!(published(&pubsub, b"news").into_iter().map(|(client, _)| client).eq(0..25));
     }
 
     #[test]

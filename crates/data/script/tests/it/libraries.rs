@@ -57,6 +57,7 @@ fn all_of_a_payload_or_nothing() {
     assert_eq!((names(&libraries), call(&libraries, b"one")), (vec!["a".into(), "b".into()], None));
     libraries.take(&clash, Present::Flush, host).unwrap();
     assert_eq!((names(&libraries), libraries.codes().len()), (vec!["b".into(), "c".into()], 2));
+    assert_eq!(libraries.code_bytes(), libraries.codes().concat().len());
     libraries.flush();
     assert_eq!(libraries.counts(), (0, 0));
 }

@@ -12,8 +12,9 @@
 //! | process | the same beside the allocator |
 //! | clients, replicas | 200 kB each on average; 10 MB in all |
 
+use std::collections::BTreeMap;
+
 use config::directives::memory::MaxmemoryPolicy;
-use keyspace::DbIndex;
 use node::server::memory::{Figures, percent};
 
 use super::{Call, ControlBinding, Done, cursor, free};
@@ -37,18 +38,19 @@ fn stats(call: &mut Call<'_, '_>) -> Done {
     use Value::{Count, Difference, Ratio};
     let databases = call.executor.control().env.databases;
     // Keys and table bytes of each database.
-    let mut sums = vec![(0, 0); usize::from(databases)];
+    let mut sums = BTreeMap::<u16, (u64, u64)>::new();
     let is_complete = call.executor.survey(call.client, |_, shard| {
-        for (db, (keys, bytes)) in (0..databases).map(DbIndex).zip(&mut sums) {
-            *keys += shard.db(db).len() as u64;
-            *bytes += shard.db(db).overhead() as u64;
+        for (index, db) in shard.present().take_while(|(index, _)| index.0 < databases) {
+            let (keys, bytes) = sums.entry(index.0).or_default();
+            *keys += db.len() as u64;
+            *bytes += db.overhead() as u64;
         }
     });
     if !is_complete {
         return Ok(());
     }
-    let keys: u64 = sums.iter().map(|(keys, _)| keys).sum();
-    let in_use = (0..databases).zip(sums).filter(|(_, (keys, _))| *keys > 0);
+    let keys: u64 = sums.values().map(|(keys, _)| keys).sum();
+    let in_use = sums.into_iter().filter(|(_, (keys, _))| *keys > 0);
     let tables: Vec<(u16, u64)> = in_use.map(|(db, (_, bytes))| (db, bytes)).collect();
     let mut figures = Figures::of(call.executor.server);
     figures.tables = tables.iter().map(|(_, bytes)| bytes).sum();
@@ -56,7 +58,7 @@ fn stats(call: &mut Call<'_, '_>) -> Done {
     let links = call.executor.server.cluster.as_ref().map_or(0, |node| node.ask(::cluster::Cluster::link_memory));
     let server = call.executor.server;
     let scripts = server.scripts.bytes() as u64;
-    let functions = server.functions.codes().iter().map(|code| code.len() as u64).sum();
+    let functions = server.functions.code_size().1 as u64;
     let before = [
         ("peak.allocated", facts.peak),
         ("total.allocated", facts.used),
@@ -279,12 +281,15 @@ mod tests {
 
     #[test]
     fn stats_count_the_tables_of_databases_in_use() {
-        let mut node = Node::start("");
+        let mut node = Node::start("databases 5000");
         let a = node.connect();
         node.say(a, "SELECT 3");
         node.say(a, "SET k v");
         let text = node.say(a, "MEMORY STATS");
         assert!(text.contains("\r\ndb.3\r\n") && !text.contains("db.0"), "{text}");
         assert!(text.contains("$10\r\nkeys.count\r\n:1\r\n"), "{text}");
+        node.say(a, "COPY k k DB 4999");
+        let text = node.say(a, "MEMORY STATS");
+        assert!(text.contains("\r\ndb.4999\r\n") && text.contains("keys.count\r\n:2\r\n"), "{text}");
     }
 }

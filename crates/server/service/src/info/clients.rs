@@ -1,45 +1,52 @@
 //! `# Clients`: who is connected, and what they wait for. Counted over the clients' info.
 
-use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use node::control::{Pause, PauseReason};
 use session::Flag;
+use structures::hash::Set;
 
 use super::Page;
 
 pub(super) fn write(page: &mut Page<'_>) {
     let server = page.server;
-    let mut connected = server.clients.connected.all();
-    connected.retain(|info| !info.is(Flag::Disconnected));
-    let count = |flag: Flag| connected.iter().filter(|info| info.is(flag)).count();
-    let max = |f: fn(&session::ClientInfo) -> u64| connected.iter().map(|info| f(info)).max().unwrap_or(0);
-    let (mut awaited, mut awaited_if_gone) = (BTreeSet::new(), BTreeSet::new());
-    let mut deadlines = 0;
-    for info in &connected {
-        if let Some(wait) = info.wait.lock().as_ref().filter(|wait| wait.is_waiting()) {
-            let keys = wait.awaited().map(|key| (wait.db.0, key.bytes.to_vec()));
-            // Readers in a group are told when it is gone with its stream.
-            if wait.args.as_args().at(0).eq_ignore_ascii_case(b"xreadgroup") {
-                awaited_if_gone.extend(keys.clone());
-            }
-            awaited.extend(keys);
-            deadlines += usize::from(wait.deadline.is_some());
+    let (mut connected, mut replicas, mut tracking, mut subscribed, mut watching) = (0, 0, 0, 0, 0);
+    let (mut recent, mut blocked) = (server.stats.recent_buffers(), Vec::new());
+    server.clients.connected.visit(|info| {
+        if !info.is(Flag::Disconnected) {
+            connected += 1;
+            replicas += usize::from(info.is(Flag::Replica));
+            tracking += usize::from(info.is(Flag::Tracking));
+            subscribed += usize::from(info.is(Flag::PubSub));
+            watching += usize::from(info.watched.load(Ordering::Relaxed) > 0);
+            recent.input = recent.input.max(info.query_used.load(Ordering::Relaxed));
+            recent.output = recent.output.max(info.output.load(Ordering::Relaxed));
+            blocked.extend(info.is(Flag::Blocked).then(|| info.clone()));
         }
+    });
+    let waits =
+        Vec::from_iter(blocked.iter().filter_map(|info| info.wait.lock().clone().filter(|wait| wait.is_waiting())));
+    let (mut awaited, mut awaited_if_gone) = (Set::default(), Set::default());
+    for wait in &waits {
+        let keys = wait.awaited().map(|key| (wait.db.0, key.bytes));
+        // Readers in a group are woken when their stream is deleted.
+        if wait.args.as_args().at(0).eq_ignore_ascii_case(b"xreadgroup") {
+            awaited_if_gone.extend(keys.clone());
+        }
+        awaited.extend(keys);
     }
-    page.field("connected_clients", connected.len() - count(Flag::Replica));
+    page.field("connected_clients", connected - replicas);
     let links = page.server.cluster.as_ref().map_or(0, |node| node.ask(|machine| machine.links().len()));
     page.field("cluster_connections", links);
     let maxclients = page.control.config.clients.maxclients;
     page.field("maxclients", maxclients);
-    let recent = server.stats.recent_buffers();
-    page.field("client_recent_max_input_buffer", recent.input.max(max(|info| info.query_used.load(Ordering::Relaxed))));
-    page.field("client_recent_max_output_buffer", recent.output.max(max(|info| info.output.load(Ordering::Relaxed))));
-    page.field("blocked_clients", count(Flag::Blocked));
-    page.field("tracking_clients", count(Flag::Tracking));
-    page.field("pubsub_clients", count(Flag::PubSub));
-    page.field("watching_clients", connected.iter().filter(|info| info.watched.load(Ordering::Relaxed) > 0).count());
-    page.field("clients_in_timeout_table", deadlines);
+    page.field("client_recent_max_input_buffer", recent.input);
+    page.field("client_recent_max_output_buffer", recent.output);
+    page.field("blocked_clients", blocked.len());
+    page.field("tracking_clients", tracking);
+    page.field("pubsub_clients", subscribed);
+    page.field("watching_clients", watching);
+    page.field("clients_in_timeout_table", waits.iter().filter(|wait| wait.deadline.is_some()).count());
     page.field("total_watched_keys", server.engine.watched_keys());
     page.field("total_blocking_keys", awaited.len());
     page.field("total_blocking_keys_on_nokey", awaited_if_gone.len());

@@ -32,7 +32,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.bytes("cgroup_memory_limit", server.host.memory_limit().unwrap_or(0));
     let (scripts, functions) = (&page.server.scripts, &page.server.functions);
     let cached = scripts.source_bytes();
-    let code: u64 = functions.codes().iter().map(|code| code.len() as u64).sum();
+    let (libraries, code) = functions.code_size();
     // What scripts have used last stays with their thread, for the next one. As in Redis, compiled scripts belong to the VM.
     let eval = server.stats.sum(|counters| &counters.script_memory) + (scripts.bytes() as u64).saturating_sub(cached);
     let vm = eval + functions.libraries.memory() as u64;
@@ -41,11 +41,11 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("used_memory_scripts_eval", cached);
     page.field("number_of_cached_scripts", scripts.len());
     page.field("number_of_functions", functions.libraries.counts().1);
-    page.field("number_of_libraries", functions.codes().len());
+    page.field("number_of_libraries", libraries);
     page.field("used_memory_vm_functions", vm - eval);
     page.bytes("used_memory_vm_total", vm);
     page.field("used_memory_functions", code);
-    page.bytes("used_memory_scripts", cached + code);
+    page.bytes("used_memory_scripts", cached + code as u64);
     page.bytes("maxmemory", config.memory_limit());
     page.field("maxmemory_policy", config.memory.maxmemory_policy.name());
     if config.memory_limit() != config.memory.maxmemory {

@@ -1,5 +1,8 @@
 //! `# Search`: the indexes of this server.
 
+use std::borrow::Cow;
+use std::fmt::Write;
+
 use search_driver::{Search, Status};
 
 use super::Page;
@@ -11,19 +14,26 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("search_indexing", indexes.iter().filter(|(_, it)| it.progress.is_some()).count());
     page.field("search_used_memory_indexes", indexes.iter().map(|(_, it)| it.memory).sum::<usize>());
     page.field("search_open_cursors", search.open_cursors());
+    // There may be thousands, so the line of a complete index allocates nothing and formats no fraction.
+    let mut field = String::new();
     for (name, Status { documents, memory, failures, pending_vectors, progress, .. }) in indexes {
-        let progress = progress.unwrap_or(1.0);
+        field.replace_range(.., "search_index_");
+        add_escaped(&mut field, &name);
+        let progress = progress.map_or(Cow::from("1.0000"), |progress| format!("{progress:.4}").into());
         page.field(
-            &format!("search_index_{}", escaped(&name)),
-            format!("docs={documents},memory={memory},failures={failures},pending_vectors={pending_vectors},progress={progress:.4}"),
+            &field,
+            format_args!("docs={documents},memory={memory},failures={failures},pending_vectors={pending_vectors},progress={progress}"),
         );
     }
 }
 
 /// Percent-encodes what would end a field's name or its line.
-fn escaped(name: &[u8]) -> String {
-    let is_plain = |byte: u8| byte.is_ascii_graphic() && !b":%".contains(&byte);
-    name.iter()
-        .map(|&byte| if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") })
-        .collect()
+fn add_escaped(text: &mut String, name: &[u8]) {
+    for &byte in name {
+        if byte.is_ascii_graphic() && !b":%".contains(&byte) {
+            text.push(byte.into());
+        } else {
+            _ = write!(text, "%{byte:02X}");
+        }
+    }
 }

@@ -3,12 +3,14 @@
 //! A client is meant when it agrees with every filter given and with none of the negated ones. A filter given twice counts
 //! as given last, except ID, whose numbers add up.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use node::run::Executor;
 use resp::args::Args;
 use resp::error::{self, Error};
-use session::{ClientInfo, ClientKind, Flag, Label};
+use session::{ClientInfo, ClientKind, ClientRegistry, Flag, Label};
 use structures::number;
 
 use super::line;
@@ -100,6 +102,12 @@ impl Filter {
     /// Whether it selects a user's clients, without IDs, which only one server knows.
     pub fn is_by_user(&self) -> bool {
         self.is.user.is_some() && self.is.ids.is_none() && self.not.ids.is_none()
+    }
+
+    /// The clients that may be meant, in the order of their IDs.
+    pub fn candidates(&self, connected: &ClientRegistry) -> Vec<Arc<ClientInfo>> {
+        let Some(ids) = &self.is.ids else { return connected.all() };
+        BTreeSet::from_iter(ids).into_iter().filter_map(|id| connected.get(id.cast_unsigned())).collect()
     }
 
     /// Whether a client is meant. `me` is the caller's id, `now` the time in ms.

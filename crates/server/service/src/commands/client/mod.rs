@@ -91,7 +91,7 @@ fn list(call: &mut Call<'_, '_>) -> Done {
     let server = call.executor.server;
     let (me, now) = (call.client.id(), server.engine.now().0);
     let mut text = String::with_capacity(1024);
-    let connected = server.clients.connected.all();
+    let connected = filter.candidates(&server.clients.connected);
     for info in connected.iter().filter(|info| !info.is(Flag::Disconnected) && filter.matches(info, me, now)) {
         line::add_line(&mut text, &server.registry, now, info, false);
         text.push('\n');
@@ -108,7 +108,8 @@ fn kill(call: &mut Call<'_, '_>) -> Done {
     };
     let (me, now) = (call.client.id(), call.executor.server.engine.now().0);
     let mut killed = 0;
-    for info in call.executor.server.clients.connected.all().iter().filter(|info| filter.matches(info, me, now)) {
+    let connected = filter.candidates(&call.executor.server.clients.connected);
+    for info in connected.iter().filter(|info| filter.matches(info, me, now)) {
         if info.id == me {
             call.client.close_after_reply = true;
             killed += 1;
