@@ -28,8 +28,6 @@ const FANOUT: usize = 1 << FANOUT_BITS;
 
 /// The most elements in an undo log.
 const UNDO_STEPS: usize = 256;
-/// About what an undo log takes.
-const UNDO_BYTES: usize = 1024;
 
 /// The array.
 #[derive(Clone)]
@@ -47,6 +45,7 @@ struct Undo<T> {
     steps: Vec<(usize, T)>,
     /// The array as it was after those changes, if more have followed.
     later: Option<Node<T>>,
+    meter: Meter,
 }
 
 #[derive(Clone)]
@@ -176,6 +175,7 @@ impl<T: Clone> Pages<T> {
         let element = self[at].clone();
         let Some(undo) = self.undo.as_mut().filter(|undo| undo.later.is_none()) else { return };
         if undo.steps.len() < UNDO_STEPS {
+            undo.meter.add(size_of::<(usize, T)>());
             undo.steps.push((at, element));
         } else {
             undo.later = Some(self.root.clone());
@@ -241,8 +241,8 @@ impl<T: Clone> IndexMut<usize> for Pages<T> {
 impl<T: Clone> Record for Pages<T> {
     fn record(&mut self, meter: &Meter) {
         self.undo.start(|| {
-            meter.add(UNDO_BYTES);
-            Undo { steps: Vec::new(), later: None }
+            meter.add(size_of::<Undo<T>>());
+            Undo { steps: Vec::new(), later: None, meter: meter.clone() }
         });
     }
 
@@ -307,6 +307,15 @@ mod tests {
             pages.rollback();
             assert!(!pages.is_recording() && pages.iter().all(|byte| *byte == 0));
         }
+    }
+
+    #[test]
+    fn an_undo_log_counts_only_what_it_holds() {
+        let (mut pages, meter) = (Pages::filled(100, 0u8), Meter::default());
+        pages.record(&meter);
+        let unchanged = meter.get();
+        pages[7] = 1;
+        assert!(unchanged < 100 && meter.get() > unchanged);
     }
 
     #[test]
