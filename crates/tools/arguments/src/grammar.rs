@@ -121,6 +121,8 @@ impl Grammar {
             words.drain(..taken);
         }
         match arguments.operands.get(self.operands.0) {
+            // It may be a URI with a password.
+            Some(word) if bytes(word).contains(&b'@') => Err(format!("unexpected argument; {}", self.expected())),
             Some(word) => Err(format!("unexpected argument {word:?}; {}", self.expected())),
             None => Ok(Parsed::Run(Box::new(arguments))),
         }

@@ -24,7 +24,7 @@ pub enum Error {
     // Connections and waits.
     #[error("{address}: {}", shown(&reason.to_string()))]
     Connect { address: Address, reason: Failure },
-    #[error("{address}: {command}: {reason}")]
+    #[error("{address}: {command}: {}", if let client::Error::TimedOut = reason { "timed out".to_owned() } else { reason.to_string() })]
     Connection { address: Address, command: String, reason: client::Error },
     /// An error reply. The command is named without its arguments, which may be secret.
     #[error("{address}: {command}: {reply}")]

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use client::os_text;
-use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::flag;
 
 use crate::error::Error;
 
 /// Whether the user has asked the tool to stop. The default is never set.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {
@@ -24,6 +24,12 @@ impl Interrupt {
                 .map_err(|error| Error::Process(format!("cannot install signal handlers: {}", os_text(&error))))?;
         }
         Ok(Interrupt(came))
+    }
+
+    /// From now on the process outlives its terminal.
+    pub(crate) fn ignore_hangups() {
+        // Only a forbidden signal makes it fail.
+        let _ = flag::register(SIGHUP, Arc::default());
     }
 
     /// From now on the first signal ends the process.

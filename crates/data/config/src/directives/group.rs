@@ -138,11 +138,13 @@ impl Config {
     }
 
     /// What `CONFIG REWRITE` is to write. A member keeps its role elsewhere, and the line `group` would make a member
-    /// of a server that is none. A line of a move would outlast the move.
+    /// of a server that is none. With shared settings, a line of a move would outlast the move.
     pub fn for_file(&self) -> Config {
         let mut config = self.clone();
         config.snapshot.dbfilename = self.configured_dbfilename().to_vec();
-        (config.replication.moving_from, config.replication.move_record) = (None, None);
+        if self.security.shared_config {
+            (config.replication.moving_from, config.replication.move_record) = (None, None);
+        }
         if self.membership.is_none() {
             config.group.list = None;
         } else if self.group.list.is_some() {

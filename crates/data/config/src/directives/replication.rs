@@ -168,9 +168,9 @@ section! {
     /// Suspend expiration and eviction while a tool imports data (see `CLIENT IMPORT-SOURCE`).
     import_mode: bool = false => "import-mode", YES_NO;
     /// The address of the source that `rubellite move` is copying. It implies `import-mode`, and closes the server: commands on data
-    /// get `LOADING`, except after `CLIENT IMPORT-SOURCE ON`. `CONFIG REWRITE` does not save it.
+    /// get `LOADING`, except after `CLIENT IMPORT-SOURCE ON`.
     moving_from: Option<Vec<u8>> = None => "moving-from", optional_text(one_line), [shared];
-    /// Where `rubellite move` records a cut-over, so that a rerun neither repeats nor undoes it. `CONFIG REWRITE` does not save it.
+    /// Where `rubellite move` records a cut-over, so that a rerun neither repeats nor undoes it.
     move_record: Option<Vec<u8>> = None => "move-record", optional_text(one_line), [shared];
     /// Slow writes down while a replica's output buffer grows.
     repl_throttling_enabled: bool = false => "repl-throttling-enabled", YES_NO,

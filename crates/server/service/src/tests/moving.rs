@@ -55,11 +55,11 @@ fn keys_expire_only_once_the_server_is_open() {
 }
 
 #[test]
-fn the_configuration_file_gets_no_line_of_a_move() {
+fn config_rewrite_keeps_a_single_server_closed() {
     let mut node = Node::start("");
     node.disk.put(CONFIG_FILE, b"");
     let (client, _) = close(&mut node);
     assert_eq!(node.say(client, "CONFIG SET move-record 'fencing 1' hz 20\r\nCONFIG REWRITE"), "+OK\r\n+OK\r\n");
     let text = String::from_utf8(node.disk.get(CONFIG_FILE).unwrap()).unwrap();
-    assert!(text.contains("hz 20") && !text.contains("moving-from") && !text.contains("move-record"), "{text}");
+    assert!(["hz 20", "moving-from ", "move-record \"fencing 1\""].iter().all(|line| text.contains(line)), "{text}");
 }

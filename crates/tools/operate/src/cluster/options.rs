@@ -74,7 +74,9 @@ arguments or an unreadable layout.
 pub fn read(mut arguments: Arguments) -> Result<(Request, Option<PathBuf>), String> {
     let [apply, may_remove, print, cuts_over] =
         ["--apply", "--remove", "--print", "--cut-over"].map(|flag| arguments.is_set(flag));
-    let member = arguments.parsed("--from", "the HOST:PORT of a member", Address::parse)?;
+    // The error does not repeat the value, which may be a URI with a password.
+    let parse = |text: &str| Address::parse(text).filter(|_| !text.contains(['@', '/']));
+    let member = arguments.parsed("--from", "", parse).map_err(|_| "--from needs the HOST:PORT of a member")?;
     let max_pause = Options::max_pause(&mut arguments)?;
     let from = FromGroup { member, cuts_over, max_pause, traffic: Sampling::read(&mut arguments)? };
     let within = within(&mut arguments)?;

@@ -96,9 +96,12 @@ impl Move<'_> {
     pub fn catch_up(&mut self, copier: &mut Copier, pass: Duration) -> Result<Duration> {
         /// Rounds without a gain, after which the limit counts as out of reach.
         const TRIES: u32 = 3;
+        /// About those of the pause, the fence, the round behind it and the opening.
+        const ROUND_TRIPS: u32 = 20;
         let limit = self.options.max_pause;
         self.console.screen.switch("copying the changes");
-        let overhead = timed(|| self.confirm(copier))?;
+        let ping = timed(|| copier.source.side.links().try_for_each(|link| link.try_ask(&["PING"]).map(drop)))?;
+        let overhead = timed(|| self.confirm(copier))? + ping * ROUND_TRIPS;
         let (mut best, mut tries) = (Duration::MAX, 0);
         loop {
             let round = match copier.is_tracking() || pass > limit {

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
-use client::Address;
+use client::{Address, Value};
 use cluster_admin::capacity::Memory;
+use discovery::sentinel::HELLO_CHANNEL;
 use inspect::access::Access;
 use inspect::probe::{Depth, Probe};
-use inspect::text::{bytes, several};
+use inspect::text::{bytes, several, shown_bytes};
 use proxy::dry_run::DryRun;
+use resp::error::common::is_unknown_command;
 
 use super::gate::{Gate, Phase};
 use super::options::Options;
@@ -21,6 +23,8 @@ use crate::finding::{Finding, Weight};
 use crate::link::Link;
 use crate::settings;
 
+/// A key that does not exist.
+const PROBE_KEY: &str = "rubellite-move-probe";
 /// Keys expire at absolute times, so they would live this much longer or shorter.
 const MAX_CLOCK_DIFFERENCE_MS: u64 = 1000;
 
@@ -84,9 +88,10 @@ pub fn guards(
 /// The deployment that has taken over from a fenced source has newer data.
 fn fenced(access: &Access, source: &mut Link) -> Result<Option<Finding>> {
     let why = "another deployment may have taken over";
-    let Some(limit) = hold::limit(source)? else {
+    let Some(limit) = hold::limit(source)?.filter(|it| it.fence().is_some()) else {
         let (what, remedy) = (format!("{} is paused", source.address), "only if none has: CLIENT UNPAUSE");
-        return Ok(hold::is_paused(access, source)?.then(|| Finding::blocker(what, why, remedy)));
+        let is_paused = !shares(&source.info()?) && hold::is_paused(access, source)?;
+        return Ok(is_paused.then(|| Finding::blocker(what, why, remedy)));
     };
     Ok(limit.fence().map(|fence| {
         let (task, former) = match fence {
@@ -109,7 +114,21 @@ pub fn run(
     let ((from, source), (to, target)) = (source, target);
     let mut findings =
         vec![Finding::ok(describe("source", &source.topology)), Finding::ok(describe("target", &target.topology))];
-    findings.push(hold_method(source, options)?);
+    findings.push(hold_method(source, gate, options)?);
+    findings.extend(needs(
+        "source",
+        source,
+        &[&["SCAN", "0", "COUNT", "1"], &["DUMP", PROBE_KEY], &["PTTL", PROBE_KEY]],
+    )?);
+    // `RESTORE` refuses this payload. A target that is paused would hold it.
+    if gate.is_closable && gate.phase == Phase::Open && !options.replaces {
+        findings.extend(needs(
+            "target",
+            target,
+            &[&["CLIENT", "IMPORT-SOURCE", "OFF"], &["RESTORE", PROBE_KEY, "0", ""], &["UNLINK", PROBE_KEY]],
+        )?);
+    }
+    findings.extend(unnamed_sentinels(from, source)?);
     findings.extend((!is_tracked).then(|| {
         Finding::warning(
             "the source refuses CLIENT TRACKING",
@@ -155,6 +174,32 @@ pub fn run(
     Ok(findings)
 }
 
+/// A blocker for the first of these commands that a side lacks, or that its login may not run.
+fn needs(name: &str, side: &mut Side, commands: &[&[&str]]) -> Result<Option<Finding>> {
+    let link = side.route(0, PROBE_KEY.as_bytes())?;
+    let replies = link.pipeline(&Vec::from_iter(commands.iter().map(|words| words.to_vec())))?;
+    let mut errors = commands.iter().zip(&replies).filter_map(|(words, reply)| Some((words[0], reply.as_error()?)));
+    Ok(errors.find(|(_, error)| error.starts_with(b"NOPERM") || is_unknown_command(error)).map(|(command, error)| {
+        Finding::blocker(format!("the {name} refuses {command}"), shown_bytes(error), "the move needs it, on all keys")
+    }))
+}
+
+/// Only a Sentinel knows the replicas that are down, which a cut-over must name because it cannot fence them.
+fn unnamed_sentinels(locator: &Locator, source: &mut Side) -> Result<Option<Finding>> {
+    let reply = source.link(0).try_ask(&["PUBSUB", "NUMSUB", HELLO_CHANNEL])?;
+    let is_monitored = reply.field(HELLO_CHANNEL).and_then(Value::as_int).is_some_and(|count| count > 0);
+    let is_unnamed =
+        is_monitored && !source.topology.is_group() && source.topology.has(&locator.access.server.address());
+    let why = "a replica that is down now gets no fence, and would take writes after a failover";
+    Ok(is_unnamed.then(|| {
+        Finding::warning(
+            "Sentinels monitor the source",
+            why,
+            "name a Sentinel in the URI, and stop them after the move",
+        )
+    }))
+}
+
 fn describe(side: &str, topology: &Topology) -> String {
     let programs = [("rubellite_version", "Rubellite"), ("valkey_version", "Valkey"), ("redis_version", "Redis")];
     let program = programs.iter().find_map(|(field, name)| Some(format!("{name} {}", topology.info().get(field)?)));
@@ -177,9 +222,19 @@ fn data(topology: &Topology) -> u64 {
 }
 
 /// How a cut-over will stop the writes.
-fn hold_method(source: &mut Side, options: &Options) -> Result<Finding> {
-    let (is_shared, link) = (shares(source.topology.info()), source.link(0));
-    Ok(match (!is_shared && hold::pause(link, Duration::ZERO)?, hold::limit(link)?.is_some()) {
+fn hold_method(source: &mut Side, gate: &Gate, options: &Options) -> Result<Finding> {
+    let (is_shared, obeys) = (shares(source.topology.info()), hold::obeys_setting(source.topology.info()));
+    let link = source.link(0);
+    // Neither probe has an effect, since the source is not paused. With shared settings, the second one would.
+    let may_pause = !is_shared
+        && hold::pause(link, Duration::ZERO)?
+        && (gate.was_fencing || link.is_allowed(&["CLIENT", "UNPAUSE"])?);
+    let may_set = match hold::limit(link)?.filter(|_| obeys) {
+        Some(limit) => is_shared || link.is_allowed(&["CONFIG", "SET", MIN_REPLICAS, &limit.replicas.to_string()])?,
+        None => false,
+    };
+    Ok(match (may_pause, may_set) {
+        (true, false) if !obeys => Finding::ok("the source is older than Redis 7, so a cut-over pauses it for good"),
         (true, true) => {
             Finding::ok("the source allows CLIENT PAUSE and CONFIG, so a cut-over holds writes and then refuses them")
         }

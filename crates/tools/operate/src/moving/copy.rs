@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use cluster_admin::capacity::Memory;
 use command::registry::{Mode, Registry};
-use inspect::text::{bytes, count, listed, several};
+use inspect::text::{bytes, listed, several};
 use value::fingerprint::Fingerprint;
 
 use super::calls::Calls;
@@ -119,8 +119,11 @@ impl Copier {
         self.digests.begin_pass();
         while let Some(page) = scan.next(&mut self.source.side)? {
             let left = total.saturating_sub(seen) as f64;
-            let state =
-                format!("{} keys and {} left", count(left), bytes((left / total.max(1) as f64 * size as f64) as i64));
+            let state = format!(
+                "{} and {} left",
+                several(left as i64, "key"),
+                bytes((left / total.max(1) as f64 * size as f64) as i64)
+            );
             seen += page.keys.len() as u64;
             self.databases.insert(page.db);
             self.copy(page, false, &mut |_| progress(&state))?;

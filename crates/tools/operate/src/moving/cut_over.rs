@@ -1,5 +1,6 @@
 //! The cut-over: from stopping the writes of the source to the audit.
 
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use inspect::group;
@@ -15,6 +16,7 @@ use super::side::Side;
 use super::topology::{Topology, shares};
 use crate::error::{Error, Result};
 use crate::fence::Fence;
+use crate::interrupt::Interrupt;
 use crate::link::Link;
 use crate::screen::say;
 
@@ -25,6 +27,7 @@ const QUIET: Duration = Duration::from_secs(2);
 pub fn run(it: &mut Move<'_>, mut copier: Copier, gate: &mut Gate, pass: Duration) -> Result<()> {
     prepare(it, &mut copier, pass)?;
     let mut nodes = Nodes::open(&it.source.access, &copier.source.side.topology)?;
+    let mut spare = Nodes::open(&it.source.access, &copier.source.side.topology)?;
     let changes = Changes::plan(
         (&it.source, &copier.source.side.topology),
         (&it.target, &copier.target.side()?.topology),
@@ -32,9 +35,10 @@ pub fn run(it: &mut Move<'_>, mut copier: Copier, gate: &mut Gate, pass: Duratio
     )?;
     it.catch_up(&mut copier, pass)?;
     it.console.screen.switch("cutting over");
+    Interrupt::ignore_hangups();
     gate.mark_fencing()?;
     let start = Instant::now();
-    let held = hold_and_drain(it, &mut copier, &mut nodes, start);
+    let held = hold_and_drain(it, &mut copier, (&mut nodes, &mut spare), start);
     let ((fence, unseen), is_saved) =
         match held.and_then(|held| Ok((held, changes.apply(copier.target.side()?, true)?))) {
             Ok(held) => held,
@@ -99,7 +103,7 @@ fn prepare(it: &mut Move<'_>, copier: &mut Copier, pass: Duration) -> Result<()>
 fn hold_and_drain(
     it: &mut Move<'_>,
     copier: &mut Copier,
-    nodes: &mut Nodes,
+    (nodes, spare): (&mut Nodes, &mut Nodes),
     start: Instant,
 ) -> Result<(Option<Kind>, Option<u64>)> {
     let limit = it.options.max_pause;
@@ -114,7 +118,7 @@ fn hold_and_drain(
             return await_quiet(it, copier).map(|unseen| (None, unseen));
         }
     }
-    let mut last_state = String::new();
+    let (mut last_state, interrupt) = ("asking for the changed keys".to_owned(), it.console.interrupt.clone());
     let mut drain = || {
         [&mut copier.source.side, copier.target.side()?]
             .into_iter()
@@ -140,7 +144,7 @@ fn hold_and_drain(
         it.confirm(copier)?;
         progress(&mut it.console, "opening the target")
     };
-    match drain() {
+    match guarded(spare, || start.elapsed() > limit || interrupt.came(), &mut drain) {
         Err(error) if start.elapsed() > limit && !it.console.interrupt.came() => {
             let cause = if let Error::Interrupted = error {
                 format!("The last step was: {last_state}")
@@ -149,8 +153,31 @@ fn hold_and_drain(
             };
             Err(it.too_long(&format!("the cut-over was given up after {}", seconds(start.elapsed())), &cause))
         }
+        // Not the error of a server that hangs, after which another attempt would follow.
+        Err(_) if interrupt.came() => Err(Error::Interrupted),
         result => result.map(|()| (fence, None)),
     }
+}
+
+/// Runs `drain`. If it `is_overdue`, another thread releases the source at once, because `drain` may be waiting for a server
+/// that hangs. The result is then an error.
+fn guarded(source: &mut Nodes, is_overdue: impl Fn() -> bool + Send, drain: impl FnOnce() -> Result<()>) -> Result<()> {
+    let (done, ended) = mpsc::channel::<()>();
+    std::thread::scope(|scope| {
+        let guard = scope.spawn(move || {
+            while ended.recv_timeout(Duration::from_millis(10)) == Err(RecvTimeoutError::Timeout) {
+                if is_overdue() {
+                    // The caller releases it again, and reports the errors.
+                    let _ = source.release();
+                    return Err(Error::Interrupted);
+                }
+            }
+            Ok(())
+        });
+        let result = drain();
+        drop(done);
+        result.and(guard.join().expect("the guard does not panic"))
+    })
 }
 
 /// For a source that allows no fence. Returns [`Copier::unseen_writes`].

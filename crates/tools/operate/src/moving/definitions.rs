@@ -86,6 +86,21 @@ impl Changes {
             }
         }
         changes.findings = findings(&old, copied, kept);
+        let is_open =
+            |it: &Server| it.users.iter().any(|line| line.starts_with("user default on") && line.contains(" nopass"));
+        if new.users.is_empty() && old.users.len() > 1 {
+            changes.findings.push(Finding::warning(
+                "the target does not show its users, so none is copied",
+                "",
+                "log in there as a user who may run ACL",
+            ));
+        } else if is_open(&new) && !is_open(&old) && source.0.access.server.password.is_some() && !options.inherits {
+            changes.findings.push(Finding::warning(
+                "the target needs no password, unlike the source",
+                "the user default is not copied",
+                "set one there",
+            ));
+        }
         changes.findings.extend(refused.into_iter().filter(|_| !changes.late.is_empty() && is_ours));
         Ok(changes)
     }

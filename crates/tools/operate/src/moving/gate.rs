@@ -8,6 +8,7 @@
 //! | `from SOURCE` | The target has opened | Copies nothing |
 //! | `incomplete from SOURCE` | The audit has found writes that the target lacks | Copies nothing, and fails |
 //!
+//! A server without shared settings keeps both in its configuration file, if it can write that.
 //! Redis and Valkey have neither directive. When one of them is the target, the source keeps the record, which ends as `to TARGET`.
 
 use std::hash::{BuildHasher, RandomState};
@@ -15,7 +16,7 @@ use std::hash::{BuildHasher, RandomState};
 use discovery::Fields;
 use inspect::text::{shell_word, shown};
 
-use super::topology::{Locator, Topology};
+use super::topology::{Locator, Topology, shares};
 use crate::error::{Error, Result};
 use crate::link::Link;
 
@@ -37,6 +38,10 @@ pub enum Phase {
 pub struct Gate {
     /// The primary that has the record.
     keeper: Link,
+    /// The keeper has no shared settings, so only its configuration file outlasts a restart.
+    needs_rewrite: bool,
+    /// The record `fencing` would outlast a restart.
+    is_saved: bool,
     source_label: String,
     /// The record of a finished move.
     done: String,
@@ -56,7 +61,8 @@ impl Gate {
         if closed_for.is_none() {
             keeper = Link::open(&source.access, from.address())?;
         }
-        let Some(record) = setting(&mut keeper, if closed_for.is_some() { to } else { from }, RECORD)? else {
+        let kept_at = if closed_for.is_some() { to } else { from };
+        let Some(record) = setting(&mut keeper, kept_at, RECORD)? else {
             let need = "one side must be Rubellite 0.10 or later";
             return Err(Error::Check(format!("{} cannot be closed for the move: {need}", to.name())));
         };
@@ -67,7 +73,7 @@ impl Gate {
                 let why = "the source has writes that the target lacks, as an earlier run has reported";
                 return Err(Error::Retired(Box::new(Error::Check(why.to_owned()))));
             }
-            None | Some("") if is_done => Phase::Done,
+            _ if is_done => Phase::Done,
             None | Some("") => Phase::Open,
             Some(label) if source.has_label(label) => Phase::Closed,
             Some(label) => {
@@ -84,6 +90,8 @@ impl Gate {
         let (source_label, done) = (source.label(), format!("{way}{}", other.label()));
         Ok(Gate {
             keeper,
+            needs_rewrite: !shares(kept_at.info()),
+            is_saved: false,
             source_label,
             done,
             is_closable: closed_for.is_some(),
@@ -93,14 +101,20 @@ impl Gate {
         })
     }
 
-    fn set(&mut self, pairs: &[&str]) -> Result<()> {
-        self.keeper.ask(&[&["CONFIG", "SET"], pairs].concat()).map(drop)
+    /// Returns whether the change will outlast a restart.
+    fn store(&mut self, pairs: &[&str]) -> Result<bool> {
+        self.keeper.ask(&[&["CONFIG", "SET"], pairs].concat())?;
+        Ok(!self.needs_rewrite || self.keeper.is_allowed(&["CONFIG", "REWRITE"])?)
     }
 
-    pub fn close(&mut self) -> Result<()> {
-        self.set(&[MOVING_FROM, &self.source_label.clone(), RECORD, CLOSING])?;
+    fn set(&mut self, pairs: &[&str]) -> Result<()> {
+        self.store(pairs).map(drop)
+    }
+
+    /// Returns whether the target will stay closed if it restarts.
+    pub fn close(&mut self) -> Result<bool> {
         self.phase = Phase::Closed;
-        Ok(())
+        self.store(&[MOVING_FROM, &self.source_label.clone(), RECORD, CLOSING])
     }
 
     /// Undoes [`Gate::close`], before anything was copied.
@@ -111,7 +125,7 @@ impl Gate {
     /// Call it before the source is held, and before it is released after an earlier run. The new value supersedes an opening
     /// that a failover has left unconfirmed.
     pub fn mark_fencing(&mut self) -> Result<()> {
-        self.set(&[RECORD, &format!("fencing {}", RandomState::new().hash_one(0))])?;
+        self.is_saved = self.store(&[RECORD, &format!("fencing {}", RandomState::new().hash_one(0))])?;
         if self.is_closable && self.keeper.setting(MOVING_FROM)?.is_none_or(|it| it.is_empty()) {
             return Err(Error::Check(format!("{} has opened during the move", self.keeper.address)));
         }
@@ -126,7 +140,11 @@ impl Gate {
     /// The point of no return. After an error it is unknown whether it has happened.
     pub fn open(&mut self) -> Result<()> {
         let done = self.done.clone();
-        if self.is_closable { self.set(&[MOVING_FROM, "", RECORD, &done]) } else { self.set(&[RECORD, &done]) }
+        // The file gets the record before any client writes. A rerun would otherwise overwrite those writes after a restart.
+        if (self.needs_rewrite || !self.is_closable) && !self.store(&[RECORD, &done])? && self.is_saved {
+            return Err(Error::Check(format!("{} can no longer write its configuration file", self.keeper.address)));
+        }
+        if self.is_closable { self.set(&[MOVING_FROM, "", RECORD, &done]) } else { Ok(()) }
     }
 
     pub fn mark_incomplete(&mut self) -> Result<()> {

@@ -3,6 +3,7 @@
 //! A *pause* holds writes, and ends by itself. A *fence* lasts: it is `min-replicas-to-write` where `CONFIG` is allowed, and
 //! otherwise a pause of ten years. Replicas are fenced too, because a failover would make one of them take writes.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use client::Address;
@@ -10,7 +11,7 @@ use discovery::Fields;
 use inspect::access::Access;
 
 use super::topology::{Topology, shares};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::fence::{Fence, MAX_LAG, MIN_REPLICAS, WriteLimit};
 use crate::link::Link;
 
@@ -30,6 +31,7 @@ struct Node {
     is_primary: bool,
     /// It gets its settings from another node.
     is_following: bool,
+    obeys_setting: bool,
     fence: Option<Kind>,
 }
 
@@ -43,29 +45,36 @@ pub struct Nodes {
 
 impl Nodes {
     pub fn open(access: &Access, topology: &Topology) -> Result<Nodes> {
-        let node = |link, is_primary, is_following| Node { link, is_primary, is_following, fence: None };
-        let primaries = topology.primaries.iter().map(|it| Ok(node(Link::open(access, &it.address)?, true, false)));
-        let mut all = Nodes {
-            nodes: primaries.collect::<Result<_>>()?,
-            is_shared: shares(topology.info()),
-            unfenced: Vec::new(),
+        let is_shared = shares(topology.info());
+        let node = |link, info: &Fields, is_primary| {
+            let is_following = !is_primary && is_shared && shares(info);
+            Node { link, is_primary, is_following, obeys_setting: obeys_setting(info), fence: None }
         };
-        // The replicas of a managed service may have addresses that never answer.
-        let connect = |address| {
+        let primaries = topology.primaries.iter().map(|it| Ok(node(Link::open(access, &it.address)?, &it.info, true)));
+        let mut all = Nodes { nodes: primaries.collect::<Result<_>>()?, is_shared, unfenced: Vec::new() };
+        let connect = |address: &Address| {
             let mut link = Link::open(access, address)?;
-            Ok::<_, Error>((shares(&link.info()?), link))
+            link.info().map(|info| (link, info))
         };
-        std::thread::scope(|scope| {
-            let threads = Vec::from_iter(topology.replicas.iter().map(|it| (it, scope.spawn(move || connect(it)))));
-            for (address, thread) in threads {
-                match thread.join().expect("connecting does not panic") {
-                    Ok((is_following, link)) => all.nodes.push(node(link, false, is_following && all.is_shared)),
+        let (mut next, mut known) = (topology.replicas.clone(), BTreeSet::from_iter(topology.replicas.clone()));
+        while !next.is_empty() {
+            // The replicas of a managed service may have addresses that never answer.
+            let results = std::thread::scope(|scope| {
+                let threads = Vec::from_iter(next.iter().map(|it| scope.spawn(|| connect(it))));
+                Vec::from_iter(threads.into_iter().map(|it| it.join().expect("connecting does not panic")))
+            });
+            for (address, result) in std::mem::take(&mut next).into_iter().zip(results) {
+                match result {
+                    Ok((link, info)) => {
+                        next.extend(info.replicas().map(|it| it.address).filter(|it| known.insert(it.clone())));
+                        all.nodes.push(node(link, &info, false));
+                    }
                     // It takes the fence from its primary before it can replace that.
-                    Err(_) if topology.info().is_leading() && all.is_shared => {}
-                    Err(_) => all.unfenced.push(address.clone()),
+                    Err(_) if topology.info().is_leading() && is_shared => {}
+                    Err(_) => all.unfenced.push(address),
                 }
             }
-        });
+        }
         Ok(all)
     }
 
@@ -83,8 +92,10 @@ impl Nodes {
 
     /// Returns the weakest fence of a primary, or `None` if one of them allows none. `may_pause` allows a long pause.
     pub fn fence(&mut self, may_pause: bool) -> Result<Option<Kind>> {
-        for Node { link, is_primary, fence: kind, .. } in self.nodes.iter_mut().filter(|it| !it.is_following) {
-            let result = fence(link, may_pause && !self.is_shared);
+        for Node { link, is_primary, obeys_setting, fence: kind, .. } in
+            self.nodes.iter_mut().filter(|it| !it.is_following)
+        {
+            let result = fence(link, *obeys_setting, may_pause && !self.is_shared);
             *kind = if *is_primary { result? } else { result.unwrap_or(None) };
             match kind {
                 None if *is_primary => return Ok(None),
@@ -101,9 +112,10 @@ impl Nodes {
 
     /// Whether no primary takes writes.
     pub fn is_fenced(&mut self, access: &Access) -> Result<bool> {
-        self.nodes.iter_mut().filter(|it| it.is_primary).try_fold(true, |so_far, Node { link, .. }| {
-            Ok(so_far
-                && (limit(link)?.is_some_and(|it| it.fence() == Some(Fence::CutOver)) || is_paused(access, link)?))
+        self.nodes.iter_mut().filter(|it| it.is_primary).try_fold(true, |so_far, it| {
+            let has_setting =
+                it.obeys_setting && limit(&mut it.link)?.is_some_and(|it| it.fence() == Some(Fence::CutOver));
+            Ok(so_far && (has_setting || is_paused(access, &mut it.link)?))
         })
     }
 
@@ -131,6 +143,15 @@ impl Nodes {
     }
 }
 
+/// Before Redis 7, scripts ignore `min-replicas-to-write`.
+pub fn obeys_setting(info: &Fields) -> bool {
+    info.text("redis_version")
+        .split('.')
+        .next()
+        .and_then(|major| major.parse::<u32>().ok())
+        .is_none_or(|major| major >= 7)
+}
+
 /// Whether a pause holds the writes of a server. It also holds these two commands, which change nothing.
 pub fn is_paused(access: &Access, link: &mut Link) -> Result<bool> {
     let mut probe = Link::pinned(access, &link.address)?;
@@ -155,10 +176,13 @@ pub fn pause(link: &mut Link, time: Duration) -> Result<bool> {
     link.is_allowed(&["CLIENT", "PAUSE", &time.as_millis().to_string(), "WRITE"])
 }
 
-fn fence(link: &mut Link, may_pause: bool) -> Result<Option<Kind>> {
+fn fence(link: &mut Link, obeys_setting: bool, may_pause: bool) -> Result<Option<Kind>> {
     if let Some(present) = limit(link)? {
         // Some services accept `CONFIG SET`, and ignore it.
-        if set(link, present, present.with(Fence::CutOver))? && limit(link)?.is_some_and(|it| it.fence().is_some()) {
+        if set(link, present, present.with(Fence::CutOver))?
+            && limit(link)?.is_some_and(|it| it.fence().is_some())
+            && obeys_setting
+        {
             return Ok(Some(Kind::Setting));
         }
     }

@@ -87,7 +87,8 @@ It prints its plan. --apply rehearses the move, and --cut-over completes it. Aft
 Example:
   RUBELLITE_FROM_AUTH=secret rubellite move --from rediss://old.example.com --apply --cut-over
 
-The password for the URI is in it, or in RUBELLITE_FROM_AUTH or RUBELLITE_TO_AUTH. The other login options are for HOST:PORT.
+The password for the URI is in it, or in RUBELLITE_FROM_AUTH or RUBELLITE_TO_AUTH. --user, -a and the TLS options
+without a prefix are for HOST:PORT, and --sentinel-user and --sentinel-pass for both.
 Exit code: 0 if the plan has no blocker, the rehearsal has succeeded, or the target is open and has every write; 1 otherwise;
 2 on bad arguments.
 ",
@@ -124,12 +125,20 @@ fn remote(arguments: &mut Arguments, way: &str, uri: OsString) -> Result<Locator
     if text.contains('@') && (!text.contains("://") || text.matches('@').count() > 1) {
         return Err(format!("--{way}: a login needs redis:// or rediss:// in front, and %40 for an @ in the password"));
     }
+    let login = text.split_once("://").and_then(|(_, rest)| rest.split_once('@'));
+    let has_password = login.is_some_and(|(login, _)| login.contains(':'));
     server.take_place(&uri.into_vec()).map_err(|reason| format!("--{way}: {reason}"))?;
     if server.db != 0 {
         return Err(format!("--{way}: a move takes all databases, so remove /{} from the URI", server.db));
     }
     let variable = std::env::var_os(format!("RUBELLITE_{}_AUTH", way.to_uppercase()));
-    server.password = server.password.or(variable.map(OsString::into_vec));
+    if let Some(password) = variable.filter(|it| !it.is_empty()) {
+        // Without the variable, the word before a lone `@` is a password, as for `redis-cli`.
+        if !has_password {
+            server.user = server.user.or(server.password.take()).filter(|user| !user.is_empty());
+        }
+        server.password = server.password.filter(|own| has_password && !own.is_empty()).or(Some(password.into_vec()));
+    }
     server.tls.ca_file = arguments.path(&flag("cacert"))?;
     server.tls.cert_file = arguments.path(&flag("cert"))?;
     server.tls.key_file = arguments.path(&flag("key"))?;

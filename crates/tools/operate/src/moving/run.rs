@@ -67,6 +67,9 @@ fn attempt(it: &mut Move<'_>, is_first: bool) -> Result<()> {
     let (mut from, mut to, mut gate) = it.console.until_stable(|| connect(source, target, is_first))?;
     let (options, name) = (it.options, to.topology.name());
     if gate.phase == Phase::Done {
+        if options.apply && to.topology.info().get("moving_from").is_some() {
+            gate.open()?;
+        }
         return cut_over::resume(it, from, &name);
     }
     if gate.was_fencing && options.apply {
@@ -170,8 +173,10 @@ fn check_serving(topology: &Topology) -> Result<()> {
 
 /// Prepares the target for the copy, and connects again: the checks may have taken longer than a server's `timeout`.
 fn close(it: &mut Move<'_>, mut gate: Gate, target: &Topology) -> Result<(Side, Side, Gate)> {
-    if gate.is_closable && gate.phase == Phase::Open {
-        gate.close()?;
+    if gate.is_closable && gate.phase == Phase::Open && !gate.close()? {
+        it.console
+            .screen
+            .tell(&format!("{} has no writable configuration file, so a restart would open it", target.name()));
     }
     if it.options.replaces {
         // The target may be the source of an earlier move. The writes that its pause holds must never succeed.

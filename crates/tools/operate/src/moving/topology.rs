@@ -61,6 +61,11 @@ impl Topology {
         group::is_member(self.info())
     }
 
+    /// Whether an address is that of one of its servers.
+    pub fn has(&self, address: &Address) -> bool {
+        self.primaries.iter().map(|it| &it.address).chain(&self.replicas).any(|it| it == address)
+    }
+
     pub fn keys(&self) -> u64 {
         self.primaries.iter().map(|it| it.info.keys()).sum()
     }
@@ -237,8 +242,15 @@ impl Locator {
             } else if let Some(own) = nodes.iter().find(|it| it.has_flag("myself") && is_moving(it)) {
                 unsettled = Some(format!("{} is migrating slots, and has {}", link.address, own.slots.len()));
             }
-            primaries.push(Primary { address: link.address, info });
+            // `CLUSTER SLOTS` omits the replicas that are down.
+            let is_down = |it: &&Node| {
+                it.primary.as_ref() == Some(&shard.primary.id) && shard.replicas.iter().all(|up| up.id != it.id)
+            };
+            replicas.extend(
+                nodes.iter().filter(is_down).filter(|it| it.port != 0).map(|it| Address::tcp(&it.host, it.port)),
+            );
             replicas.extend(shard.replicas.iter().map(|it| it.address.clone()));
+            primaries.push(Primary { address: link.address, info });
         }
         Ok(Topology { primaries, replicas, slots: Some(slots), unsettled })
     }
