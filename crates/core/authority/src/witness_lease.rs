@@ -96,7 +96,7 @@ impl WitnessLease {
         self.term.as_ref().and_then(deadline).unwrap_or(0)
     }
 
-    /// Whether the acknowledgements of a replica that is no member may reach the roster.
+    /// Whether the acknowledgements of a replica that is no member may make it a newcomer.
     pub fn admits_newcomers(&self, now: u64) -> bool {
         self.term.as_ref().is_none_or(|term| now >= term.admits_from)
     }

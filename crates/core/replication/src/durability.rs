@@ -720,6 +720,8 @@ impl State {
         let is_member = || self.member.roster().is_some_and(|roster| roster.members.contains(&ack.copy));
         if admits_newcomers || is_member() {
             self.member.acknowledged(at, ack);
+        } else {
+            self.member.outsider_acknowledged(at, ack);
         }
     }
 

@@ -283,10 +283,7 @@ impl Leader {
             Some(Notice::Resigned(former)) => _ = self.copies.entry(former).and_modify(|it| it.has_resigned = true),
             None => {}
         }
-        // A server that acknowledges does not lead, so its lease is over.
-        if let Some(leases) = &mut self.leases {
-            leases.last.take_if(|(primary, _)| *primary == ack.copy);
-        }
+        self.end_lease(ack);
         self.uncompared.remove(&ack.copy);
         let progress = self.copies.entry(ack.copy).or_default();
         (progress.offset, progress.heard) = (progress.offset.max(ack.offset), Some(at.now));
@@ -311,6 +308,12 @@ impl Leader {
             self.newcomer = Some(Newcomer { copy: ack.copy, target: None });
             self.wants_heartbeat = true;
         }
+    }
+
+    /// A server that acknowledges this reign does not lead, so its lease is over. Returns whether commits waited for it.
+    pub fn end_lease(&mut self, ack: Ack) -> bool {
+        let leases = self.leases.as_mut().filter(|_| ack.reign == self.reign);
+        leases.and_then(|it| it.last.take_if(|(primary, _)| *primary == ack.copy)).is_some()
     }
 
     /// The stream has arrived at a replica up to this offset, which is inside an operation. That restarts its timeout, unless enough

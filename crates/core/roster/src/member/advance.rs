@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::compare::Comparison;
 use super::{CANDIDACY_TIMEOUTS, Candidacy, Member, Moment, State, terms};
 use crate::id::GroupId;
-use crate::leader::{FSYNCS_PER_ACK, Leader};
+use crate::leader::{Ack, FSYNCS_PER_ACK, Leader};
 use crate::proposer::Proposer;
 use crate::roster::{MOST_WITNESSES, Roster, Seat};
 use crate::stored::Marks;
@@ -42,6 +42,15 @@ impl Member {
     pub(super) fn renew_roster(&mut self, at: Moment) {
         if let Some(next) = self.roster().map(Roster::next) {
             self.propose(at, next);
+        }
+    }
+
+    /// A replica that may not join yet has acknowledged. If it is the former primary, that still ends its lease (rule 8).
+    pub fn outsider_acknowledged(&mut self, at: Moment, ack: Ack) {
+        if let State::Leading(leader) = &mut self.state
+            && leader.end_lease(ack)
+        {
+            self.advance(at);
         }
     }
 
