@@ -7,8 +7,6 @@ use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use engine::background::Sleeper;
-use engine::ticket::Wake;
 use journal::Journal;
 use keyspace::DbIndex;
 use parking_lot::{Condvar, Mutex};
@@ -16,6 +14,23 @@ use parking_lot::{Condvar, Mutex};
 use crate::{Action, Replica, Role, State, Tick};
 
 type Key = (DbIndex, Box<[u8]>);
+
+/// Wakes one thread. A wake is kept until that thread waits.
+#[derive(Default)]
+struct Signal(Mutex<bool>, Condvar);
+
+impl Signal {
+    fn wait(&self, timeout: Duration) {
+        let mut is_woken = self.0.lock();
+        self.1.wait_while_for(&mut is_woken, |is_woken| !*is_woken, timeout);
+        *is_woken = false;
+    }
+
+    fn wake(&self) {
+        *self.0.lock() = true;
+        self.1.notify_one();
+    }
+}
 
 /// The replication state of one server.
 pub struct Replication {
@@ -29,9 +44,8 @@ pub struct Replication {
     keepalive_bytes: AtomicU64,
     has_local_writes: AtomicBool,
     local_expiries: Mutex<BTreeSet<Key>>,
-    link_thread: Sleeper,
-    /// Whether the receiver has been woken.
-    receiver: (Mutex<bool>, Condvar),
+    link_thread: Signal,
+    receiver: Signal,
     close_link: Mutex<Option<Box<dyn Fn() + Send>>>,
 }
 
@@ -47,8 +61,8 @@ impl Replication {
             keepalive_bytes: AtomicU64::new(0),
             has_local_writes: AtomicBool::new(false),
             local_expiries: Mutex::default(),
-            link_thread: Sleeper::default(),
-            receiver: Default::default(),
+            link_thread: Signal::default(),
+            receiver: Signal::default(),
             close_link: Mutex::default(),
         }
     }
@@ -156,27 +170,24 @@ impl Replication {
         self.local_expiries.lock().len()
     }
 
-    /// Blocks the link's thread until [`Replication::wake_link`].
-    pub fn wait_for_primary(&self) {
-        self.link_thread.sleep();
+    /// Blocks the link's thread until [`Replication::wake_link`], or for `timeout`.
+    pub fn wait_for_primary(&self, timeout: Duration) {
+        self.link_thread.wait(timeout);
     }
 
     /// Makes the link's thread check whether there is a primary to connect to.
     pub fn wake_link(&self) {
-        self.link_thread.wake(0);
+        self.link_thread.wake();
     }
 
     /// Blocks the receiver's thread until [`Replication::wake_receiver`], or for `timeout`.
     pub fn wait_as_receiver(&self, timeout: Duration) {
-        let mut is_woken = self.receiver.0.lock();
-        self.receiver.1.wait_while_for(&mut is_woken, |is_woken| !*is_woken, timeout);
-        *is_woken = false;
+        self.receiver.wait(timeout);
     }
 
     /// Reports that applying may take long, or that the link has ended.
     pub fn wake_receiver(&self) {
-        *self.receiver.0.lock() = true;
-        self.receiver.1.notify_one();
+        self.receiver.wake();
     }
 
     /// Registers how other threads shut the socket of the current link down.

@@ -172,6 +172,11 @@ impl Member {
         self.polls.answered(address, answer);
     }
 
+    /// A server has claimed the lead. That only brings its poll forward. Returns whether it does.
+    pub fn leader_called(&mut self, run_id: &[u8]) -> bool {
+        self.polls.leader_called(run_id)
+    }
+
     /// Its Sentinel cannot reach those of these members, although they run. A failover needs their votes.
     pub fn set_unreached(&mut self, now: u64, addresses: &[Endpoint]) {
         let since = |address: &Endpoint| self.unreached.iter().find(|it| it.0.is(address)).map_or(now, |it| it.1);

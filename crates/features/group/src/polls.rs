@@ -25,6 +25,8 @@ struct Poll {
     /// When the last request was sent.
     asked_at: Option<u64>,
     is_pending: bool,
+    /// Since the last request, that server has shown that it has changed.
+    is_outdated: bool,
     /// With the time of its request.
     last: Option<(u64, Answer)>,
 }
@@ -40,13 +42,15 @@ impl Polls {
         self.0.retain(|poll| poll.is_pending || wanted.iter().any(|address| address.is(&poll.address)));
         for address in wanted {
             if self.find(address).is_none() {
-                self.0.push(Poll { address: address.clone(), asked_at: None, is_pending: false, last: None });
+                let address = address.clone();
+                self.0.push(Poll { address, asked_at: None, is_pending: false, is_outdated: false, last: None });
             }
         }
         let is_due = |at: u64| at < outdated_at || now >= at + period_ms;
-        let due = self.0.iter_mut().filter(|poll| !poll.is_pending && poll.asked_at.is_none_or(is_due));
+        let due =
+            self.0.iter_mut().filter(|poll| !poll.is_pending && (poll.is_outdated || poll.asked_at.is_none_or(is_due)));
         due.map(|poll| {
-            (poll.asked_at, poll.is_pending) = (Some(now), true);
+            (poll.asked_at, poll.is_pending, poll.is_outdated) = (Some(now), true, false);
             poll.address.clone()
         })
         .collect()
@@ -56,6 +60,14 @@ impl Polls {
         if let Some(poll) = self.0.iter_mut().find(|poll| poll.address.is(address)) {
             (poll.is_pending, poll.last) = (false, poll.asked_at.map(|at| (at, answer)));
         }
+    }
+
+    /// The server with this run ID says that it leads. Returns whether its last report disagrees, and so is due again.
+    pub fn leader_called(&mut self, run_id: &[u8]) -> bool {
+        let denies =
+            |last: &(u64, Answer)| matches!(&last.1, Answer::Report(it) if it.run_id.as_bytes() == run_id && !it.leads);
+        let poll = self.0.iter_mut().find(|poll| poll.last.as_ref().is_some_and(denies));
+        poll.map(|poll| poll.is_outdated = true).is_some()
     }
 
     /// The current answer of an address; `None` while the first one is awaited.

@@ -528,6 +528,26 @@ fn a_sync_from_a_process_that_has_ended_is_given_up() {
 }
 
 #[test]
+fn a_new_leader_is_asked_as_soon_as_it_calls() {
+    let (own, members, successor) = (own(&serving("b", "a", 1)), list("a b c"), serving("c", "c", 2));
+    let answer = |member: &mut Member, it: &Report| member.answered(&at("c"), Answer::Report(Box::new(it.clone())));
+    let mut member = started(Some("b"));
+    decide(&mut member, &own, &[serving("a", "a", 1), serving("c", "a", 1)]);
+    assert!(!member.leader_called(b"unknown") && member.due(2_001, &members).is_empty());
+    assert!(member.leader_called(successor.run_id.as_bytes()));
+    assert_eq!(member.due(2_001, &members), [at("c")]);
+
+    // This call overtakes an answer from before the promotion.
+    assert!(member.leader_called(successor.run_id.as_bytes()) && member.due(2_002, &members).is_empty());
+    answer(&mut member, &serving("c", "a", 1));
+    assert_eq!(member.decide(2_003, &own).step, None, "only a report moves a replica");
+    assert_eq!(member.due(2_003, &members), [at("c")]);
+    answer(&mut member, &successor);
+    assert_eq!(member.decide(2_004, &own).step, Some(Step::Follow(at("c"))));
+    assert!(!member.leader_called(successor.run_id.as_bytes()) && member.due(2_004, &members).is_empty());
+}
+
+#[test]
 fn a_list_keeps_the_name_that_the_witnesses_use() {
     let check = |used: &[&str], heard: &str| {
         let seat = |name: &&str| format!("{}-{}", "a".repeat(40), &GroupId::named(name.as_bytes()).to_string()[..8]);

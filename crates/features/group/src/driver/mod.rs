@@ -42,6 +42,8 @@ const RECONNECT: Duration = Duration::from_secs(10);
 const ANNOUNCE_MS: u64 = 3_000;
 /// A reason, or the state `joining`, is logged once it has lasted so long. Most are over sooner.
 const LOG_AFTER_MS: u64 = 1_000;
+/// A leader adds this argument to its `INFO`, with its run ID. Servers that do not know it ignore it.
+const LEADER: &str = "leader=";
 /// The commands that members and their Sentinels send to each other.
 const NEEDED: [&str; 13] = [
     "auth",
@@ -233,12 +235,22 @@ impl Group {
         (inner.decision, inner.report, inner.membership, inner.logins, inner.older) = Default::default();
     }
 
+    /// A client has sent `INFO` with this last argument. A new leader polls at once, so this is the first news of it.
+    pub fn note_info(&self, host: &dyn Host, argument: &[u8]) {
+        if argument.strip_prefix(LEADER.as_bytes()).is_some_and(|id| self.with(|member| member.leader_called(id))) {
+            self.inner.lock().has_news = true;
+            host.wake_control();
+        }
+    }
+
     /// Asks the addresses that are due. `peer` says how to connect and log in.
     pub fn poll(self: &Arc<Self>, now: u64, host: &Arc<dyn Host>, config: &Config, peer: impl Fn(&Endpoint) -> Peer) {
         self.update_fallback(config);
         let mut inner = self.inner.lock();
         let Some(list) = inner.decision.list.clone() else { return };
         let due = inner.member.due(now, &list);
+        let claim = inner.report.as_ref().filter(|it| it.leads).map(|it| format!("{LEADER}{}", it.run_id));
+        let words = Vec::from_iter(["INFO", "server", "group"].into_iter().chain(claim.as_deref()));
         let announces = inner.decision.is_standby && now >= inner.announce_at;
         if announces {
             inner.announce_at = now + ANNOUNCE_MS;
@@ -251,7 +263,7 @@ impl Group {
         for address in due {
             let mut request =
                 PeerRequest { peer: peer(&address), command: Vec::new(), max_age: RECONNECT, timeout: TIMEOUT };
-            resp::encode::command(&mut request.command, &["INFO", "server", "group"]);
+            resp::encode::command(&mut request.command, &words);
             let (group, waker) = (Arc::downgrade(self), Arc::downgrade(host));
             let done = move |reply: PeerReply| {
                 let Some((group, host)) = group.upgrade().zip(waker.upgrade()) else { return };

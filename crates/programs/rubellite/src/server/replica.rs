@@ -51,13 +51,13 @@ pub fn run(server: &Server, me: usize) {
     while !server.is_over() {
         server.life.sleep.wait();
         let Some(target) = follower.target() else {
-            server.replication.wait_for_primary();
+            server.replication.wait_for_primary(Duration::MAX);
             continue;
         };
         let ended = follow(server, &mut follower, &target);
         follower.closed(ended.err().as_ref());
         while follower.wants(&target) && follower.delay_ms() > 0 {
-            std::thread::sleep(PATIENCE);
+            server.replication.wait_for_primary(PATIENCE);
             server.life.sleep.wait();
         }
     }

@@ -130,7 +130,9 @@ impl Page<'_> {
 /// The page for the sections that `names` (the arguments behind INFO) ask for.
 pub fn page(executor: &mut Executor<'_>, client: &session::ClientInfo, names: Args<'_>) -> String {
     executor.lease.publish_counts();
-    executor.server.watched.note_info(client, names.iter().next_back().unwrap_or_default());
+    let (server, last) = (executor.server, names.iter().next_back().unwrap_or_default());
+    server.watched.note_info(client, last);
+    server.features.get::<::group::driver::Group>().inspect(|group| group.note_info(&*server.host, last));
     let asked = |section: &Section| {
         names.is_empty() && section.shown == Shown::Default
             || names.iter().any(|name| match name.to_ascii_lowercase().as_slice() {
@@ -141,7 +143,7 @@ pub fn page(executor: &mut Executor<'_>, client: &session::ClientInfo, names: Ar
     };
     // Small at first: what the page takes is part of the memory that it tells.
     let is_for_sentinel = node::watched::is_sentinel(client) || client.is(session::Flag::SentHello);
-    let mut page = Page { server: executor.server, control: executor.control(), is_for_sentinel, text: String::new() };
+    let mut page = Page { server, control: executor.control(), is_for_sentinel, text: String::new() };
     for section in SECTIONS.iter().filter(|section| asked(section) && is_there(page.server, section)) {
         if !page.text.is_empty() {
             page.text.push_str("\r\n");
