@@ -265,6 +265,11 @@ impl Monitored {
         self.memory.is_monitored(now) || self.memory.waits()
     }
 
+    /// Whether this process leads a group, in a reign that witnesses have decided. That ends the wait after a restart.
+    pub fn set_leads_group(&mut self, leads_group: bool) {
+        self.memory.leads_group = leads_group;
+    }
+
     /// Decides whether writes wait. `is_guarded`: they do at present. `None` if there is nothing to decide.
     pub fn tick(&mut self, now: i64, is_replica: bool, is_guarded: bool) -> Option<Verdict> {
         if self.memory.is_blank() && self.claims.is_none() && !is_guarded {

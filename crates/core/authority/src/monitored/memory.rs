@@ -141,6 +141,8 @@ pub(super) struct Memory {
     pub watchers: BTreeMap<Id, Watcher>,
     /// The server has a group or `durability replicated`.
     pub has_roster: bool,
+    /// This process leads a group, in a reign that its Sentinels have decided as witnesses.
+    pub leads_group: bool,
     /// What follows [`LEFT_AT`] in the file.
     pub left_at: Option<Vec<u8>>,
     groups: BTreeMap<Name, Group>,
@@ -305,7 +307,9 @@ impl Memory {
         let named = |name: &Name, calm: bool| {
             back.named.iter().filter(|((group, _), was_calm)| group == name && (**was_calm || !calm)).count()
         };
-        if self.groups.iter().any(|(name, group)| named(name, true) >= group.majority()) {
+        // That decision came after the restart, and no election can replace such a primary with a copy that lacks its writes.
+        let is_elected = self.leads_group && back.stall.is_none() && back.replaced.is_none();
+        if is_elected || self.groups.iter().any(|(name, group)| named(name, true) >= group.majority()) {
             return Some(Outcome::Confirmed);
         }
         // The file may still list Sentinels that have been replaced.
@@ -455,6 +459,16 @@ mod tests {
         says(&mut replaced, 1500, 3, "10.0.0.2", 8, 8);
         assert_eq!(replaced.outcome(1100 + DOUBT_MS), None, "it will be told whom to follow");
         assert_eq!(it.outcome(1100 + ELECTION_MS), Some(Outcome::Confirmed), "nobody was elected");
+    }
+
+    #[test]
+    fn a_reign_confirms_a_restart_but_neither_a_stall_nor_against_a_newer_primary() {
+        let leading = || Memory { leads_group: true, ..back() };
+        assert_eq!(leading().outcome(1100), Some(Outcome::Confirmed));
+        let (mut stalled, mut replaced) = (leading(), leading());
+        stalled.wait_after_stall(1100, 1);
+        says(&mut replaced, 1100, 3, "10.0.0.2", 8, 8);
+        assert_eq!([stalled.outcome(1200), replaced.outcome(1200)], [None, None]);
     }
 
     #[test]

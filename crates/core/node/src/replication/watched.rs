@@ -184,7 +184,11 @@ pub fn tick(executor: &mut Executor<'_>, wall_time: UnixMillis) {
         server.host.log(if is_grave { LogLevel::Warning } else { LogLevel::Notice }, &line);
     }
     let is_saved = server.watched.save_pass.load(Ordering::Relaxed) <= server.files.thread.done();
+    let is_elected = |it: &roster::Member| it.leads() && it.roster().is_some_and(|it| !it.witnesses.is_empty());
+    let leads_group =
+        control.config.group.list.is_some() && server.durability.with(|it, _| is_elected(&it.member)) == Some(true);
     let decided = server.with_settlement(&control, |monitored| {
+        monitored.set_leads_group(leads_group);
         let verdict = monitored.tick(now, control.is_replica(), control.authority.awaits_confirmation())?;
         match monitored.watches_for_stalls(now) {
             true => server.watched.beat(0, wall_time.0),

@@ -82,6 +82,10 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         server.host.log_step(LogLevel::Notice, line);
     }
     executor.lease.release();
+    if control.config.group.list.is_some() && !control.is_replica() {
+        // It needs the votes of its witnesses, which call only once a second by themselves.
+        crate::durability::takeover::summon_sentinels(&executor);
+    }
     Ok(offset)
 }
 

@@ -50,6 +50,7 @@ mod scripts;
 mod shared;
 mod slot_keys;
 mod suspended;
+mod takeover;
 mod tracking;
 mod transaction;
 mod ttl_sampling;
