@@ -46,7 +46,7 @@ pub struct Nodes {
 impl Nodes {
     pub fn open(access: &Access, topology: &Topology) -> Result<Nodes> {
         let is_shared = shares(topology.info());
-        let node = |link, info: &Fields, is_primary| {
+        let node = |link, info: &Fields, is_primary: bool| {
             let is_following = !is_primary && is_shared && shares(info);
             Node { link, is_primary, is_following, obeys_setting: obeys_setting(info), fence: None }
         };
