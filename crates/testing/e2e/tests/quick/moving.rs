@@ -97,22 +97,16 @@ fn changes_after_the_copy_arrive_without_another_pass() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_swap_or_a_flush_after_the_copy_arrives() {
     e2e::rubellite_only!("rubellite move");
-    let check = |line: &str| {
+    for line in ["SWAPDB 0 1", "FLUSHDB"] {
         let [source, target] = pair();
         apply(&source, "SET zero 0; SELECT 1; SET one 1");
         let tool = Move::between(&source, &target).stop_in_hook();
         apply(&source, line);
         tool.expect(0, COMPLETE);
         dataset::assert_equal(&source, &target);
-    };
-    // Each makes the tool start again, for which it waits two seconds.
-    std::thread::scope(|scope| {
-        scope.spawn(|| check("SWAPDB 0 1"));
-        check("FLUSHDB");
-    });
+    }
 }
 
 #[test]
@@ -132,7 +126,8 @@ fn changes_of_large_streams_arrive() {
     apply(&source, "XACK tail g 21; XCLAIM tail g b 0 22; XREADGROUP GROUP g c COUNT 2 STREAMS tail >");
     apply(&source, "XGROUP DESTROY tail old; XGROUP CREATE tail new $");
     tool.expect(0, COMPLETE);
-    assert!(target.info("cmdstat_restore").starts_with("calls=3,"), "only `holed` is copied twice");
+    // One more is the plan's probe.
+    assert!(target.info("cmdstat_restore").starts_with("calls=4,"), "only `holed` is copied twice");
     dataset::assert_equal(&source, &target);
     assert_same_replies(&source, &target, "XLEN tail; XRANGE tail 41 +; XINFO GROUPS tail; XPENDING tail g");
     assert_same_replies(&source, &target, "XLEN holed; XRANGE holed 20 20");
@@ -255,4 +250,44 @@ fn missing_users_and_unset_settings_are_copied_but_no_revoked_password() {
     for (name, value) in [("maxmemory-policy", "allkeys-lru"), ("hash-max-listpack-entries", "9"), ("timeout", "0")] {
         assert_eq!(target.run(&format!("CONFIG GET {name}")).field(name), value);
     }
+}
+
+#[test]
+fn a_single_server_remembers_its_move_through_restarts() {
+    e2e::rubellite_only!("rubellite move");
+    let (source, mut target) =
+        (Server::start(&[]), e2e::Builder::ours().config("appendonly yes").config_file().server());
+    apply(&source, "SET key old");
+    let tool = Move::between(&source, &target).with(&["--replace"]);
+    tool.with(&["--apply"]).expect(0, "stays closed");
+    target.kill_and_restart();
+    assert_closed(&target);
+    tool.cut_over().expect(0, COMPLETE);
+    apply(&target, "SET key new");
+    target.kill_and_restart();
+    apply(&source, "CONFIG SET min-replicas-to-write 0");
+    tool.cut_over().expect(1, "has taken over");
+    assert_eq!(target.read("GET key").text(), "new");
+}
+
+#[test]
+fn the_variable_has_the_password_of_the_user_in_the_uri() {
+    e2e::rubellite_only!("rubellite move");
+    let [source, target] = pair();
+    apply(&source, "ACL SETUSER mover on >secret ~* &* +@all; ACL SETUSER default off");
+    let uri = format!("redis://mover@{}", source.address());
+    let mut command =
+        crate::support::doctor::rubellite(&["move", &target.address().to_string(), "--from", &uri]).unwrap();
+    let output = command.env("RUBELLITE_FROM_AUTH", "secret").output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_source_that_a_move_has_paused_for_good_is_not_moved_again() {
+    e2e::rubellite_only!("rubellite move");
+    let [source, first] = pair();
+    apply(&source, "ACL SETUSER default -config|set");
+    Move::between(&source, &first).cut_over().expect(0, "stays paused");
+    Move::between(&source, &Server::start(&[])).cut_over().expect(1, "is paused");
 }

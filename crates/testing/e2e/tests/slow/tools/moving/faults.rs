@@ -7,14 +7,18 @@ use super::relay::{Relay, wait_until_disconnected};
 use super::{group, primary, start_load, valkey, verify};
 use crate::support::moving::{MEMBER, Move, Run, assert_closed, assert_fenced};
 
-/// Twice the limit of [`Move::cut_over`]. The plan tries a pause of 0.
+/// Twice the limit of [`Move::cut_over`].
 const PAUSE: &str = "CLIENT PAUSE 1200000";
-const FENCE: &str = "CONFIG SET min-replicas-to-write";
+const FENCE: &str = "CONFIG SET min-replicas-to-write 9";
 
-/// The first command of each step, as the source and the target see them.
-const AT_SOURCE: [&str; 4] = ["SCAN", PAUSE, FENCE, "CLIENT KILL TYPE"];
-const AT_TARGET: [&str; 4] =
-    ["CONFIG SET moving-from 127", "RESTORE", "CONFIG SET move-record fencing", "CONFIG SET moving-from  move-record"];
+/// The first command of each step, as the source and the target see them. The plan's probes have other arguments.
+const AT_SOURCE: [&str; 4] = ["SCAN 0 COUNT 1000", PAUSE, FENCE, "CLIENT KILL TYPE"];
+const AT_TARGET: [&str; 4] = [
+    "CONFIG SET moving-from 127",
+    "RESTORE key",
+    "CONFIG SET move-record fencing",
+    "CONFIG SET moving-from  move-record",
+];
 
 fn stop_at(tool: &Move, relay: &Relay, step: &str) -> Run {
     println!("stopping at {step}");
@@ -119,4 +123,23 @@ fn ctrl_c_in_the_pause_leaves_the_source_serving() {
         load.finish();
         assert_closed(&target);
     }
+}
+
+#[test]
+fn ctrl_c_releases_the_source_while_the_target_hangs() {
+    e2e::rubellite_only!("rubellite move");
+    let (source, target) = (valkey().server(), Server::start(&[]));
+    let (mut load, relay) = (start_load(Endpoint::fixed(&source), "key"), Relay::new(&source, FENCE));
+    let tool = Move::new(target.address(), "--from", &format!("redis://{}", relay.address)).cut_over();
+    let mut run = stop_at(&tool, &relay, FENCE);
+    target.signal("STOP");
+    relay.release();
+    let fence = || source.run("CONFIG GET min-replicas-to-write").items()[1].text();
+    run.wait_for("the fence", || fence() != "0");
+    run.interrupt();
+    run.wait_for("the release", || fence() == "0");
+    load.wait_for_every_key();
+    target.signal("CONT");
+    run.expect(1, "interrupted");
+    load.finish();
 }
