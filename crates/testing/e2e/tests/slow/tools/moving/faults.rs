@@ -15,7 +15,7 @@ const FENCE: &str = "CONFIG SET min-replicas-to-write 9";
 const AT_SOURCE: [&str; 4] = ["SCAN 0 COUNT 1000", PAUSE, FENCE, "CLIENT KILL TYPE"];
 const AT_TARGET: [&str; 4] = [
     "CONFIG SET moving-from 127",
-    "RESTORE key",
+    "RESTORE {key",
     "CONFIG SET move-record fencing",
     "CONFIG SET moving-from  move-record",
 ];
