@@ -112,8 +112,19 @@ fn every_program_has_help_and_refuses_an_unknown_flag() {
         let help = run(&format!("help {program}")).success();
         assert!(help.contains(&format!("Usage: rubellite {program}")), "{help}");
         let refused = run(&format!("{program} --no-such-flag"));
-        let with_two =
-            ["adopt", "upgrade", "group", "restart", "wait", "rotate-password", "cluster", "compare", "doctor", "top"];
+        let with_two = [
+            "adopt",
+            "upgrade",
+            "group",
+            "restart",
+            "wait",
+            "rotate-password",
+            "cluster",
+            "move",
+            "compare",
+            "doctor",
+            "top",
+        ];
         let code = if with_two.contains(&&*program) { 2 } else { 1 };
         assert_eq!(refused.status.code(), Some(code), "{program}: {refused:?}");
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0, "{program} has left a file");
