@@ -114,7 +114,12 @@ impl Sample {
         let rest = line.split_once(" [")?.1;
         let (origin, words) = rest.split_at(rest.find("] \"")?);
         let (database, client) = origin.split_once(' ')?;
-        let args = OwnedArgs::from_slices(&inline::split_owned(&words.as_bytes()[1..]).ok()?);
+        let words = inline::split_owned(&words.as_bytes()[1..]).ok()?;
+        // `MONITOR` hides the arguments of a login, and other servers of the source log in too.
+        if words.first().is_some_and(|name| name.eq_ignore_ascii_case(b"auth") || name.eq_ignore_ascii_case(b"hello")) {
+            return Some(());
+        }
+        let args = OwnedArgs::from_slices(&words);
         self.databases.insert(database.parse().ok()?);
         self.commands += 1;
         let affected = if client == "lua" {
@@ -206,6 +211,13 @@ mod tests {
         assert!(sample.findings(&server, &Sampling::default())[1].what.contains("a:1 in BRPOP"));
         sample.add(r#"1.5 [0 a:1] "BRPOP" "a" "0""#).unwrap();
         assert_eq!(sample.findings(&server, &Sampling::default()).len(), 1);
+    }
+
+    #[test]
+    fn a_login_is_not_judged() {
+        let mut sample = Sample::default();
+        sample.add(r#"1.5 [0 a:1] "AUTH" "(redacted)" "(redacted)" "(redacted)" "(redacted)""#).unwrap();
+        assert!(sample.affected.is_empty());
     }
 
     #[test]
