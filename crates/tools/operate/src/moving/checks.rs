@@ -1,6 +1,6 @@
 //! Whether a move can succeed, as far as that shows before it begins. Nothing here changes a server.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use client::{Address, Value};
 use cluster_admin::capacity::Memory;
@@ -270,7 +270,7 @@ fn memory(source: &Topology, target: &Topology) -> Option<Finding> {
     })
 }
 
-fn health(target: &mut Side, gate: &Gate, verdict: impl FnOnce() -> Option<String>) -> Result<Option<Finding>> {
+fn health(target: &mut Side, gate: &Gate, verdict: impl Fn() -> Option<String>) -> Result<Option<Finding>> {
     let is_fenced = hold::limit(target.link(0))?.is_some_and(|it| it.fence() == Some(Fence::CutOver));
     let topology = &target.topology;
     let is_judged = topology.is_group() || topology.info().get("cluster_name").is_some();
@@ -279,10 +279,23 @@ fn health(target: &mut Side, gate: &Gate, verdict: impl FnOnce() -> Option<Strin
         _ if is_fenced => None,
         Some((address, code)) => Some(format!("{address} takes no writes: {code}")),
         // A move that has begun goes on after a failover.
-        None if is_judged && gate.phase == Phase::Open => verdict(),
+        None if is_judged && gate.phase == Phase::Open => lasting(verdict),
         None => None,
     };
     Ok(obstacle.map(|it| Finding::blocker(format!("the target is not healthy: {it}"), "", "see `rubellite doctor`")))
+}
+
+/// The obstacle, unless it passes within a few seconds. A group that was just founded serves before all members have joined.
+fn lasting(obstacle: impl Fn() -> Option<String>) -> Option<String> {
+    const GRACE: Duration = Duration::from_secs(5);
+    let start = Instant::now();
+    loop {
+        let found = obstacle()?;
+        if start.elapsed() > GRACE {
+            return Some(found);
+        }
+        std::thread::sleep(GRACE / 25);
+    }
 }
 
 /// Adds what would fail in a cluster. Returns the databases that the traffic has used.
