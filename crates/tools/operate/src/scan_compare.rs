@@ -104,7 +104,7 @@ pub fn compare(old: &mut Link, ours: &mut Link, progress: Progress<'_>) -> Resul
 }
 
 /// Visits all keys in batches, or a sample where there are many, with their database selected. Returns the number of all keys.
-pub fn walk(link: &mut Link, mut visit: impl FnMut(&mut Link, i64, &[Vec<u8>]) -> Result<()>) -> Result<u64> {
+fn walk(link: &mut Link, mut visit: impl FnMut(&mut Link, i64, &[Vec<u8>]) -> Result<()>) -> Result<u64> {
     let info = link.info()?;
     let databases: Vec<(i64, i64)> =
         info.numbered("db").filter_map(|(db, fields)| Some((db.parse().ok()?, fields.int("keys")?))).collect();

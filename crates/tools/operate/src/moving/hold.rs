@@ -1,6 +1,6 @@
 //! Stops the writes of a deployment, for a moment or for good, and lets them go on.
 //!
-//! A *pause* holds writes, and ends by itself. A *fence* lasts: it is `min-replicas-to-write` where `CONFIG` is allowed, and
+//! A *pause* holds writes until its timeout. A *fence* lasts: it is `min-replicas-to-write` where `CONFIG` is allowed, and
 //! otherwise a pause of ten years. Replicas are fenced too, because a failover would make one of them take writes.
 
 use std::collections::BTreeSet;

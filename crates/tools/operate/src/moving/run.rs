@@ -23,7 +23,7 @@ use crate::finding::{Finding, Weight, blocking};
 use crate::interrupt::Interrupt;
 use crate::screen::{self, say};
 
-/// Each reads all keys, so a fault that comes back every time must not be tried for ever.
+/// Each reads all keys, so a persistent fault must not be retried indefinitely.
 const MAX_ATTEMPTS: u32 = 10;
 /// After a change, the topologies must stay the same for this long. Resharding changes them all the time.
 const SETTLE: Duration = Duration::from_secs(1);
